@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::call::host::Life;
+use crate::op::host::Life;
 use crate::plan::types::Plan;
 
 /// The format of journals, named in their first line. Format 2 omits the commands of the inventory, and refers to secrets by their source.

@@ -4,7 +4,6 @@
 
 pub mod action;
 pub mod base;
-pub mod call;
 pub mod cli;
 pub mod cluster;
 pub mod commands;
@@ -12,6 +11,7 @@ pub mod condition;
 pub mod config;
 pub mod event;
 pub mod look;
+pub mod op;
 pub mod plan;
 pub mod playground;
 pub mod run;

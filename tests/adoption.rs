@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use etcdops::call::host::Marker;
+use etcdops::op::host::Marker;
 use serde_json::Value;
 
 use crate::support::cli::Cli;

@@ -17,11 +17,11 @@ mod widths;
 use std::time::{Duration, Instant};
 
 use etcdops::base::duration::Span;
-use etcdops::call::{Call, EtcdAnswer, EtcdOp, Reply, To, Unwatched};
 use etcdops::cluster::host::{ClusterConfig, TlsFiles};
 use etcdops::cluster::observed::{CauseKind, MemberSeen, Observed, Role, Standing};
 use etcdops::look::verdict::{Circumstances, Health, Verdict, verdict};
 use etcdops::look::{Depth, Evidence, observe_with_evidence};
+use etcdops::op::{Call, EtcdAnswer, EtcdOp, Reply, To, Unwatched};
 use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
 use etcdops::transport::real::RealTransport;

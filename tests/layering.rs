@@ -9,7 +9,7 @@ const ORDER: [&str; 17] = [
     "cluster",
     "config",
     "snapshot",
-    "call",
+    "op",
     "service",
     "action",
     "condition",

@@ -8,12 +8,10 @@ use std::time::Duration;
 
 use crate::world::{Mishap, When, World};
 use etcdops::base::duration::Span;
-use etcdops::call::etcd::StatusAnswer;
-use etcdops::call::host::{FileState, ServiceSeen};
-use etcdops::call::{
-    Call, CallError, EtcdAnswer, EtcdOp, Fault, HostAnswer, HostOp, HttpRequest, Reply, To, Unwatched,
-};
 use etcdops::cluster::version::Version;
+use etcdops::op::etcd::StatusAnswer;
+use etcdops::op::host::{FileState, ServiceSeen};
+use etcdops::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, HostAnswer, HostOp, HttpRequest, Reply, To, Unwatched};
 use etcdops::transport::Transport;
 
 const V33: Version = Version::new(3, 3, 25);

@@ -4,11 +4,11 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use etcdops::call::Unwatched;
-use etcdops::call::copy::{CopySeen, Part};
-use etcdops::call::host::{HostAnswer, HostOp};
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Service, ServiceKind, Shell};
 use etcdops::cluster::member::Id;
+use etcdops::op::Unwatched;
+use etcdops::op::copy::{CopySeen, Part};
+use etcdops::op::host::{HostAnswer, HostOp};
 use etcdops::transport::host::Hosts;
 
 use crate::support::etcd::{Etcds, USUAL};

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Probe, Risk, Site, membership, not_yet, observation};
-use crate::call::{Call, EtcdAnswer, EtcdOp, Observation, Reply, To};
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::op::{Call, EtcdAnswer, EtcdOp, Observation, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

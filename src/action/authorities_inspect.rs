@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
 use super::{Action, Kind, Probe, Risk, SAYS, Site, conflict, unknown};
-use crate::call::host::{CertificateSeen, CertificatesSeen, HostOp};
-use crate::call::{Look, Observation};
 use crate::cluster::certificate::{Certificate, all, is_issued_by, pem};
+use crate::op::host::{CertificateSeen, CertificatesSeen, HostOp};
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -184,8 +184,8 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::site_of;
-    use crate::call::host::HostAnswer;
     use crate::cluster::host::Host;
+    use crate::op::host::HostAnswer;
 
     struct Authority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);
 

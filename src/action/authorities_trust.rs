@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::authorities_inspect::Bundle;
 use super::{Action, Probe, SAYS, Site, not_yet, observation};
 use crate::base::hash::sha256_hex;
-use crate::call::host::{FileState, HostOp};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::certificate::Certificate;
+use crate::op::host::{FileState, HostOp};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

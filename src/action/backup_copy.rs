@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::backup_take::name;
 use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::size::bytes;
-use crate::call::host::{HostOp, ServiceSeen};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::version::Version;
+use crate::op::host::{HostOp, ServiceSeen};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::backup_take::{name, output};
 use super::{Action, Deferred, Kind, Probe, Site, conflict, not_yet, observation};
-use crate::call::library::Fetch;
-use crate::call::{Call, CallError, LibraryOp, Look, Observation, To};
+use crate::op::library::Fetch;
+use crate::op::{Call, CallError, LibraryOp, Look, Observation, To};
 use crate::snapshot::{Form, Source};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

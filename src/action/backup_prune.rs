@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, SAYS, Site, not_yet, observation};
 use crate::base::id::RunId;
-use crate::call::{Call, LibraryOp, Look, Observation, To};
 use crate::cluster::host::Keep;
+use crate::op::{Call, LibraryOp, Look, Observation, To};
 use crate::snapshot::{Shelf, retention};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

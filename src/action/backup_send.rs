@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, SAYS, Site, not_yet, observation};
 use crate::base::counted::counted;
-use crate::call::{Call, LibraryOp, Look, Observation, To};
+use crate::op::{Call, LibraryOp, Look, Observation, To};
 use crate::snapshot::off_site::Sent;
 use crate::snapshot::{Shelf, StoredBackup};
 

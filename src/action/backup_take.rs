@@ -8,9 +8,9 @@ use super::{Action, Kind, Probe, SAYS, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
-use crate::call::library::Take;
-use crate::call::{Call, CallError, Fault, LibraryOp, Look, Observation, To};
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::op::library::Take;
+use crate::op::{Call, CallError, Fault, LibraryOp, Look, Observation, To};
 use crate::snapshot::StoredBackup;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

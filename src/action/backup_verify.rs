@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::backup_take::output;
 use super::{Action, Deferred, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::{Call, LibraryOp, Look, Observation, To};
+use crate::op::{Call, LibraryOp, Look, Observation, To};
 use crate::snapshot::Proof;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

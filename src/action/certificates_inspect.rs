@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use super::{Action, Kind, Probe, Risk, SAYS, Site, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
-use crate::call::host::{AuthorityKey, AuthoritySeen, CertificateSeen, CertificatesSeen, HostOp, Renewed, ServiceSeen};
-use crate::call::{Look, Observation};
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
+use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, CertificatesSeen, HostOp, Renewed, ServiceSeen};
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use super::{Action, Kind, Probe, SAYS, Site, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
-use crate::call::host::{CertificatesSeen, HostOp, Making};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
+use crate::op::host::{CertificatesSeen, HostOp, Making};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

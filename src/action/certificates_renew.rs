@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
-use crate::call::host::{
+use crate::cluster::certificate::Certificate;
+use crate::op::host::{
     AuthorityKey, CertificatesSeen, HostOp, Issuer, Renewal, Renewed, ShownSeen, certificate_mismatch,
 };
-use crate::call::{Call, Look, Observation};
-use crate::cluster::certificate::Certificate;
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::{Action, Named, Probe, ReleaseWhen, Site, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::RunOutput;
-use crate::call::{Call, Look, Observation, Reply, To};
 use crate::cluster::host::Clients;
+use crate::op::host::RunOutput;
+use crate::op::{Call, Look, Observation, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Probe, Site, conflict, membership, not_yet, observation, unknown};
-use crate::call::{Call, CallError, EtcdOp, Observation, To};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::cluster::version::Version;
+use crate::op::{Call, CallError, EtcdOp, Observation, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

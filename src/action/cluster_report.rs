@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, SAYS, Site, observation};
 use crate::base::counted::counted;
-use crate::call::{Look, Observation, StoreSeen, StoresSeen};
 use crate::cluster::observed::Observed;
+use crate::op::{Look, Observation, StoreSeen, StoresSeen};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

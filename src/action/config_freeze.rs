@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::{Action, Named, Probe, ReleaseWhen, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
-use crate::call::host::{Command, DetachedState, HostAnswer, HostOp, RunOutput};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::host::Freeze;
+use crate::op::host::{Command, DetachedState, HostAnswer, HostOp, RunOutput};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::etcd_defragment::{largest, rewrite_timeout};
 use super::{Action, Probe, Site, membership, not_yet, observation};
-use crate::call::{Call, CallError, EtcdAnswer, EtcdOp, Observation, Reply, To};
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observation, Reply, To};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]

@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Deferred, Kind, Probe, SAYS, Site, conflict, etcd_swap, not_yet, observation};
-use crate::call::host::{Command, FileState, HostOp, NO_UNIT};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
 use crate::config::ConfigSeen;
 use crate::config::next_start::SharedPort;
 use crate::config::writer::{self, Edit, Refused};
+use crate::op::host::{Command, FileState, HostOp, NO_UNIT};
+use crate::op::{Call, Look, Observation};
 use crate::service;
 
 pub(super) use wanted::only_loopback;

@@ -10,8 +10,8 @@ use super::{Action, Kind, Probe, SAYS, Site, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::base::size::bytes;
-use crate::call::{Call, CallError, EtcdAnswer, EtcdOp, Look, Observation, Reply, To};
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Look, Observation, Reply, To};
 
 pub const OUTPUT: &[(&str, Kind)] = &[(SAYS, Kind::Text)];
 
@@ -149,9 +149,9 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::site_of;
-    use crate::call::Fault;
-    use crate::call::host::{HostAnswer, ServiceSeen};
     use crate::cluster::member::{Id, Member};
+    use crate::op::Fault;
+    use crate::op::host::{HostAnswer, ServiceSeen};
 
     /// Skips members that would gain less than this percentage.
     fn action(min_gain: u64) -> EtcdDefragment {

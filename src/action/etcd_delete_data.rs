@@ -7,9 +7,9 @@ use super::etcd_send_data::{folders, in_use};
 use super::{Action, Deferred, Probe, Risk, SAYS, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::quote::join;
-use crate::call::host::{HostOp, OldDataSeen, StatSeen};
-use crate::call::{Call, CallError, Look, Observation};
 use crate::cluster::model::Model;
+use crate::op::host::{HostOp, OldDataSeen, StatSeen};
+use crate::op::{Call, CallError, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::site_of;
-    use crate::call::host::{HostAnswer, ServiceSeen};
+    use crate::op::host::{HostAnswer, ServiceSeen};
 
     fn seen(holds: bool, service: ServiceSeen, stat: StatSeen) -> Vec<Observation> {
         let left = OldDataSeen { holds, ..OldDataSeen::default() };

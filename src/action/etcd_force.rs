@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use super::service_start::{ServiceStart, check_not_ended};
 use super::{Action, Probe, Risk, Site, Undone, membership, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::{HostOp, ServiceSeen};
-use crate::call::{Call, CallError, EtcdOp, Look, Observation};
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
+use crate::op::host::{HostOp, ServiceSeen};
+use crate::op::{Call, CallError, EtcdOp, Look, Observation};
 
 /// The name of the setting, and of the override with it.
 const SETTING: &str = "force-new-cluster";

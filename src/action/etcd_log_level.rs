@@ -8,11 +8,11 @@ use super::service_override::arm_lease;
 use super::{Action, Probe, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
-use crate::call::host::{HostOp, LogSeen, ServiceSeen};
-use crate::call::http::HttpRequest;
-use crate::call::{Call, Look, Observation, To};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::version::Version;
+use crate::op::host::{HostOp, LogSeen, ServiceSeen};
+use crate::op::http::HttpRequest;
+use crate::op::{Call, Look, Observation, To};
 
 /// The name of the host's timer, and of the override that newer versions need.
 const LEASE: &str = "debug-log";

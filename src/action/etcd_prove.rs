@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Probe, Site, not_yet, observation, unknown};
-use crate::call::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observation, Reply, To};
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observation, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use super::{Action, Deferred, Probe, SAYS, Site, Undone, conflict, not_yet, observation, service_inspect};
 use crate::base::duration::Span;
-use crate::call::host::{HostOp, Restore, ServiceSeen};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::host::Host;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
+use crate::op::host::{HostOp, Restore, ServiceSeen};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -9,9 +9,9 @@ use super::etcd_restore::{
 use super::{Action, Deferred, Probe, Site, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
-use crate::call::host::{HostOp, Restore, ServiceSeen};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::model::Model;
+use crate::op::host::{HostOp, Restore, ServiceSeen};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -119,8 +119,8 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::{site_of, site_on};
-    use crate::call::To;
-    use crate::call::host::{HostAnswer, StatSeen};
+    use crate::op::To;
+    use crate::op::host::{HostAnswer, StatSeen};
 
     fn for_two() -> EtcdRestoreFor {
         EtcdRestoreFor {

@@ -7,9 +7,9 @@ use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
-use crate::call::host::{HostOp, ServiceSeen};
-use crate::call::{Call, CallError, Look, Observation};
 use crate::cluster::model::Model;
+use crate::op::host::{HostOp, ServiceSeen};
+use crate::op::{Call, CallError, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::site_on;
-    use crate::call::host::{HostAnswer, StatSeen};
+    use crate::op::host::{HostAnswer, StatSeen};
 
     fn seen(stat: StatSeen, service: ServiceSeen) -> Vec<Observation> {
         vec![Observation::Host(HostAnswer::Stat(stat)), Observation::Host(HostAnswer::Service(Box::new(service)))]

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, SAYS, Site, observation};
-use crate::call::copy::{CopySeen, Part, SetAsideData};
-use crate::call::host::HostOp;
-use crate::call::{Look, Observation};
 use crate::cluster::member::Id;
+use crate::op::copy::{CopySeen, Part, SetAsideData};
+use crate::op::host::HostOp;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

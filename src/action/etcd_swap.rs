@@ -7,9 +7,9 @@ use super::etcd_restore::{parse_initial_cluster, proof};
 use super::membership::unstarted;
 use super::{Action, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::{HostOp, StatSeen, inside};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::model::{Model, ModelMember};
+use crate::op::host::{HostOp, StatSeen, inside};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -7,10 +7,10 @@ use super::programs_send::place;
 use super::upgrade_path::install;
 use super::{Action, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::HostOp;
-use crate::call::{Call, Look, Observation};
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::Wanted;
+use crate::op::host::HostOp;
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

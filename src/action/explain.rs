@@ -3,8 +3,8 @@
 mod signs;
 
 use crate::base::quote::quote;
-use crate::call::host::ServiceSeen;
 use crate::config::next_start::SharedPort;
+use crate::op::host::ServiceSeen;
 
 use self::signs::{ID_MISMATCH, PORT_IN_USE, REFUSED, SIGNS, Sign};
 

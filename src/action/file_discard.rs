@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
-use crate::call::host::HostOp;
-use crate::call::{Call, Look, Observation};
+use crate::op::host::HostOp;
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::site_on;
-    use crate::call::host::{HostAnswer, StatSeen};
+    use crate::op::host::{HostAnswer, StatSeen};
 
     #[test]
     fn nothing_but_files_of_the_run_is_removed() {

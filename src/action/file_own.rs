@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
-use crate::call::host::HostOp;
-use crate::call::{Call, Look, Observation};
+use crate::op::host::HostOp;
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

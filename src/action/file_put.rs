@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::file_write::{same_mode, same_owner};
 use super::{Action, Deferred, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::HostOp;
-use crate::call::{Call, Look, Observation};
 use crate::cluster::model::Model;
+use crate::op::host::HostOp;
+use crate::op::{Call, Look, Observation};
 use crate::snapshot::{Manifest, StoredBackup};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::etcd_swap::Place;
 use super::{Action, Probe, Site, Undone, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::StatSeen;
-use crate::call::{Call, Look, Observation};
+use crate::op::host::StatSeen;
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

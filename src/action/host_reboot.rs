@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::{BOOT_ID, HostOp};
-use crate::call::{Call, CallError, Look, Observation};
 use crate::cluster::model::Model;
+use crate::op::host::{BOOT_ID, HostOp};
+use crate::op::{Call, CallError, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -99,8 +99,8 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::site_of;
-    use crate::call::Fault;
-    use crate::call::host::{HostAnswer, StatSeen};
+    use crate::op::Fault;
+    use crate::op::host::{HostAnswer, StatSeen};
 
     fn seen(boot: &str) -> Observation {
         Observation::Host(HostAnswer::Stat(StatSeen { content: Some(format!("{boot}\n")), ..StatSeen::default() }))

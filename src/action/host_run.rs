@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::{Action, Probe, Risk, Site, conflict, not_yet, observation, unknown};
 use crate::base::secret::{Source, is_name};
-use crate::call::host::{Command, DetachedState, HostAnswer, HostOp, RunOutput};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::model::Model;
+use crate::op::host::{Command, DetachedState, HostAnswer, HostOp, RunOutput};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

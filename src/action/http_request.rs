@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::{Action, Deferred, Probe, Risk, Site, not_yet};
 use crate::base::duration::Span;
-use crate::call::http::HttpRequest;
-use crate::call::{Call, HttpAnswer, Look, Observation, Reply, To};
+use crate::op::http::HttpRequest;
+use crate::op::{Call, HttpAnswer, Look, Observation, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, Site, observation, unknown};
-use crate::call::keys::{CompareKeys, KeysCompared};
-use crate::call::{LibraryOp, Look, Observation};
+use crate::op::keys::{CompareKeys, KeysCompared};
+use crate::op::{LibraryOp, Look, Observation};
 use crate::snapshot::keys::Selection;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

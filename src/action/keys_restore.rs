@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, SAYS, Site, membership, not_yet, observation, unknown};
 use crate::base::counted::counted;
-use crate::call::keys::{KeysRestored, RestoreKeys};
-use crate::call::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observation, Reply, To};
+use crate::op::keys::{KeysRestored, RestoreKeys};
+use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observation, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

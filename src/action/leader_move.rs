@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use super::membership::is_healthy_voter;
 use super::{Action, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::{Call, EtcdOp, Observation, To};
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::op::{Call, EtcdOp, Observation, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

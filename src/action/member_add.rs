@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Site, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::{Call, CallError, EtcdOp, Observation};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
+use crate::op::{Call, CallError, EtcdOp, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, Site, member_add, membership, observation};
-use crate::call::Observation;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
+use crate::op::Observation;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

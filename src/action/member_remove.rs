@@ -5,12 +5,12 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, Site, membership, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::{Call, CallError, EtcdOp, Observation};
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
+use crate::op::{Call, CallError, EtcdOp, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Site, Undone, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::{Call, CallError, EtcdOp, Observation};
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
+use crate::op::{Call, CallError, EtcdOp, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

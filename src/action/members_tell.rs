@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, SAYS, Site, membership, observation};
-use crate::call::Observation;
 use crate::cluster::host::Discovery;
 use crate::cluster::member::Member;
+use crate::op::Observation;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use super::{Site, observation};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
-use crate::call::{Call, CallError, EtcdOp, Observation, To};
 use crate::cluster::inventory::address::address;
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::op::{Call, CallError, EtcdOp, Observation, To};
 
 /// Longer than etcd's own timeout for a proposal, which is 5 s plus two elections of 1 s. Until then, a change whose answer was lost may
 /// still take effect.
@@ -153,11 +153,11 @@ pub(crate) mod tests {
     use crate::action::Site;
     use crate::base::duration::Span;
     use crate::base::id::RunId;
-    use crate::call::Observation;
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::member::{Id, Member};
     use crate::cluster::observed::{MemberSeen, Observed, OwnList, Role, Standing};
     use crate::cluster::version::Version;
+    use crate::op::Observation;
 
     fn host(number: u64) -> Host {
         Host { peer_url: Some(format!("http://etcd-{number}:2380")), ..Host::named(&format!("etcd-{number}")) }

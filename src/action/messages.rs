@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Named, Probe, Risk, Site};
-use crate::call::{Look, Observation};
+use crate::op::{Look, Observation};
 
 /// Ends at once; the step's `expect` is what is waited for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

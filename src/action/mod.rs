@@ -71,11 +71,11 @@ use serde_json::Value;
 
 use crate::base::duration::Span;
 use crate::base::id::RunId;
-use crate::call::host::ServiceSeen;
-use crate::call::{Call, CallError, HostOp, Look, Observation, Reply, Tag, To};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
+use crate::op::host::ServiceSeen;
+use crate::op::{Call, CallError, HostOp, Look, Observation, Reply, Tag, To};
 
 pub use deferred::Deferred;
 

@@ -3,12 +3,12 @@
 use std::slice::Iter;
 
 use crate::base::duration::Span;
-use crate::call::host::{DetachedState, HostAnswer, HostOp, ServiceSeen, StatSeen};
-use crate::call::library::LocalTool;
-use crate::call::{Answer, Call, Observation, To};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::{self, Ambiguous};
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::op::host::{DetachedState, HostAnswer, HostOp, ServiceSeen, StatSeen};
+use crate::op::library::LocalTool;
+use crate::op::{Answer, Call, Observation, To};
 use crate::snapshot::StoredBackup;
 
 use super::{Site, Undone};

@@ -7,10 +7,10 @@ use super::upgrade_path::install;
 use super::{Action, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
-use crate::call::host::{Command, HostOp, RunOutput, StatSeen};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::Wanted;
+use crate::op::host::{Command, HostOp, RunOutput, StatSeen};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::etcd_upgrade::OFTEN;
 use super::{Action, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::HostOp;
-use crate::call::{Call, EtcdOp, Look, Observation, To};
+use crate::op::host::HostOp;
+use crate::op::{Call, EtcdOp, Look, Observation, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -72,7 +72,7 @@ impl Action for RaftSnapshot {
     }
 
     /// The member may still be joining after its restart.
-    fn is_temporary(&self, _error: &crate::call::CallError) -> bool {
+    fn is_temporary(&self, _error: &crate::op::CallError) -> bool {
         true
     }
 

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::etcd_restore::tool;
 use super::{Action, Kind, Probe, Risk, SAYS, Site, backup_copy, conflict, etcd_log_level, observation, unknown};
 use crate::base::quote::quote;
-use crate::call::host::ServiceSeen;
-use crate::call::{Look, Observation};
 use crate::cluster::version::Version;
 use crate::config::manifest;
+use crate::op::host::ServiceSeen;
+use crate::op::{Look, Observation};
 
 pub(super) use member::name;
 use member::{advertised, as_member};

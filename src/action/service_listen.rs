@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, Site, Undone, observation, unknown};
-use crate::call::host::ServiceSeen;
-use crate::call::{Look, Observation};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::config::called::{FOR_PEERS, hears, reaches};
 use crate::config::next_start::{LISTENERS, excludes};
+use crate::op::host::ServiceSeen;
+use crate::op::{Look, Observation};
 
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";
@@ -120,8 +120,8 @@ mod tests {
     use std::net::IpAddr;
 
     use super::other_listeners;
-    use crate::call::host::ServiceSeen;
     use crate::config::{Setting, SettingFrom};
+    use crate::op::host::ServiceSeen;
 
     fn listen_urls(now: &str, peer_url: &str) -> Result<Option<(String, String)>, String> {
         super::listen_urls(now, peer_url, None, &[])

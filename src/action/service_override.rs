@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::{Action, Named, Probe, ReleaseWhen, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::HostOp;
-use crate::call::{Call, Look, Observation};
+use crate::op::host::HostOp;
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::etcd_upgrade::OFTEN;
 use super::{Action, Probe, Site, conflict, not_yet, observation, service_start};
-use crate::call::host::HostOp;
-use crate::call::{Call, Look, Observation};
+use crate::op::host::HostOp;
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

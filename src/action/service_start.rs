@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::explain::how_it_ended;
 use super::{Action, Probe, Site, Undone, conflict, not_yet, observation};
-use crate::call::host::{HostOp, ServiceSeen};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::model::Model;
+use crate::op::host::{HostOp, ServiceSeen};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::explain::killed;
 use super::{Action, Named, Probe, ReleaseWhen, SAYS, Site, not_yet, observation};
 use crate::base::duration::Span;
-use crate::call::host::{HostOp, ServiceSeen};
-use crate::call::{Call, Look, Observation};
 use crate::cluster::model::Model;
+use crate::op::host::{HostOp, ServiceSeen};
+use crate::op::{Call, Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -168,8 +168,8 @@ mod tests {
     use crate::action::membership::tests::site_of;
     use crate::action::{Action, Site, Undone};
     use crate::base::duration::Span;
-    use crate::call::host::{HostAnswer, HostOp, ServiceSeen};
-    use crate::call::{Observation, To};
+    use crate::op::host::{HostAnswer, HostOp, ServiceSeen};
+    use crate::op::{Observation, To};
 
     #[test]
     fn what_stopped_by_itself_is_disabled_all_the_same() {

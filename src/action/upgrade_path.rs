@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, SAYS, Site, Undone, membership, observation};
 use crate::base::quote::quote;
-use crate::call::host::{Command, HostOp, RunOutput, ServiceSeen};
-use crate::call::http::HttpRequest;
-use crate::call::{Answer, CopySeen, HttpAnswer, Look, Observation};
 use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::cluster::upgrade::{Wanted, path_down, path_up};
 use crate::cluster::version::Version;
+use crate::op::host::{Command, HostOp, RunOutput, ServiceSeen};
+use crate::op::http::HttpRequest;
+use crate::op::{Answer, CopySeen, HttpAnswer, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -253,8 +253,8 @@ impl Action for UpgradePath {
 mod tests {
     use super::{has_v2_keys, member_versions, versions_of_apt};
     use crate::action::membership::tests::{member, observed};
-    use crate::call::Observation;
-    use crate::call::http::HttpAnswer;
+    use crate::op::Observation;
+    use crate::op::http::HttpAnswer;
 
     #[test]
     fn keys_of_the_v2_api_are_those_that_a_member_serves() {

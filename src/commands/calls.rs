@@ -1,7 +1,7 @@
 //! Calls that commands make themselves, outside of a run.
 
 use crate::base::duration::Span;
-use crate::call::{Call, CallError, HostOp, LibraryAnswer, LibraryOp, Reply, To, Unwatched, Watch};
+use crate::op::{Call, CallError, HostOp, LibraryAnswer, LibraryOp, Reply, To, Unwatched, Watch};
 use crate::snapshot::Shelf;
 use crate::transport::Transport;
 

@@ -13,12 +13,12 @@ use super::logs::select_hosts;
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
-use crate::call::host::{CertificateSeen, CertificatesSeen};
-use crate::call::{HostOp, Look};
 use crate::cluster::certificate::{Authority, Certificate, all};
 use crate::cluster::host::TlsFiles;
 use crate::look::certificates::{HERE, Overview};
 use crate::look::see;
+use crate::op::host::{CertificateSeen, CertificatesSeen};
+use crate::op::{HostOp, Look};
 use crate::ui::certs_view;
 
 /// A year, as most authorities issue certificates.

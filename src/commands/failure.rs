@@ -1,6 +1,6 @@
 //! Why a command did not do what was asked, and the exit code that says whether the cluster was touched.
 
-use crate::call::CallError;
+use crate::op::CallError;
 
 /// The documented exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -169,7 +169,7 @@ impl From<CallError> for Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::call::Fault;
+    use crate::op::Fault;
 
     #[test]
     fn the_more_severe_exit_code_wins() {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::call::Look;
-use crate::call::host::{Command, HostOp, RunOutput};
-use crate::call::look::HOST_LOOK_BOUND;
 use crate::cluster::host::ClusterConfig;
 use crate::look::see;
+use crate::op::Look;
+use crate::op::host::{Command, HostOp, RunOutput};
+use crate::op::look::HOST_LOOK_BOUND;
 use crate::transport::Transport;
 
 /// Prints the name of the unit.

@@ -7,11 +7,11 @@ use futures_util::future::join_all;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
-use crate::call::{Look, Observation};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::edit;
 use crate::cluster::model::{Model, ModelMember};
 use crate::look::{Depth, observe, see};
+use crate::op::{Look, Observation};
 use crate::plan::types::Plan;
 use crate::transport::Transport;
 

@@ -14,11 +14,11 @@ use super::{Context, Exit, Failure, misplaced, signals};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::nearest::nearest;
-use crate::call::host::{HostAnswer, HostOp, LogSeen};
-use crate::call::{Call, CallError, Reply, Unwatched};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::Observed;
 use crate::look::{self, Depth};
+use crate::op::host::{HostAnswer, HostOp, LogSeen};
+use crate::op::{Call, CallError, Reply, Unwatched};
 use crate::service;
 use crate::transport::Transport;
 
@@ -283,7 +283,7 @@ fn show(context: &Context, record: &Record) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::call::To;
+    use crate::op::To;
 
     #[test]
     fn each_query_shows_only_new_lines() {

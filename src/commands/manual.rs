@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::action::{Risk, registry};
-use crate::call::etcd::EtcdOp;
-use crate::call::host::ServiceSeen;
-use crate::call::{Call, To};
 use crate::cluster::host::Host;
 use crate::look::next_start::ask as ask_for_units;
+use crate::op::etcd::EtcdOp;
+use crate::op::host::ServiceSeen;
+use crate::op::{Call, To};
 use crate::plan::build::CALL_BOUND;
 use crate::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::transport::Transport;

@@ -2,9 +2,9 @@
 
 use super::{Context, Failure};
 use crate::base::id::RunId;
-use crate::call::host::Marker;
 use crate::look::leftovers::{self, Found};
 use crate::look::verdict::{Health, Problem, Severity};
+use crate::op::host::Marker;
 use crate::run::other::{OtherRun, Progress};
 use crate::transport::Transport;
 

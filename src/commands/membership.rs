@@ -5,11 +5,11 @@ use serde_json::json;
 use super::act::{ActOptions, Parameters, act_on, given};
 use super::settings::Settings;
 use super::{Context, Exit, Failure, choose, inventory_change};
-use crate::call::look::HOST_LOOK_BOUND;
-use crate::call::{CallError, Fault, Look, Observation};
 use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::look;
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{CallError, Fault, Look, Observation};
 use crate::transport::real::RealTransport;
 use crate::ui::prompt::Prompt;
 

@@ -11,7 +11,7 @@ use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::base::encryption::{Ask, PrivateKeys, Recipients, give, given, try_out};
 use crate::base::secret::Secret;
-use crate::call::Fault;
+use crate::op::Fault;
 use crate::run::store::Stored;
 use crate::snapshot::StoredBackup;
 use crate::transport::library::list;

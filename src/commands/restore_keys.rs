@@ -7,7 +7,7 @@ use super::backups::keys::{Lines, SelectionArgs, key_parser, readable};
 use super::{Context, Exit, Failure, backups, runs};
 use crate::action::Named;
 use crate::base::counted::counted;
-use crate::call::CallError;
+use crate::op::CallError;
 use crate::plan::types::Plan;
 use crate::run::begin::begin;
 use crate::transport::library::Library;

@@ -8,7 +8,7 @@ use super::{Context, Exit, Failure, backups};
 use crate::base::draft::{self, Draft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
-use crate::call::{Call, EtcdOp, To, Unwatched};
+use crate::op::{Call, EtcdOp, To, Unwatched};
 use crate::snapshot::keys::{Stored, Weight, Weights, weigh};
 use crate::transport::Transport;
 use crate::ui::table::{Column, Table};

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Verdict, refuse};
 use crate::action::{Deferred, Site, observation};
 use crate::base::clock::rfc3339;
-use crate::call::{LibraryOp, Look, Observation};
 use crate::cluster::member::Id;
+use crate::op::{LibraryOp, Look, Observation};
 use crate::snapshot::choice::{ClusterIdentity, doubt};
 use crate::snapshot::{Manifest, Shelf};
 
@@ -151,8 +151,8 @@ impl Condition for BackupIs {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::call::LibraryAnswer;
     use crate::condition::Unmet;
+    use crate::op::LibraryAnswer;
     use crate::snapshot::manifest::tests::sample;
 
     #[test]

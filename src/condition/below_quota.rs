@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::{Site, observation};
 use crate::base::size::bytes;
-use crate::call::host::ServiceSeen;
-use crate::call::{Answer, Look, Observation};
 use crate::cluster::observed::MemberSeen;
 use crate::config::quota::{self, DEFAULT};
+use crate::op::host::ServiceSeen;
+use crate::op::{Answer, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

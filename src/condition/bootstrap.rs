@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::explain::{is_to_join, missing_data_dir};
 use crate::action::{Site, observation};
-use crate::call::host::ServiceSeen;
-use crate::call::{Look, Observation};
+use crate::op::host::ServiceSeen;
+use crate::op::{Look, Observation};
 
 /// The hosts on which etcd must not start without data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -69,9 +69,9 @@ mod tests {
     use super::*;
     use crate::action::membership;
     use crate::action::membership::tests::{member, site_of, three};
-    use crate::call::host::HostAnswer;
-    use crate::call::host::{Setting, SettingFrom};
     use crate::cluster::observed::MemberSeen;
+    use crate::op::host::HostAnswer;
+    use crate::op::host::{Setting, SettingFrom};
 
     fn service(empty: bool, exists: bool, state: &str) -> ServiceSeen {
         let setting = Setting { value: state.to_owned(), from: SettingFrom::Flag };

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::clock::rfc3339;
-use crate::call::host::{CertificateSeen, CertificatesSeen, HostOp};
-use crate::call::{Look, Observation};
 use crate::cluster::host::Host;
+use crate::op::host::{CertificateSeen, CertificatesSeen, HostOp};
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -81,8 +81,8 @@ impl Condition for Certificates {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::call::host::HostAnswer;
     use crate::condition::Unmet;
+    use crate::op::host::HostAnswer;
 
     fn judged(now: &str, trouble: Option<&str>) -> Verdict {
         let peer = CertificateSeen {

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::duration::Span;
-use crate::call::host::{ClockSeen, HostOp};
-use crate::call::{Look, Observation};
+use crate::op::host::{ClockSeen, HostOp};
+use crate::op::{Look, Observation};
 
 /// A larger difference is reported, even if the condition holds.
 const WORTH_SAYING_MS: f64 = 1000.0;
@@ -64,8 +64,8 @@ impl Condition for Clock {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::call::host::HostAnswer;
     use crate::condition::Unmet;
+    use crate::op::host::HostAnswer;
 
     #[test]
     fn a_clock_is_refused_only_beyond_the_measurement_error() {

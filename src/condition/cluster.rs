@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse, words_of};
 use crate::action::{Site, observation};
-use crate::call::Observation;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::op::Observation;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]

@@ -5,9 +5,9 @@ use serde_json::Value;
 
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
-use crate::call::http::HttpRequest;
-use crate::call::{HttpAnswer, Look, Observation};
 use crate::cluster::host::Host;
+use crate::op::http::HttpRequest;
+use crate::op::{HttpAnswer, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Verdict, refuse_without_hint};
 use crate::action::host_run::{SecretValue, command, with_secrets};
 use crate::action::{Site, observation};
-use crate::call::host::{HostOp, RunOutput};
-use crate::call::{Look, Observation};
+use crate::op::host::{HostOp, RunOutput};
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

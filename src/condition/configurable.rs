@@ -9,9 +9,9 @@ use super::{Condition, Verdict, refuse_without_hint};
 use crate::action::etcd_configure::{ClusterState, EtcdConfigure};
 use crate::action::member_add::{listed, named_urls};
 use crate::action::{Deferred, Site, observation};
-use crate::call::{Look, Observation};
 use crate::cluster::member::Member;
 use crate::config::ConfigSeen;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]

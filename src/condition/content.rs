@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse_without_hint};
 use crate::action::{Site, observation};
-use crate::call::{Look, Observation, StoreSeen, StoresSeen};
+use crate::op::{Look, Observation, StoreSeen, StoresSeen};
 
 /// The keys and values that members hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -118,8 +118,8 @@ impl Condition for Content {
 mod tests {
     use super::Content;
     use crate::action::membership::tests::site_of;
-    use crate::call::{Observation, StoreSeen};
     use crate::condition::{Condition, Unmet, Verdict};
+    use crate::op::{Observation, StoreSeen};
 
     fn judged(content: &Content, stores: &[(u32, u64, u64)]) -> Verdict {
         let seen = content.equal_on.iter().zip(stores).map(|(host, (hash, keys, revision))| {

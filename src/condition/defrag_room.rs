@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::{Site, observation};
 use crate::base::size::bytes;
-use crate::call::host::ServiceSeen;
-use crate::call::{Look, Observation};
 use crate::cluster::observed::MemberSeen;
+use crate::op::host::ServiceSeen;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -82,8 +82,8 @@ impl Condition for DefragRoom {
 mod tests {
     use super::*;
     use crate::action::membership::tests::{seen, site_of, three};
-    use crate::call::host::{DiskSeen, HostAnswer};
-    use crate::call::{CallError, Fault};
+    use crate::op::host::{DiskSeen, HostAnswer};
+    use crate::op::{CallError, Fault};
 
     fn unit(free: Option<u64>) -> Observation {
         let data_disk = free.map(|free| DiskSeen { free, total: 1 << 40, device: None });

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Unmet, Verdict, hosts, old_data, refuse};
 use crate::action::{Site, observation};
 use crate::base::size;
-use crate::call::host::{DiskSeen, HostOp, OldDataSeen};
-use crate::call::{LibraryOp, Look, Observation};
 use crate::cluster::host::Host;
+use crate::op::host::{DiskSeen, HostOp, OldDataSeen};
+use crate::op::{LibraryOp, Look, Observation};
 
 const DEFAULT_PATH: &str = "/var/lib/etcd";
 const DEFAULT_PROGRAM_DIR: &str = "/usr/bin";

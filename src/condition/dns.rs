@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
 use crate::action::members_tell::{address, record};
-use crate::call::host::HostOp;
-use crate::call::{Look, Observation};
 use crate::cluster::host::Discovery;
 use crate::cluster::version::Version;
+use crate::op::host::HostOp;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

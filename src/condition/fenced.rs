@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::Site;
-use crate::call::host::ServiceSeen;
-use crate::call::{Look, Observation};
+use crate::op::host::ServiceSeen;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -71,9 +71,9 @@ impl Condition for Fenced {
 mod tests {
     use super::Fenced;
     use crate::action::membership::tests::site_of;
-    use crate::call::Observation;
-    use crate::call::host::{HostAnswer, ServiceSeen};
     use crate::condition::{Condition, Unmet};
+    use crate::op::Observation;
+    use crate::op::host::{HostAnswer, ServiceSeen};
 
     fn service(fenced: bool, active: &str) -> Observation {
         Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Unmet, Verdict, refuse_without_hint};
 use crate::action::Site;
 use crate::action::http_request::good;
-use crate::call::http::HttpRequest;
-use crate::call::{Look, Observation};
+use crate::op::http::HttpRequest;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
 use crate::action::{Site, observation};
-use crate::call::{Look, Observation};
 use crate::cluster::host::Route;
 use crate::config::ConfigSeen;
 use crate::config::called::AdvertisedUrl;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -74,11 +74,11 @@ mod tests {
     use super::Listens;
     use crate::action::Site;
     use crate::action::membership::tests::site_of;
-    use crate::call::Observation;
-    use crate::call::host::{HostAnswer, Setting, SettingFrom};
     use crate::cluster::host::Route;
     use crate::condition::{Condition, Unmet, Verdict};
     use crate::config::ConfigSeen;
+    use crate::op::Observation;
+    use crate::op::host::{HostAnswer, Setting, SettingFrom};
 
     fn judged(set: Option<&str>, at: &str) -> Verdict {
         judge(("listen-peer-urls", set), (at, None), Route::Direct)

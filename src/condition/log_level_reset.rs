@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, hosts, refuse};
 use crate::action::Site;
-use crate::call::host::{ServiceSeen, Setting};
-use crate::call::{Look, Observation};
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
+use crate::op::host::{ServiceSeen, Setting};
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -102,8 +102,8 @@ impl Condition for WayBack {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::call::host::HostAnswer;
-    use crate::call::host::SettingFrom;
+    use crate::op::host::HostAnswer;
+    use crate::op::host::SettingFrom;
 
     #[test]
     fn the_process_must_be_readable_if_it_proves_the_log_level() {

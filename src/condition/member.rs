@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Progress, Unmet, Verdict, refuse, words_of};
 use crate::action::{Deferred, Site, observation};
 use crate::base::size::bytes;
-use crate::call::{Look, Observation};
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::cluster::upgrade::Wanted;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

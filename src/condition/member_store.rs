@@ -6,8 +6,8 @@ use super::newest::copy_on;
 use super::{Condition, Verdict, refuse_without_hint};
 use crate::action::Site;
 use crate::action::upgrade_path::gates::why_wrong;
-use crate::call::copy::CopySeen;
-use crate::call::{Look, Observation};
+use crate::op::copy::CopySeen;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse, words_of};
 use crate::action::{Deferred, Site, membership};
-use crate::call::Observation;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, OwnList};
+use crate::op::Observation;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]

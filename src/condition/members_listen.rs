@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
-use crate::call::{Look, Observation};
 use crate::config::ConfigSeen;
 use crate::config::called::AdvertisedUrl;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -41,8 +41,8 @@ pub mod v2_data;
 pub mod version;
 
 use crate::action::Site;
-use crate::call::{CallError, Look, Observation};
 use crate::cluster::model::Model;
+use crate::op::{CallError, Look, Observation};
 
 pub use progress::Progress;
 

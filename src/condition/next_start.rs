@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
 use crate::action::{Named, Site, observation};
-use crate::call::host::ServiceSeen;
-use crate::call::{Answer, Look, Observation};
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::config::Place;
 use crate::config::next_start::{Around, Outcome, Trouble};
+use crate::op::host::ServiceSeen;
+use crate::op::{Answer, Look, Observation};
 
 /// The name of the condition, and of the refusal that it gives.
 pub const NEXT_START: &str = "next_start";

@@ -6,9 +6,9 @@ use super::newest::{copies, copy_on, without_blank};
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
 use crate::base::quote::quote;
-use crate::call::copy::SetAsideData;
-use crate::call::{Look, Observation};
 use crate::cluster::member::Id;
+use crate::op::copy::SetAsideData;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

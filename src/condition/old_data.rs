@@ -6,8 +6,8 @@ use super::disk::Found;
 use super::{Condition, Verdict, refuse};
 use crate::action::{Site, observation};
 use crate::base::size::bytes;
-use crate::call::host::{HostOp, OldDataSeen, StatSeen};
-use crate::call::{Look, Observation};
+use crate::op::host::{HostOp, OldDataSeen, StatSeen};
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -131,8 +131,8 @@ impl Condition for OldData {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::call::host::HostAnswer;
     use crate::condition::Unmet;
+    use crate::op::host::HostAnswer;
 
     fn stat(kind: &str) -> Observation {
         Observation::Host(HostAnswer::Stat(StatSeen {

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::Site;
-use crate::call::host::{HostOp, PeerProof, PeerSeen};
-use crate::call::{Look, Observation};
 use crate::cluster::inventory::address::parse_url;
+use crate::op::host::{HostOp, PeerProof, PeerSeen};
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -222,9 +222,9 @@ mod tests {
     use super::Peers;
     use crate::action::Site;
     use crate::action::membership::tests::site_of;
-    use crate::call::Observation;
-    use crate::call::host::{HostAnswer, PeerProof, PeerSeen};
     use crate::condition::{Condition, Unmet, Verdict};
+    use crate::op::Observation;
+    use crate::op::host::{HostAnswer, PeerProof, PeerSeen};
 
     fn seen(proof: PeerProof, trouble: Option<&str>) -> Observation {
         Observation::Host(HostAnswer::Peer(PeerSeen {

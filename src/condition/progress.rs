@@ -4,7 +4,7 @@ use crate::action::Site;
 use crate::action::explain::{self, how_it_ended};
 use crate::base::duration::Span;
 use crate::base::size::bytes;
-use crate::call::host::ServiceSeen;
+use crate::op::host::ServiceSeen;
 use crate::service;
 
 /// The longest time without growth.

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
 use crate::action::{Deferred, Site, membership, observation};
-use crate::call::Observation;
 use crate::cluster::model::{Model, ModelMember};
+use crate::op::Observation;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

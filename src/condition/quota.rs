@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
-use crate::call::host::ServiceSeen;
-use crate::call::{Look, Observation};
 use crate::config::quota::{SETTING, in_force};
+use crate::op::host::ServiceSeen;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -61,9 +61,9 @@ impl Condition for Quota {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::call::host::HostAnswer;
-    use crate::call::host::{Setting, SettingFrom};
     use crate::condition::Unmet;
+    use crate::op::host::HostAnswer;
+    use crate::op::host::{Setting, SettingFrom};
 
     fn service_with(set: Option<&str>) -> ServiceSeen {
         let setting = set.map(|value| Setting { value: value.to_owned(), from: SettingFrom::Flag });

@@ -6,10 +6,10 @@ use super::newest::UNIT_HINT;
 use super::{Condition, Verdict, hosts, refuse};
 use crate::action::etcd_restore::{fitting, tool};
 use crate::action::{Site, observation};
-use crate::call::host::ServiceSeen;
-use crate::call::library::LocalTool;
-use crate::call::{Look, Observation};
 use crate::cluster::version::Version;
+use crate::op::host::ServiceSeen;
+use crate::op::library::LocalTool;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -164,9 +164,9 @@ impl Condition for Restorable {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::call::LibraryAnswer;
-    use crate::call::host::HostAnswer;
     use crate::condition::Unmet;
+    use crate::op::LibraryAnswer;
+    use crate::op::host::HostAnswer;
 
     fn sight(tools: &[(&str, &str)], etcd: &str) -> Observation {
         let service = ServiceSeen {

@@ -6,9 +6,9 @@ use super::below_quota::{self, quota_of};
 use super::{Condition, Verdict, refuse};
 use crate::action::{Site, observation};
 use crate::base::size::bytes;
-use crate::call::{Look, Observation};
 use crate::cluster::observed::MemberSeen;
 use crate::config::quota::DEFAULT;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -72,9 +72,9 @@ impl Condition for Room {
 mod tests {
     use super::*;
     use crate::action::membership::tests::{member, seen, site_of};
-    use crate::call::host::{HostAnswer, ServiceSeen, Setting, SettingFrom};
     use crate::condition::Unmet;
     use crate::config::quota::SETTING;
+    use crate::op::host::{HostAnswer, ServiceSeen, Setting, SettingFrom};
 
     #[test]
     fn writing_more_than_the_quota_takes_is_refused() {

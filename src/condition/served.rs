@@ -6,10 +6,10 @@ use super::progress::Progress;
 use super::{Condition, Verdict, refuse};
 use crate::action::explain::how_it_ended;
 use crate::action::{Site, observation};
-use crate::call::host::ServiceSeen;
-use crate::call::{Answer, Look, Observation};
 use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::op::host::ServiceSeen;
+use crate::op::{Answer, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -127,8 +127,8 @@ impl Served {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::call::host::HostAnswer;
     use crate::condition::Unmet;
+    use crate::op::host::HostAnswer;
 
     /// Four hosts with data, of which some run; who answers as healthy; the first two were started.
     fn judged(running: [bool; 4], quorum: bool, healthy: [bool; 4]) -> String {

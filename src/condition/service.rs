@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::progress::Progress;
 use super::{Condition, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::action::{Site, observation};
-use crate::call::host::{ServiceSeen, override_conflict};
-use crate::call::{Look, Observation};
 use crate::cluster::model::Model;
 use crate::config::ConfigSeen;
+use crate::op::host::{ServiceSeen, override_conflict};
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -227,7 +227,7 @@ impl ServiceIs {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::call::host::{HostAnswer, Setting, SettingFrom};
+    use crate::op::host::{HostAnswer, Setting, SettingFrom};
 
     fn judged(condition: &ServiceIs, service: &ServiceSeen) -> Verdict {
         let condition = ServiceIs { on: Some("etcd-1".to_owned()), ..condition.clone() };

@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 use super::newest::{Copies, GONE_HINT, UNIT_HINT, backup_and_copies, copies, without_blank};
 use super::{Condition, Verdict, refuse};
 use crate::action::{Site, observation};
-use crate::call::copy::CopySeen;
-use crate::call::{CallError, Fault, Look, Observation};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 use crate::cluster::observed::Remembered;
+use crate::op::copy::CopySeen;
+use crate::op::{CallError, Fault, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::newest::{backup_and_copies, copies};
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::{Site, observation};
-use crate::call::{Look, Observation};
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -57,12 +57,12 @@ impl Condition for V2Data {
 mod tests {
     use super::V2Data;
     use crate::action::membership::tests::site_of;
-    use crate::call::copy::CopySeen;
-    use crate::call::host::HostAnswer;
-    use crate::call::{LibraryAnswer, Observation};
     use crate::cluster::member::Id;
     use crate::cluster::version::Version;
     use crate::condition::{Condition, Unmet};
+    use crate::op::copy::CopySeen;
+    use crate::op::host::HostAnswer;
+    use crate::op::{LibraryAnswer, Observation};
     use crate::snapshot::manifest::tests::sample;
     use crate::snapshot::{Forced, Form};
 

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::service::no_unit;
 use super::{Condition, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::action::{Site, observation};
-use crate::call::{Look, Observation};
 use crate::cluster::version::Version;
+use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -106,8 +106,8 @@ impl Condition for VersionIs {
 mod tests {
     use super::*;
     use crate::action::membership::tests::{seen, site_of, three};
-    use crate::call::HostAnswer;
-    use crate::call::host::ServiceSeen;
+    use crate::op::HostAnswer;
+    use crate::op::host::ServiceSeen;
 
     /// The message about a joining member with this etcd among voters with these.
     fn judged(joiner: Option<&str>, voters: [&str; 3]) -> Verdict {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::call::etcd::{MemberList, StatusAnswer};
-use crate::call::host::ServiceSeen;
-use crate::call::{CallError, EtcdAnswer, HttpAnswer};
 use crate::cluster::member::{Id, Member};
+use crate::op::etcd::{MemberList, StatusAnswer};
+use crate::op::host::ServiceSeen;
+use crate::op::{CallError, EtcdAnswer, HttpAnswer};
 
 /// A question to one endpoint, or about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -9,9 +9,9 @@ use super::problems::warning;
 use super::verdict::Problem;
 use crate::base::clock::rfc3339;
 use crate::base::quote::join;
-use crate::call::CallError;
-use crate::call::host::{CertificateSeen, CertificatesSeen};
 use crate::cluster::certificate::Certificate;
+use crate::op::CallError;
+use crate::op::host::{CertificateSeen, CertificatesSeen};
 
 /// The name of this machine in lists of hosts.
 pub const HERE: &str = "this machine";
@@ -224,7 +224,7 @@ mod tests {
             ("etcd-1".to_owned(), Ok(CertificatesSeen { files: vec![file], ..CertificatesSeen::default() }))
         };
         let down = || {
-            let error = CallError::new(crate::call::Fault::Timeout, "look", "etcd-2", "no answer within 5 s");
+            let error = CallError::new(crate::op::Fault::Timeout, "look", "etcd-2", "no answer within 5 s");
             ("etcd-2".to_owned(), Err(error))
         };
         let long = Overview::of(&[seen(file("cert-file", "/server.crt", &made("etcd-1", 2040))), down()]);

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::base::duration::Span;
-use crate::call::StoreSeen;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::look::losses::Lost;
 use crate::look::{Depth, Evidence, observe, stores};
+use crate::op::StoreSeen;
 use crate::transport::Transport;
 
 /// Members that hold the same.

@@ -8,9 +8,9 @@ use crate::action::service_inspect::gave_up;
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::base::quote::{join, quote};
-use crate::call::CallError;
-use crate::call::host::{HostOp, LeftoversSeen, Marker};
 use crate::cluster::host::Host;
+use crate::op::CallError;
+use crate::op::host::{HostOp, LeftoversSeen, Marker};
 use crate::transport::Transport;
 
 /// A host, and its leftovers.
@@ -138,8 +138,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::call::Fault;
     use crate::look::sample::assert_contains;
+    use crate::op::Fault;
 
     fn texts(left: LeftoversSeen) -> Vec<String> {
         problems(&[("etcd-1".to_owned(), Ok(left))], &|run| format!("etcdops resume {run}"))

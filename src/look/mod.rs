@@ -32,12 +32,12 @@ use std::time::Duration;
 use futures_util::future::{LocalBoxFuture, join_all};
 
 use crate::base::duration::Span;
-use crate::call::host::{HostOp, ServiceSeen};
-use crate::call::look::HOST_LOOK_BOUND;
-use crate::call::{Answer, Call, CallError, Fault, Look, Observation, Reply, To, Unwatched};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::op::host::{HostOp, ServiceSeen};
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{Answer, Call, CallError, Fault, Look, Observation, Reply, To, Unwatched};
 use crate::transport::Transport;
 
 use self::alarms::Alarm;

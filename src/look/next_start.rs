@@ -8,12 +8,12 @@ use super::problems::{notice, warning};
 use super::verdict::Problem;
 use crate::base::duration::Span;
 use crate::base::quote::quote;
-use crate::call::host::{HostOp, ServiceSeen};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::version::Version;
 use crate::condition::next_start::around;
 use crate::config::next_start::{Around, Outcome, Trouble};
+use crate::op::host::{HostOp, ServiceSeen};
 use crate::plan::misplaced::{Homes, Misplaced};
 use crate::transport::Transport;
 

@@ -15,11 +15,11 @@ use super::verdict::Problem;
 use super::{ask_host, ask_hosts};
 use crate::base::duration::Span;
 use crate::base::size;
-use crate::call::CallError;
-use crate::call::copy::CopySeen;
-use crate::call::host::{HostOp, OldCopiesSeen, OldCopy};
 use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Standing};
+use crate::op::CallError;
+use crate::op::copy::CopySeen;
+use crate::op::host::{HostOp, OldCopiesSeen, OldCopy};
 use crate::snapshot::{Manifest, Shelf};
 use crate::transport::Transport;
 

@@ -10,11 +10,11 @@ use super::answers::EndpointAnswers;
 use super::separate::SeparateCluster;
 use super::views::{compare_lists, most_reported};
 use crate::base::printable::one_line;
-use crate::call::etcd::StatusAnswer;
-use crate::call::{Fault, HttpAnswer};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{EtcdMember, Id, Member};
 use crate::cluster::observed::{Cause, MemberSeen, OwnList, Role, Standing};
+use crate::op::etcd::StatusAnswer;
+use crate::op::{Fault, HttpAnswer};
 
 use self::fill::{etcd_cause, fill, kinds};
 pub use self::gathered::evidence;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::base::duration::Span;
-use crate::call::etcd::COMPACTED;
-use crate::call::{Call, EtcdAnswer, EtcdOp, Reply, StoreSeen, To, Unwatched};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::op::etcd::COMPACTED;
+use crate::op::{Call, EtcdAnswer, EtcdOp, Reply, StoreSeen, To, Unwatched};
 use crate::transport::Transport;
 
 /// The lowest rate at which etcd hashes a database, in bytes per second. A fast host takes 5 s for 8 GB.

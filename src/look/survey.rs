@@ -17,9 +17,9 @@ use jiff::Timestamp;
 use super::answers::{Answers, Counted, EndpointAnswers, Question};
 use super::{Depth, FIRST_PATIENCE};
 use crate::base::duration::{Span, in_seconds};
-use crate::call::{Call, CallError, EtcdAnswer, Fault, HostAnswer, Reply, Unwatched};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
+use crate::op::{Call, CallError, EtcdAnswer, Fault, HostAnswer, Reply, Unwatched};
 use crate::transport::{SUSPICIOUS, Transport};
 
 /// The minimum time that a brief look waits for silent members after the others have answered and the quorum is proved.

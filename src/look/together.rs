@@ -4,8 +4,8 @@ use std::future::Future;
 
 use futures_util::future::{Either, join_all, select};
 
-use crate::call::host::{HostAnswer, HostOp, PeerProof, PeerSeen};
-use crate::call::{Look, Observation};
+use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerSeen};
+use crate::op::{Look, Observation};
 
 /// Carries out all looks in parallel, each by `one`; equal looks are carried out once.
 ///

@@ -8,10 +8,10 @@ use super::alarms::{Writes, writes};
 use super::compare::Comparison;
 use super::problems;
 use super::rehearsal::Rehearsal;
-use crate::call::host::ServiceSeen;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
+use crate::op::host::ServiceSeen;
 use crate::snapshot::Shelf;
 
 /// The state of the cluster as a whole.

@@ -15,11 +15,11 @@ use crate::action::service_inspect::gave_up;
 use crate::action::{Named, Risk, Site};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
-use crate::call::{CallError, Look};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{Observed, Remembered};
+use crate::op::{CallError, Look};
 use crate::runbook::types::Runbook;
 use crate::snapshot::Shelf;
 

@@ -1,8 +1,8 @@
 //! Drift: changes of the cluster since a plan was made.
 
-use crate::call::host::ServiceSeen;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
+use crate::op::host::ServiceSeen;
 
 use super::observations::Known;
 use super::types::Baseline;

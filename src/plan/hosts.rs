@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use super::build::{Refusal, Request};
 use super::observations::Known;
-use crate::call::host::ServiceSeen;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::condition::peers::NO_URL;
+use crate::op::host::ServiceSeen;
 
 /// The cluster as a plan needs it, and the hosts that are left out.
 pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Known) -> (ClusterConfig, Vec<String>) {
@@ -113,13 +113,13 @@ mod tests {
 
     use super::{first_cause, known as hosts};
     use crate::base::id::RunId;
-    use crate::call::host::{HostAnswer, ServiceSeen, Setting, SettingFrom};
-    use crate::call::{CallError, Fault, Look, Observation};
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::inventory::Entry;
     use crate::cluster::member::{Id, Member};
     use crate::cluster::observed::{MemberSeen, Observed, Remembered};
     use crate::condition::peers::NO_URL;
+    use crate::op::host::{HostAnswer, ServiceSeen, Setting, SettingFrom};
+    use crate::op::{CallError, Fault, Look, Observation};
     use crate::plan::build::{Refusal, Request};
     use crate::plan::observations::Known;
     use crate::runbook::types::Runbook;

@@ -8,11 +8,11 @@ use ports::unit_line;
 pub use ports::{NAME, ports_in, runs_another};
 
 use super::hosts::host_of;
-use crate::call::host::ServiceSeen;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{Observed, Remembered};
+use crate::op::host::ServiceSeen;
 
 /// The settings with the URLs of a member. Others find it there.
 const ADVERTISED: [&str; 2] = ["initial-advertise-peer-urls", "advertise-client-urls"];
@@ -168,10 +168,10 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::call::host::{Setting, SettingFrom};
     use crate::cluster::inventory::Entry;
     use crate::cluster::member::Id;
     use crate::cluster::observed::MemberSeen;
+    use crate::op::host::{Setting, SettingFrom};
 
     /// A running etcd with these settings: name, peer URL, client URL.
     pub(super) fn etcd(name: &str, peer: &str, client: &str) -> ServiceSeen {

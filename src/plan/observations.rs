@@ -2,10 +2,10 @@
 
 use std::cell::RefCell;
 
-use crate::call::host::ServiceSeen;
-use crate::call::{Answer, CallError, CopySeen, Fault, LibraryOp, Look, Observation};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
+use crate::op::host::ServiceSeen;
+use crate::op::{Answer, CallError, CopySeen, Fault, LibraryOp, Look, Observation};
 use crate::snapshot::Shelf;
 
 #[derive(Debug, Default)]

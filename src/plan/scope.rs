@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use crate::base::expr::Seen;
 use crate::base::id::RunId;
-use crate::call::CallError;
 use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Remembered};
 use crate::cluster::version::Version;
+use crate::op::CallError;
 use crate::runbook::scope::entity;
 use crate::runbook::types::ParameterType;
 use crate::snapshot::{Shelf, StoredBackup};

@@ -27,8 +27,8 @@ pub use up::{Options, Up, UpKind, up};
 
 use crate::base::duration::Span;
 use crate::base::files::FileError;
-use crate::call::CallError;
 use crate::cluster::version::Version;
+use crate::op::CallError;
 
 /// The playground's errors, with the command to type.
 #[derive(Debug, thiserror::Error)]

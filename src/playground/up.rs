@@ -15,8 +15,8 @@ use super::{PlaygroundError, certificates, log};
 use crate::base::clock::now;
 use crate::base::counted::counted;
 use crate::base::duration::Span;
-use crate::call::{Call, HostOp, To, Unwatched};
 use crate::cluster::observed::Observed;
+use crate::op::{Call, HostOp, To, Unwatched};
 use crate::transport::Transport;
 
 /// The default number of members of `up`.

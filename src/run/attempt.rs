@@ -14,9 +14,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::action::{Action, Named, Site, Undone, deferred, registry};
-use crate::call::host::Tag;
-use crate::call::{Call, CallError, FIND_OUT, Observation, To};
 use crate::event::{CallEnd, EventKind};
+use crate::op::host::Tag;
+use crate::op::{Call, CallError, FIND_OUT, Observation, To};
 use crate::plan::types::{PlannedCall, PlannedStep};
 
 use self::doubt::is_change_on_host;

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use futures_util::StreamExt;
 
 use crate::base::duration::Span;
-use crate::call::host::{HostOp, Life};
-use crate::call::{Call, CallError, Fault, Reply, Watch};
 use crate::event::{CallEnd, EventKind, Operator, Outcome, RunOutcome};
+use crate::op::host::{HostOp, Life};
+use crate::op::{Call, CallError, Fault, Reply, Watch};
 use crate::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::transport::Transport;
 

@@ -8,9 +8,9 @@ use futures_util::future::join_all;
 
 use crate::base::duration::Span;
 use crate::base::id::RunId;
-use crate::call::host::{HostAnswer, HostOp, Life, Marker};
-use crate::call::{Call, CallError, Fault, Reply, To, Unwatched};
 use crate::event::Operator;
+use crate::op::host::{HostAnswer, HostOp, Life, Marker};
+use crate::op::{Call, CallError, Fault, Reply, To, Unwatched};
 use crate::plan::types::Plan;
 use crate::transport::{SUSPICIOUS, Transport};
 

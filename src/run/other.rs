@@ -8,9 +8,9 @@ use super::store::{Store, Stored};
 use super::{left, operator};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
-use crate::call::Reply;
-use crate::call::host::{HostAnswer, HostOp, Marker};
 use crate::event::RunOutcome;
+use crate::op::Reply;
+use crate::op::host::{HostAnswer, HostOp, Marker};
 use crate::transport::Transport;
 
 /// How far another run is, by its record.

@@ -7,12 +7,12 @@ use futures_util::future::{Either, LocalBoxFuture, join_all, select};
 use futures_util::stream::FuturesUnordered;
 
 use crate::base::duration::Span;
-use crate::call::host::HostOp;
-use crate::call::look::HOST_LOOK_BOUND;
-use crate::call::{CallError, Fault, Look, Observation};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::look::{self, Depth, together::together};
+use crate::op::host::HostOp;
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{CallError, Fault, Look, Observation};
 use crate::plan::build::{Built, Refusal, Request, build, looks_ahead};
 use crate::plan::drift;
 use crate::plan::observations::Known;

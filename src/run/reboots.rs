@@ -7,11 +7,11 @@ use jiff::SignedDuration;
 use super::interrupt::Interrupt;
 use super::recorder::Recorder;
 use crate::action::{Action as _, host_reboot::HostReboot};
-use crate::call::host::BOOT_ID;
-use crate::call::look::HOST_LOOK_BOUND;
-use crate::call::{Look, Observation};
 use crate::event::EventKind;
 use crate::look;
+use crate::op::host::BOOT_ID;
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{Look, Observation};
 
 const PAUSE: Duration = Duration::from_secs(1);
 

@@ -1,7 +1,7 @@
 //! Reads records that the scripts of several service kinds write.
 
 use crate::base::frame::Frame;
-use crate::call::host::ServiceSeen;
+use crate::op::host::ServiceSeen;
 
 /// Clock ticks per second in /proc, on every Linux that etcd runs on.
 const TICKS: u64 = 100;

@@ -11,10 +11,10 @@ mod systemd;
 
 use crate::base::frame::Frame;
 use crate::base::quote::quote;
-use crate::call::host::{HostOp, ServiceSeen};
 use crate::cluster::host::{Host, ServiceKind};
 use crate::config::ConfigSeen;
 use crate::config::overriding::Target;
+use crate::op::host::{HostOp, ServiceSeen};
 
 pub use facts::titled;
 pub use files::Files;

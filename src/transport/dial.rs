@@ -28,10 +28,10 @@ use super::lock;
 use super::stream::{Sniffed, Socket, Stream, inner_tls};
 use super::tls::{self, Protocol, Tls};
 use crate::base::duration::in_seconds;
-use crate::call::Fault;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::Route;
 use crate::cluster::inventory::address::{Address, parse_url};
+use crate::op::Fault;
 
 /// A connection attempt ends after this time, whatever the call's limit is: TCP has then sent four packets.
 const ATTEMPT_BOUND: Duration = Duration::from_secs(8);

@@ -22,10 +22,10 @@ use self::link::Link;
 use self::stream_timeout::StallDetector;
 use super::dial::{Dialer, timeout_error};
 use super::lock;
-use crate::call::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 pub use crate::cluster::host::Credentials;
 use crate::cluster::inventory::address::Address;
 use crate::cluster::member::Id;
+use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 
 /// The key of the linearizable read: etcdctl reads the same one, so the permissions that it needs are known.
 const PROBE_KEY: &str = "health";

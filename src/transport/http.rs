@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 use super::causes;
 use super::dial::{DialError, Dialer, SharedNotes, target_of, timeout_error, with_notes};
 use super::tls::Protocol;
-use crate::call::{CallError, Fault, HttpAnswer, HttpRequest};
 use crate::cluster::inventory::address::Address;
+use crate::op::{CallError, Fault, HttpAnswer, HttpRequest};
 
 /// Longer answers are cut off, in bytes.
 pub(super) const LONGEST_BODY: usize = 64 * 1024;

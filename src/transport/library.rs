@@ -40,8 +40,8 @@ use crate::base::clock;
 use crate::base::draft::{self, Draft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
-use crate::call::{CallError, Fault, LibraryAnswer, LibraryOp, Watch};
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
+use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp, Watch};
 use crate::snapshot::manifest::SCHEMA;
 use crate::snapshot::{Compared, How, Inspected, Manifest, READER, Source, StoredBackup, Verified};
 

@@ -20,7 +20,7 @@ use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::call::{Call, CallError, Reply, Watch};
+use crate::op::{Call, CallError, Reply, Watch};
 
 /// A boxed future, so that `Transport` can be used as a trait object.
 pub type Answer<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;

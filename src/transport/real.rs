@@ -17,9 +17,9 @@ use super::tls::{Tls, TlsError};
 use super::{Answer, Transport};
 use crate::base::clock;
 use crate::base::secret::{Secret, in_command, keep};
-use crate::call::host::RunOutput;
-use crate::call::{Call, CallError, Fault, HostAnswer, HostOp, HttpAnswer, HttpRequest, Reply, Tag, To, Watch};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
+use crate::op::host::RunOutput;
+use crate::op::{Call, CallError, Fault, HostAnswer, HostOp, HttpAnswer, HttpRequest, Reply, Tag, To, Watch};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
 const BACKSTOP: Duration = Duration::from_secs(2);

@@ -10,12 +10,12 @@ use rustls::pki_types::CertificateDer;
 use super::dial::Dialer;
 use super::host::Hosts;
 use crate::base::hash::sha256_hex;
-use crate::call::host::{
+use crate::cluster::certificate::{Authority, Certificate, Terms, all, is_issued_by, pem};
+use crate::op::host::{
     AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issue, Issuer, Renewal, Renewed, ServiceSeen,
     ShownSeen, StatSeen, certificate_mismatch,
 };
-use crate::call::{CallError, Fault, HostAnswer, HostOp, Tag, Watch};
-use crate::cluster::certificate::{Authority, Certificate, Terms, all, is_issued_by, pem};
+use crate::op::{CallError, Fault, HostAnswer, HostOp, Tag, Watch};
 
 /// New connections must get the new certificates within this time.
 const PROOF: Duration = Duration::from_secs(10);

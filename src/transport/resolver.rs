@@ -7,8 +7,8 @@ use tokio::net::{TcpStream, UnixStream};
 
 use super::renewal::HostAccess;
 use super::stream::Socket;
-use crate::call::{CallError, Fault};
 use crate::cluster::discover::wire::{answered, question};
+use crate::op::{CallError, Fault};
 
 const SETTINGS: &str = "/etc/resolv.conf";
 const PORT: u16 = 53;

@@ -1,8 +1,8 @@
 //! Removes secrets from the answers of hosts, etcd and commands, before anything is shown, recorded or copied. No other module does.
 
 use crate::base::secret::hide;
-use crate::call::host::{DetachedState, HostAnswer};
-use crate::call::{CallError, Reply, Watch};
+use crate::op::host::{DetachedState, HostAnswer};
+use crate::op::{CallError, Reply, Watch};
 
 /// Only messages are changed; files, settings and data are passed on as they are.
 pub(super) fn answer(answer: &mut Result<Reply, CallError>) {
@@ -43,9 +43,9 @@ mod tests {
 
     use super::*;
     use crate::base::secret::{Secret, keep};
-    use crate::call::Fault;
-    use crate::call::host::{LogSeen, RunOutput};
-    use crate::call::http::HttpAnswer;
+    use crate::op::Fault;
+    use crate::op::host::{LogSeen, RunOutput};
+    use crate::op::http::HttpAnswer;
 
     #[derive(Default)]
     struct Lines(Mutex<Vec<String>>);

@@ -9,10 +9,10 @@ use rustls::{AlertDescription, CertificateError, ClientConfig, RootCertStore};
 
 use super::dial::DialError;
 use crate::base::clock;
-use crate::call::Fault;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::TlsFiles;
 use crate::cluster::tls;
+use crate::op::Fault;
 
 /// The certificate files cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -6,11 +6,11 @@ use super::Ui;
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::text;
-use crate::call::CallError;
-use crate::call::copy::{CopySeen, Part};
 use crate::cluster::host::ClusterConfig;
 use crate::look::recovery::{Choice, Choices, Found};
 use crate::look::verdict::{Quorum, Verdict};
+use crate::op::CallError;
+use crate::op::copy::{CopySeen, Part};
 
 fn state(copy: &CopySeen) -> &'static str {
     if !copy.there {

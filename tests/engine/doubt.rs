@@ -2,8 +2,8 @@
 
 use super::meanwhile::{At, told};
 use super::*;
-use etcdops::call::HostOp;
 use etcdops::event::{CallEnd, Outcome};
+use etcdops::op::HostOp;
 
 /// The plan of a runbook that is written out here.
 fn trial(world: &World, steps: &str) -> Plan {

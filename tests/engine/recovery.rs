@@ -1,9 +1,9 @@
 //! Recoveries from a backup and from a survivor, from the plan to the end.
 
 use super::*;
-use etcdops::call::host::Restore;
-use etcdops::call::{HostAnswer, Reply};
 use etcdops::cluster::member::Id;
+use etcdops::op::host::Restore;
+use etcdops::op::{HostAnswer, Reply};
 use etcdops::plan::types::PlannedStep;
 use etcdops::run::left;
 

@@ -3,7 +3,7 @@
 use super::meanwhile::{At, is_done, told};
 use super::*;
 use etcdops::action::Named;
-use etcdops::call::{CallError, EtcdAnswer, EtcdOp, Fault, Reply};
+use etcdops::op::{CallError, EtcdAnswer, EtcdOp, Fault, Reply};
 
 /// Here the joiner receives the database.
 const RECEIVES: At = At::Waits("new/join/joined/start");

@@ -1,8 +1,8 @@
 //! The members' content is compared at one revision, also while clients write.
 
 use etcdops::base::duration::Span;
-use etcdops::call::{Look, Observation, StoreSeen};
 use etcdops::look::see;
+use etcdops::op::{Look, Observation, StoreSeen};
 
 use super::{all_healthy, cluster_of, transport, until};
 use crate::support::etcd::{Etcds, USUAL};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use etcdops::base::duration::Span;
-use etcdops::call::{Call, EtcdAnswer, EtcdOp, HttpRequest, Look, Observation, Reply, To, Unwatched};
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::look::{Depth, observe_with_evidence, see};
+use etcdops::op::{Call, EtcdAnswer, EtcdOp, HttpRequest, Look, Observation, Reply, To, Unwatched};
 use etcdops::transport::Transport;
 
 use super::{all_healthy, cluster_of, transport, until};

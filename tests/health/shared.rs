@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcdops::call::{EtcdOp, HttpRequest, Unwatched};
+use etcdops::op::{EtcdOp, HttpRequest, Unwatched};
 use etcdops::transport::dial::Dialer;
 use etcdops::transport::etcd::Etcd;
 

@@ -191,7 +191,7 @@ fn a_slow_change_outlives_the_caller() {
     let (world, _) = World::of(V3535, 3).build();
     world.slow_changes(Some(Duration::from_secs(5)));
     world.inject(1, When::Before, Mishap::Killed);
-    let tag = etcdops::call::Tag { run: "2026-11-20-1304-k3f9".parse().unwrap(), key: "stop.1".to_owned() };
+    let tag = etcdops::op::Tag { run: "2026-11-20-1304-k3f9".parse().unwrap(), key: "stop.1".to_owned() };
     let call = Call {
         to: To::Host { host: "etcd-3".to_owned(), op: STOP, tag: Some(tag.clone()) },
         timeout: Span::seconds(30),

@@ -2,9 +2,9 @@
 
 use std::pin::Pin;
 
-use etcdops::call::{Look, Observation, Watch};
 use etcdops::cluster::observed::Standing;
 use etcdops::look::{self, Depth};
+use etcdops::op::{Look, Observation, Watch};
 use etcdops::transport::Answer;
 
 use super::*;

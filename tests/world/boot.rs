@@ -6,9 +6,9 @@ use super::data::{Applied, Change, DataCopy, Entry};
 use super::shared::Shared;
 use super::state::{FileEntry, Process, State};
 use etcdops::base::hash::Sha256;
-use etcdops::call::host::Setting;
 use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::version::Version;
+use etcdops::op::host::Setting;
 
 /// Why etcd does not start: exit status and last words.
 pub(super) type Refusal = (i32, String);

@@ -7,9 +7,9 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 
 use super::World;
 use super::state::{SimHost, State, time_at};
-use etcdops::call::Fault;
-use etcdops::call::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Issuer, Making, Renewal, ShownSeen};
 use etcdops::cluster::certificate::{Authority, Certificate, Terms, all, pem};
+use etcdops::op::Fault;
+use etcdops::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Issuer, Making, Renewal, ShownSeen};
 
 /// etcd's own certificate, for clients and for peers.
 const OWN: &str = "/etc/etcd/server.crt";

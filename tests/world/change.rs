@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::hostops::no_freeze;
 use super::state::{FileEntry, Later, State};
-use etcdops::call::Fault;
-use etcdops::call::host::{HostAnswer, HostOp, Marker, override_conflict};
+use etcdops::op::Fault;
+use etcdops::op::host::{HostAnswer, HostOp, Marker, override_conflict};
 
 /// The time in which a host reboots.
 const BOOT: u64 = 40_000;

@@ -2,8 +2,8 @@
 
 use super::data::{Change, Entry};
 use super::state::State;
-use etcdops::call::copy::{CopySeen, Part, SetAsideData};
 use etcdops::cluster::member::Id;
+use etcdops::op::copy::{CopySeen, Part, SetAsideData};
 
 impl State {
     /// Each kind once, as in the database.

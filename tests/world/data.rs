@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 use std::sync::OnceLock;
 
-use etcdops::call::etcd::MemberList;
 use etcdops::cluster::inventory::address::address;
 use etcdops::cluster::member::Member;
 use etcdops::cluster::version::Version;
+use etcdops::op::etcd::MemberList;
 
 use super::shared::Shared;
 

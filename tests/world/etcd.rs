@@ -7,10 +7,10 @@ use super::data::{Change, Snapshot};
 use super::machine::refused;
 use super::state::State;
 use etcdops::base::hash::sha256_hex;
-use etcdops::call::etcd::{COMPACTED, StatusAnswer};
-use etcdops::call::{CallError, EtcdAnswer, EtcdOp, Fault};
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
+use etcdops::op::etcd::{COMPACTED, StatusAnswer};
+use etcdops::op::{CallError, EtcdAnswer, EtcdOp, Fault};
 
 /// Bytes of a small database.
 pub(super) const DB_SIZE: u64 = 20_480;

@@ -8,8 +8,8 @@ use super::trace::{describe, place};
 use super::upgrade::programs;
 use super::{World, milliseconds};
 use etcdops::base::id::RunId;
-use etcdops::call::host::{DetachedState, HostAnswer, Marker, RunOutput};
-use etcdops::call::{Call, CallError, Fault, LibraryOp, Reply, To};
+use etcdops::op::host::{DetachedState, HostAnswer, Marker, RunOutput};
+use etcdops::op::{Call, CallError, Fault, LibraryOp, Reply, To};
 
 /// Before or after the change has had its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use super::World;
 use super::fault::{Mishap, When};
 use super::state::State;
 use super::trace::{describe, place};
-use etcdops::call::Call;
+use etcdops::op::Call;
 
 /// The next fault, and the changes at which it has struck. The same change on the same host counts once.
 #[derive(Clone, Debug, Default)]

@@ -3,11 +3,11 @@
 use super::certificates::find_authority;
 use super::machine::refused;
 use super::state::{Job, Later, State};
-use etcdops::call::host::{
+use etcdops::op::host::{
     CertificatesSeen, ClockSeen, Command, DetachedState, HostAnswer, HostOp, LeftoversSeen, PeerProof, PeerSeen,
     RunOutput,
 };
-use etcdops::call::{CallError, Fault, Tag};
+use etcdops::op::{CallError, Fault, Tag};
 
 impl State {
     /// One look or change on a host. A change with a tag leaves its end behind, and is not begun a second time under it.

@@ -4,8 +4,8 @@ use super::World;
 use super::data::Change;
 use super::machine::refused;
 use super::state::State;
-use etcdops::call::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
-use etcdops::call::{CallError, EtcdOp, Fault, LibraryAnswer};
+use etcdops::op::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
+use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer};
 
 impl State {
     /// The keys of a backup that the member does not have.

@@ -3,10 +3,10 @@
 use super::disk::Trouble;
 use super::machine::refused;
 use super::state::{FileEntry, State};
-use etcdops::call::library::{Fetch, Salvage, Take};
-use etcdops::call::{CallError, EtcdOp, Fault, LibraryAnswer, LibraryOp};
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
+use etcdops::op::library::{Fetch, Salvage, Take};
+use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer, LibraryOp};
 use etcdops::snapshot::off_site::SentTo;
 use etcdops::snapshot::wal::Position;
 use etcdops::snapshot::{Content, Forced, Form, How, Manifest, Proof, Shelf, Source, StoredBackup, Verified, manifest};

@@ -1,8 +1,8 @@
 //! Power, network, and how a host's shell answers when it cannot.
 
 use super::state::State;
-use etcdops::call::host::DetachedState;
-use etcdops::call::{CallError, Fault};
+use etcdops::op::host::DetachedState;
+use etcdops::op::{CallError, Fault};
 
 impl State {
     pub(super) fn power_off(&mut self, host: usize) {

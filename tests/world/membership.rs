@@ -3,10 +3,10 @@
 use super::boot::id_of;
 use super::data::Change;
 use super::state::{BEGIN, State};
-use etcdops::call::EtcdAnswer;
 use etcdops::cluster::inventory::address::address;
 use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::model::needed;
+use etcdops::op::EtcdAnswer;
 
 /// The time that a peer must have been connected to count as healthy, in milliseconds (etcd's `HealthInterval`).
 const HEALTH_INTERVAL: u64 = 5_000;

@@ -44,7 +44,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use etcdops::call::{Call, To, Watch};
+use etcdops::op::{Call, To, Watch};
 use etcdops::transport::{Answer, Transport};
 
 pub use build::Builder;

@@ -3,8 +3,8 @@
 use super::disk::Trouble;
 use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
-use etcdops::call::Fault;
-use etcdops::call::host::{HostOp, OldDataSeen};
+use etcdops::op::Fault;
+use etcdops::op::host::{HostOp, OldDataSeen};
 
 /// Bytes of what is packed of a data directory.
 const PACKED: u64 = 21 << 20;

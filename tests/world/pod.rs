@@ -3,11 +3,11 @@
 use super::build::{DATA_DIR, client_url, founders, peer_url};
 use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
-use etcdops::call::host::ServiceSeen;
-use etcdops::call::library::LocalTool;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::version::Version;
 use etcdops::config::{ConfigKind, ConfigSeen};
+use etcdops::op::host::ServiceSeen;
+use etcdops::op::library::LocalTool;
 use etcdops::service::static_pod::{self, Folder};
 
 const FOLDER: &str = "/etc/kubernetes/manifests";

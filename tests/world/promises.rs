@@ -1,6 +1,6 @@
 //! Events that must never happen in this world, and conditions that must hold after a run.
 
-use etcdops::call::host::Command;
+use etcdops::op::host::Command;
 
 use super::World;
 use super::build::DATA_DIR;

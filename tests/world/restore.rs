@@ -6,9 +6,9 @@ use super::disk::{STATE_ROOT, Trouble};
 use super::library::forced_ids;
 use super::state::{FileEntry, State};
 use etcdops::base::hash::sha256_hex;
-use etcdops::call::Fault;
-use etcdops::call::host::Restore;
 use etcdops::cluster::member::Member;
+use etcdops::op::Fault;
+use etcdops::op::host::Restore;
 
 impl State {
     pub(super) fn restore(&mut self, host: usize, restore: &Restore) -> Result<(), Trouble> {

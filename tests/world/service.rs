@@ -8,13 +8,13 @@ use super::etcd::DB_SIZE;
 use super::state::{FileEntry, Process, SimHost, State, time_at};
 use super::upgrade::PROGRAM_SIZE;
 use etcdops::base::clock::rfc3339;
-use etcdops::call::host::{LogSeen, ServiceSeen};
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::version::Version;
 use etcdops::config::next_start::{Folder, Ground};
 use etcdops::config::overriding::{Target, draft};
 use etcdops::config::reader::{self, Sources};
 use etcdops::config::{self, ConfigKind, ConfigSeen, ConfigText, Setting};
+use etcdops::op::host::{LogSeen, ServiceSeen};
 
 /// Debug logging fills in so many milliseconds all that is searched of a log.
 const FLOOD: u64 = 1_000_000;

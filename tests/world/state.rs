@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use etcdops::call::host::{CertificateSeen, DetachedState, Marker, Setting};
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::Member;
 use etcdops::cluster::version::Version;
+use etcdops::op::host::{CertificateSeen, DetachedState, Marker, Setting};
 use etcdops::snapshot::StoredBackup;
 use etcdops::snapshot::off_site::Sent;
 
@@ -230,7 +230,7 @@ pub(super) struct FileEntry {
 pub(super) struct Job {
     pub(super) state: DetachedState,
     pub(super) began: u64,
-    pub(super) op: Option<Box<etcdops::call::host::HostOp>>,
+    pub(super) op: Option<Box<etcdops::op::host::HostOp>>,
 }
 
 impl FileEntry {

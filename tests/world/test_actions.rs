@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::World;
 use super::state::{Later, State, time_at};
-use etcdops::call::host::CertificateSeen;
+use etcdops::op::host::CertificateSeen;
 
 impl State {
     fn leading_host(&self) -> Option<usize> {
@@ -289,14 +289,14 @@ impl World {
         let mut state = self.state();
         let endpoints: Vec<String> = state.hosts.iter().map(|host| format!("http://{}:2379", host.name)).collect();
         let taken = endpoints.iter().any(|endpoint| {
-            let take = etcdops::call::library::Take {
+            let take = etcdops::op::library::Take {
                 name: name.to_owned(),
                 endpoint: endpoint.clone(),
                 host: None,
                 run: None,
                 step: None,
             };
-            state.library(&etcdops::call::LibraryOp::Take(take)).is_ok()
+            state.library(&etcdops::op::LibraryOp::Take(take)).is_ok()
         });
         assert!(taken, "no member gives a snapshot");
     }
@@ -337,7 +337,7 @@ impl World {
         self.touch(host, |state, place| {
             let copied = state.cold_copy(place, super::build::DATA_DIR, &path);
             let sha256 = state.hosts[place].stat(&path).sha256.unwrap_or_default();
-            let fetch = etcdops::call::library::Fetch {
+            let fetch = etcdops::op::library::Fetch {
                 name: name.to_owned(),
                 host: host.to_owned(),
                 path: path.clone(),
@@ -351,8 +351,8 @@ impl World {
                 run: None,
                 step: None,
             };
-            let fetched = state.library(&etcdops::call::LibraryOp::Fetch(fetch));
-            let verify = etcdops::call::LibraryOp::Verify { name: name.to_owned(), boot: false, run: None };
+            let fetched = state.library(&etcdops::op::LibraryOp::Fetch(fetch));
+            let verify = etcdops::op::LibraryOp::Verify { name: name.to_owned(), boot: false, run: None };
             let verified = state.library(&verify);
             assert!(copied.is_ok() && fetched.is_ok() && verified.is_ok(), "{copied:?} {fetched:?}");
         });

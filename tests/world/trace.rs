@@ -2,8 +2,8 @@
 
 use super::etcd;
 use super::state::State;
-use etcdops::call::host::HostAnswer;
-use etcdops::call::{Call, CallError, EtcdOp, Reply, To};
+use etcdops::op::host::HostAnswer;
+use etcdops::op::{Call, CallError, EtcdOp, Reply, To};
 
 impl State {
     pub(super) fn note_call(&mut self, call: &Call, reply: &Result<Reply, CallError>) {

@@ -7,11 +7,11 @@ use super::data::Change;
 use super::state::State;
 use etcdops::action::etcd_upgrade::OFTEN;
 use etcdops::base::hash::sha256_hex;
-use etcdops::call::Fault;
-use etcdops::call::host::RunOutput;
 use etcdops::cluster::host::Install;
 use etcdops::cluster::upgrade::Wanted;
 use etcdops::cluster::version::Version;
+use etcdops::op::Fault;
+use etcdops::op::host::RunOutput;
 
 /// The folder of the bastion with a folder of programs for each version.
 pub const PROGRAMS: &str = "/srv/etcd";

@@ -2,9 +2,9 @@
 
 use super::machine::refused;
 use super::state::State;
-use etcdops::call::{CallError, Fault, HttpAnswer, HttpRequest};
 use etcdops::cluster::version::Version;
 use etcdops::config::quota;
+use etcdops::op::{CallError, Fault, HttpAnswer, HttpRequest};
 
 /// The levels of capnslog.
 const LEVELS: [&str; 7] = ["CRITICAL", "ERROR", "WARNING", "NOTICE", "INFO", "DEBUG", "TRACE"];

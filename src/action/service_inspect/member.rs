@@ -2,8 +2,8 @@
 
 use crate::action::etcd_configure::only_loopback;
 use crate::action::{Site, membership};
-use crate::call::host::ServiceSeen;
 use crate::config::called::{AdvertisedUrl, FOR_PEERS};
+use crate::op::host::ServiceSeen;
 
 /// The member's name in the unit, or else the host's name.
 pub(in crate::action) fn name(service: &ServiceSeen, site: &Site<'_>) -> String {

@@ -1,9 +1,9 @@
 use super::*;
 use crate::action::Undone;
 use crate::action::membership::tests::site_of;
-use crate::call::host::{HostAnswer, LogSeen, Setting, SettingFrom};
 use crate::cluster::host::Host;
 use crate::config;
+use crate::op::host::{HostAnswer, LogSeen, Setting, SettingFrom};
 
 fn set((key, value): &(&str, &str)) -> (String, Setting) {
     let setting = Setting { value: (*value).to_owned(), from: SettingFrom::Process };

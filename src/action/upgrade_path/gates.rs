@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::call::CopySeen;
-use crate::call::host::ServiceSeen;
 use crate::cluster::member::Id;
 use crate::cluster::upgrade::Wanted;
 use crate::cluster::version::Version;
 use crate::config::next_start::{self, Around, Ground, Outcome, Trouble};
 use crate::config::writer::{self, Edit};
 use crate::config::{ConfigSeen, renamed};
+use crate::op::CopySeen;
+use crate::op::host::ServiceSeen;
 
 const V3_4: Version = Version::new(3, 4, 0);
 const V3_5: Version = Version::new(3, 5, 0);

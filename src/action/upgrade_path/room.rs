@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::base::quote::quote;
-use crate::call::host::ServiceSeen;
 use crate::cluster::upgrade::Wanted;
 use crate::cluster::version::Version;
+use crate::op::host::ServiceSeen;
 
 /// etcd keeps the next file of its log ready, and makes it again at a start.
 const LOG_FILE: u64 = 64 << 20;

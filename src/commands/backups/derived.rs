@@ -5,9 +5,9 @@ use std::path::Path;
 use super::add::own_name;
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::safe_name;
-use crate::call::library::{Damaged, Salvage};
-use crate::call::{LibraryAnswer, LibraryOp};
 use crate::commands::{Exit, Failure};
+use crate::op::library::{Damaged, Salvage};
+use crate::op::{LibraryAnswer, LibraryOp};
 use crate::snapshot::Source;
 use crate::ui::backups_view;
 

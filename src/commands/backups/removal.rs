@@ -4,9 +4,9 @@ use jiff::Timestamp;
 
 use super::{BackupCommands, no_such_backup};
 use crate::base::clock::rfc3339;
-use crate::call::LibraryOp;
 use crate::commands::confirm::{confirm, confirm_yes_no};
 use crate::commands::{Exit, Failure};
+use crate::op::LibraryOp;
 use crate::run::consent::{Question, QuestionKind};
 use crate::snapshot::{Manifest, Shelf, StoredBackup, retention};
 use crate::ui::{backups_view, text};

@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::BackupCommands;
-use crate::call::{CallError, Fault, LibraryOp};
 use crate::commands::{Exit, Failure, signals};
+use crate::op::{CallError, Fault, LibraryOp};
 use crate::snapshot::StoredBackup;
 use crate::ui::{backups_view, text};
 

@@ -5,13 +5,13 @@ use super::{RenewArgs, key_location, read};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::{replace, write_public};
-use crate::call::host::{AuthorityKey, AuthoritySeen, Issue};
-use crate::call::{HostAnswer, HostOp, Reply, Unwatched};
 use crate::cluster::certificate::Certificate;
 use crate::commands::calls::on_host;
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::settings::Settings;
 use crate::commands::{Context, Exit, Failure};
+use crate::op::host::{AuthorityKey, AuthoritySeen, Issue};
+use crate::op::{HostAnswer, HostOp, Reply, Unwatched};
 use crate::transport::Transport;
 
 const BOUND: Span = Span::seconds(60);

@@ -13,8 +13,6 @@ use super::{backups, peers};
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::files::read_private_secret;
-use crate::call::host::ServiceSeen;
-use crate::call::{CallError, Look};
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::cluster::tls;
@@ -22,6 +20,8 @@ use crate::commands::settings::{PasswordSource, Settings};
 use crate::commands::{Context, Exit, Failure, find_unit};
 use crate::condition::next_start::around;
 use crate::look::{self, Depth};
+use crate::op::host::ServiceSeen;
+use crate::op::{CallError, Look};
 use crate::plan::misplaced::{self, Homes, Misplaced};
 use crate::transport::Transport;
 
@@ -230,9 +230,9 @@ fn check_data_dir(host: &Host, seen: &ServiceSeen) -> Finding {
 mod tests {
     use super::*;
     use crate::base::clock;
-    use crate::call::host::{RunOutput, Setting, SettingFrom};
-    use crate::call::{Call, Fault, HostAnswer, HostOp, Reply, To};
     use crate::cluster::inventory::Entry;
+    use crate::op::host::{RunOutput, Setting, SettingFrom};
+    use crate::op::{Call, Fault, HostAnswer, HostOp, Reply, To};
     use crate::transport::Answer;
     use std::collections::BTreeMap;
     use std::pin::Pin;
@@ -242,7 +242,7 @@ mod tests {
     struct Stage(BTreeMap<&'static str, Result<ServiceSeen, CallError>>);
 
     impl Transport for Stage {
-        fn perform<'a>(&'a self, call: &'a Call, _watch: &'a dyn crate::call::Watch) -> Answer<'a> {
+        fn perform<'a>(&'a self, call: &'a Call, _watch: &'a dyn crate::op::Watch) -> Answer<'a> {
             let reply = match &call.to {
                 To::Host { op: HostOp::Run { .. }, .. } => Ok(Reply::Host(HostAnswer::Ran(RunOutput {
                     code: 0,

@@ -1,11 +1,11 @@
 //! Whether the inventory knows every member's host, and every host's peer URL: what it lacks, as lines to paste.
 
 use super::findings::{Finding, Verdict, finding};
-use crate::call::host::ServiceSeen;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
+use crate::op::host::ServiceSeen;
 
 /// `services`: the units of the hosts, in their order, as far as they answered.
 pub(super) fn missing_lines(

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use crate::call::CallError;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
 use crate::commands::Context;
 use crate::commands::settings::Settings;
 use crate::look;
 use crate::look::verdict::{Problem, Severity};
+use crate::op::CallError;
 use crate::snapshot::Shelf;
 use crate::snapshot::off_site::Sent;
 use crate::transport::library;

@@ -5,13 +5,13 @@ use std::path::Path;
 use super::draft::Draft;
 use super::{InitArgs, Secrets, hosts};
 use crate::base::files::{create_private_dir, safe_name, write_private};
-use crate::call::host::{HostAnswer, HostOp, ServiceSeen};
-use crate::call::look::HOST_LOOK_BOUND;
-use crate::call::{Look, Observation};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::{Context, Exit, Failure, folders};
 use crate::look::see;
+use crate::op::host::{HostAnswer, HostOp, ServiceSeen};
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{Look, Observation};
 use crate::transport::real::RealTransport;
 
 /// The most that is read of a file; a certificate is smaller.

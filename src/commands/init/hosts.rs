@@ -8,15 +8,15 @@ use jiff::Timestamp;
 
 use super::draft::{Draft, Line};
 use super::{Secrets, refused};
-use crate::call::host::ServiceSeen;
-use crate::call::look::HOST_LOOK_BOUND;
-use crate::call::{CallError, Fault, Look};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{host_name, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::commands::{Failure, find_unit};
 use crate::look::see;
+use crate::op::host::ServiceSeen;
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{CallError, Fault, Look};
 use crate::plan::misplaced::{ports_in, runs_another};
 
 /// The host of a member, or one for a later member.

@@ -4,8 +4,8 @@ use super::super::remembered::known_id;
 use super::super::{Context, Failure};
 use super::{make_backup, shelf_of};
 use crate::base::files::safe_name;
-use crate::call::LibraryOp;
 use crate::cluster::host::ClusterConfig;
+use crate::op::LibraryOp;
 use crate::transport::Transport;
 
 /// Extracts the database if the wanted backup, or the newest, is a data directory. Returns the backup to restore; `None`: the wanted one can be

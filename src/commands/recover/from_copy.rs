@@ -12,10 +12,10 @@ use super::super::{Context, Exit, Failure};
 use super::cold::extract_if_needed;
 use super::survivor_then_restore::{restore_hosts, take_backup};
 use super::{RecoverArgs, shelf_of};
-use crate::call::copy::CopySeen;
 use crate::cluster::host::ClusterConfig;
 use crate::condition::newest::Copies;
 use crate::look::recovery;
+use crate::op::copy::CopySeen;
 
 /// Two runs, each with a plan of its own. If it is interrupted in between, the operator has the command for the rest.
 pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Result<Exit, Failure> {

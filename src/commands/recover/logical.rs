@@ -7,7 +7,7 @@ use super::super::settings::Settings;
 use super::super::{Context, Failure};
 use super::make_backup;
 use crate::base::files::safe_name;
-use crate::call::LibraryOp;
+use crate::op::LibraryOp;
 use crate::snapshot::Shelf;
 use crate::transport::library::Library;
 use crate::transport::real::RealTransport;

@@ -9,7 +9,7 @@ use super::super::remembered::known_id;
 use super::super::settings::Settings;
 use super::super::{Context, Exit, Failure};
 use super::{ADDING, shelf_of};
-use crate::call::{LibraryAnswer, LibraryOp};
+use crate::op::{LibraryAnswer, LibraryOp};
 use crate::snapshot::off_site::newest_first;
 use crate::snapshot::{Shelf, StoredBackup};
 use crate::transport::Transport;

@@ -8,12 +8,12 @@ use super::super::remembered::last_record;
 use super::super::{Context, Exit, Failure};
 use super::{Parameters, RecoverArgs, bump_parameters, parameter, shelf_of};
 use crate::base::quote::join;
-use crate::call::host::ServiceSeen;
-use crate::call::library::LocalTool;
 use crate::cluster::host::Host;
 use crate::condition::restorable::why_not_restorable;
 use crate::look::next_start::ask as ask_for_units;
 use crate::look::recovery;
+use crate::op::host::ServiceSeen;
+use crate::op::library::LocalTool;
 use crate::plan::build::CALL_BOUND;
 
 /// What the first run has done.

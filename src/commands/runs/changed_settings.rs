@@ -2,13 +2,13 @@
 
 use crate::base::diff;
 use crate::base::quote::{join, quote};
-use crate::call::host::{HostAnswer, HostOp, StatSeen};
-use crate::call::{Reply, Unwatched};
 use crate::commands::Context;
 use crate::commands::calls::on_host;
 use crate::config::ConfigSeen;
 use crate::config::manifest::runs_etcd;
 use crate::look::next_start;
+use crate::op::host::{HostAnswer, HostOp, StatSeen};
+use crate::op::{Reply, Unwatched};
 use crate::plan::build::CALL_BOUND;
 use crate::run::left;
 use crate::run::store::Stored;

@@ -4,10 +4,10 @@ use futures_util::future::join_all;
 
 use super::abandon::clear_markers;
 use crate::base::id::RunId;
-use crate::call::host::Marker;
 use crate::cluster::host::ClusterConfig;
 use crate::commands::confirm::confirm;
 use crate::commands::{Context, Exit, Failure};
+use crate::op::host::Marker;
 use crate::run::consent::{Question, QuestionKind};
 use crate::run::lock;
 use crate::transport::Transport;

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::action::membership::tests::site_of;
-use crate::call::LibraryAnswer;
-use crate::call::host::HostAnswer;
+use crate::op::LibraryAnswer;
+use crate::op::host::HostAnswer;
 
 fn has(free: u64, device: Option<&str>) -> Observation {
     Observation::Host(HostAnswer::Disk(DiskSeen { free, total: 1 << 40, device: device.map(str::to_owned) }))

@@ -6,13 +6,13 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::action::Site;
-use crate::call::host::{Command, HostAnswer, HostOp};
-use crate::call::http::HttpRequest;
-use crate::call::{CallError, Fault, Look, Observation};
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::condition::{Condition, Verdict, refuse};
+use crate::op::host::{Command, HostAnswer, HostOp};
+use crate::op::http::HttpRequest;
+use crate::op::{CallError, Fault, Look, Observation};
 
 /// Seconds that one attempt from another host may take.
 const PATIENCE: &str = "4";

@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::{Site, observation};
 use crate::base::quote::quote;
-use crate::call::copy::{CopySeen, discount_blank};
-use crate::call::host::{HostAnswer, HostOp};
-use crate::call::{Look, Observation};
 use crate::cluster::member::Member;
 use crate::cluster::model;
+use crate::op::copy::{CopySeen, discount_blank};
+use crate::op::host::{HostAnswer, HostOp};
+use crate::op::{Look, Observation};
 
 pub use dead::Dead;
 pub use ranking::{Absent, Copies, GONE_HINT, UNIT_HINT, could_elect, peer_urls_gone, several};
@@ -203,7 +203,7 @@ fn advice_for_unread(open: &[&Absent], copies: &Copies<'_>) -> String {
 
 /// Why a copy cannot be the survivor.
 fn unfit(host: &str, copy: &CopySeen) -> String {
-    use crate::call::copy::Part;
+    use crate::op::copy::Part;
     if copy.began_again {
         return format!("etcd on {host} began again without its data, and has no key (is its disk mounted?)");
     }

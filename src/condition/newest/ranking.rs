@@ -1,11 +1,11 @@
 //! Compares the copies of a cluster's data: which is the newest, which could still form a quorum, and which are missing.
 
 use crate::base::quote::{join, quote};
-use crate::call::CallError;
-use crate::call::copy::CopySeen;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::model;
+use crate::op::CallError;
+use crate::op::copy::CopySeen;
 
 /// The copy on each host, or the reason why it was not read.
 #[derive(Clone, Debug, Default)]

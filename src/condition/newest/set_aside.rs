@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 
 use super::Copies;
-use crate::call::copy::{CopySeen, SetAsideData};
 use crate::cluster::member::Id;
 use crate::cluster::model;
+use crate::op::copy::{CopySeen, SetAsideData};
 
 impl<'a> Copies<'a> {
     /// Data directories of this cluster that were moved aside, each with its host, if moving them back restores a quorum together with the

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{copies, copy_on, could_elect, peer_urls_gone, several, unfit, without_blank};
 use crate::action::Site;
-use crate::call::{Look, Observation};
 use crate::cluster::model;
 use crate::condition::{Condition, Verdict, refuse};
+use crate::op::{Look, Observation};
 
 /// Enough intact voters on these hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

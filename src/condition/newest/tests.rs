@@ -6,12 +6,12 @@ mod dead;
 use super::{Copies, Dead, Newest, Startable};
 use crate::action::Site;
 use crate::action::membership::tests::{observed, site_of, three};
-use crate::call::copy::{CopySeen, Part, SetAsideData};
-use crate::call::host::{HostAnswer, RunOutput};
-use crate::call::{CallError, Fault, HttpAnswer, Look, Observation};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::condition::{Condition, Unmet, Verdict};
+use crate::op::copy::{CopySeen, Part, SetAsideData};
+use crate::op::host::{HostAnswer, RunOutput};
+use crate::op::{CallError, Fault, HttpAnswer, Look, Observation};
 
 /// The copy of member `number` of five.
 fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> CopySeen {

@@ -1,8 +1,8 @@
 //! The entries that a member, a backup or a copy has, and whether they surely include all of another one.
 
-use crate::call::host::OldCopy;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::op::host::OldCopy;
 use crate::snapshot::Manifest;
 use crate::snapshot::wal::Position;
 

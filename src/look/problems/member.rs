@@ -6,10 +6,10 @@ use super::names::{host_or_name, name};
 use super::whole::has_no_names;
 use super::{RECOVER, lag, losses, moved, no_quorum, separate, warning};
 use crate::action::explain::{Explanation, explain};
-use crate::call::{CallError, Fault};
 use crate::cluster::observed::{CauseKind, MemberSeen, Role};
 use crate::look::Evidence;
 use crate::look::verdict::{Circumstances, Problem, Quorum, Severity, Verdict, answers_without_leader};
+use crate::op::{CallError, Fault};
 
 pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> {
     let entries = lag(evidence, seen)?;

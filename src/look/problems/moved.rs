@@ -1,12 +1,12 @@
 //! Members that run and look for each other at addresses that their hosts no longer have.
 
 use super::{critical, host_or_name};
-use crate::call::host::ServiceSeen;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{Cause, CauseKind, MemberSeen};
 use crate::look::Evidence;
 use crate::look::verdict::{Problem, Quorum, answers_without_leader, voters};
+use crate::op::host::ServiceSeen;
 
 /// `None`: enough members are at the expected addresses, or too few run to decide.
 pub(super) fn problem(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quorum) -> Option<Problem> {

@@ -6,11 +6,11 @@ use super::ways::{dead_flags, list};
 use super::{Choice, Way};
 use crate::base::counted::counted;
 use crate::base::quote::quote;
-use crate::call::copy::CopySeen;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::condition::newest::{Copies, peer_urls_gone};
 use crate::condition::old_copies::put_back_command;
+use crate::op::copy::CopySeen;
 
 /// One copy, restored on all hosts: its database, and its log if that is intact. Offered if the members cannot find each other, or if that
 /// database has more than the copies with which etcd could start.

@@ -4,10 +4,10 @@ use super::copies::{put_back, restored};
 use super::ways::list;
 use super::{BackupFound, Choice, Choices, Found, Way};
 use crate::base::quote::join;
-use crate::call::copy::CopySeen;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Standing;
 use crate::look::record::Record;
+use crate::op::copy::CopySeen;
 
 /// The size of the loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

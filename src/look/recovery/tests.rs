@@ -6,11 +6,11 @@ mod copies;
 use jiff::{SignedDuration, Timestamp};
 
 use super::*;
-use crate::call::Fault;
-use crate::call::copy::Part;
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, Member};
 use crate::look::sample::{assert_contains, member};
+use crate::op::Fault;
+use crate::op::copy::Part;
 use crate::snapshot::manifest::tests::sample;
 
 fn cluster() -> ClusterConfig {

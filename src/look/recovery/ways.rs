@@ -4,13 +4,13 @@ use super::loss::{Loss, in_words, no_data_found, without_a_copy};
 use super::{BackupFound, Choice, Way};
 use crate::base::counted::counted;
 use crate::base::quote::quote;
-use crate::call::Fault;
-use crate::call::copy::CopySeen;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model;
 use crate::condition::newest::{Absent, Copies, could_elect, peer_urls_gone, several};
 use crate::condition::unmanaged_voters::UnmanagedVoters;
+use crate::op::Fault;
+use crate::op::copy::CopySeen;
 
 /// `etcd-1, etcd-2 and etcd-3`.
 pub(super) fn list(hosts: &[&str]) -> String {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::call::etcd::StatusAnswer;
-use crate::call::{Fault, HttpAnswer};
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Standing};
 use crate::cluster::version::Version;
 use crate::look::alarms::Alarm;
 use crate::look::answers::EndpointAnswers;
+use crate::op::etcd::StatusAnswer;
+use crate::op::{Fault, HttpAnswer};
 
 use super::{is_mute, is_not_ready, peer_lives};
 
@@ -105,7 +105,7 @@ fn check_read(row: &mut MemberSeen, endpoint: &EndpointAnswers) {
 
 /// etcd answers, but refuses the credentials: its health comes from requests that need none.
 fn fill_without_login(row: &mut MemberSeen, endpoint: &EndpointAnswers) {
-    row.cause = endpoint.status_error().map(crate::call::CallError::cause);
+    row.cause = endpoint.status_error().map(crate::op::CallError::cause);
     row.version = version_over_http(endpoint);
     row.standing = if endpoint.proves_quorum() { Standing::Healthy } else { Standing::Unhealthy };
 }

@@ -1,7 +1,6 @@
 //! Turns everything that was collected into evidence.
 
 use super::{Reports, belongs, is_mute, is_not_ready, label, leader};
-use crate::call::{EtcdAnswer, Fault, HttpAnswer};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
@@ -9,6 +8,7 @@ use crate::look::Evidence;
 use crate::look::answers::{Answers, EndpointAnswers};
 use crate::look::separate;
 use crate::look::views::{View, views};
+use crate::op::{EtcdAnswer, Fault, HttpAnswer};
 
 pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
     let Answers { endpoints, services } = answers;

@@ -1,7 +1,7 @@
 use super::*;
-use crate::call::{CallError, EtcdAnswer};
 use crate::look::answers::Answers;
 use crate::look::sample::assert_contains;
+use crate::op::{CallError, EtcdAnswer};
 
 /// A member that reports its status and follows a leader, with this answer to a read.
 fn standing(read: Option<Result<EtcdAnswer, CallError>>) -> (Standing, Option<String>) {

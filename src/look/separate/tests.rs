@@ -1,10 +1,10 @@
 use super::*;
-use crate::call::etcd::StatusAnswer;
 use crate::cluster::host::Host;
 use crate::look::answers::{Answers, Counted};
 use crate::look::rows::evidence;
 use crate::look::sample::{self, assert_contains};
 use crate::look::verdict::{Circumstances, Health, Severity, Verdict, verdict};
+use crate::op::etcd::StatusAnswer;
 
 fn url(host: u64) -> String {
     format!("http://etcd-{host}:2379")
@@ -41,7 +41,7 @@ fn answering(host: u64, (cluster_id, id): (u64, u64), members: &[Member], keys: 
     EndpointAnswers {
         status: Some(Ok((status, 1.0))),
         members: Some(Ok((Id(cluster_id), members.to_vec().into()))),
-        read: Some(Ok(crate::call::EtcdAnswer::Read { cluster_id: Id(cluster_id), revision: keys + 1 })),
+        read: Some(Ok(crate::op::EtcdAnswer::Read { cluster_id: Id(cluster_id), revision: keys + 1 })),
         keys: Some(Counted { keys, revision: keys + 1 }),
         ..EndpointAnswers::new(&url(host), true, None)
     }

@@ -1,10 +1,10 @@
 //! The destination of each question.
 
 use super::Survey;
-use crate::call::{EtcdOp, HostOp, HttpRequest, To};
 use crate::cluster::host::Host;
 use crate::cluster::member::Member;
 use crate::look::answers::Question;
+use crate::op::{EtcdOp, HostOp, HttpRequest, To};
 
 impl<'a> Survey<'a> {
     pub(super) fn destination(&self, endpoint: usize, question: Question) -> Option<To> {

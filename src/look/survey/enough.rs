@@ -1,11 +1,11 @@
 //! Decides which answers are still worth waiting for.
 
 use super::Survey;
-use crate::call::Fault;
 use crate::cluster::member::Id;
 use crate::cluster::version::Version;
 use crate::look::answers::{EndpointAnswers, Question};
 use crate::look::{Depth, rows};
+use crate::op::Fault;
 
 impl Survey<'_> {
     /// Whether the quorum is proved and only endpoints without any answer are outstanding.

@@ -2,8 +2,6 @@
 
 use super::Survey;
 use super::destination::own_urls;
-use crate::call::etcd::StatusAnswer;
-use crate::call::{CallError, Fault};
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 use crate::cluster::version::Version;
@@ -11,6 +9,8 @@ use crate::config::quota::DEFAULT;
 use crate::look::Depth;
 use crate::look::answers::{EndpointAnswers, Question};
 use crate::look::separate::have_same_ids;
+use crate::op::etcd::StatusAnswer;
+use crate::op::{CallError, Fault};
 
 /// Above this size in bytes, one member is asked for the quota, if its status does not report it.
 const ASK_QUOTA_ABOVE: u64 = 1 << 20;

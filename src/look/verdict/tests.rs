@@ -1,9 +1,9 @@
 use super::*;
-use crate::call::host::{ServiceSeen, Setting, SettingFrom};
-use crate::call::{CallError, Fault};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, Observed, OwnList};
 use crate::look::sample::assert_contains;
+use crate::op::host::{ServiceSeen, Setting, SettingFrom};
+use crate::op::{CallError, Fault};
 
 mod causes;
 mod writes;

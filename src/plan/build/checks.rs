@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 
 use crate::action::{Named, Risk};
 use crate::base::quote::quote;
-use crate::call::copy::CopySeen;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::member::Id;
 use crate::condition::Unmet;
@@ -13,6 +12,7 @@ use crate::condition::newest::copy_on;
 use crate::condition::next_start::{NEXT_START, prepares};
 use crate::condition::registry::condition;
 use crate::config::next_start::uses_certificates;
+use crate::op::copy::CopySeen;
 use crate::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::service;
 

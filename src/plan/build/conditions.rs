@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use crate::action::Named;
 use crate::action::messages;
-use crate::call::{Look, Observation};
 use crate::condition::Unmet;
 use crate::condition::registry::{condition, host_fields, is_acceptable};
+use crate::op::{Look, Observation};
 use crate::plan::bind::Scope;
 use crate::plan::types::Checked;
 use crate::runbook::types::Keyed;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::{ADVERTISED, Homes, Misplaced};
-use crate::call::host::ServiceSeen;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::Standing;
 use crate::config::next_start::LISTENERS;
+use crate::op::host::ServiceSeen;
 
 /// The placeholder for a unit whose name is not known yet, in a line to correct.
 pub const NAME: &str = "NAME";

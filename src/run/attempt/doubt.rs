@@ -5,9 +5,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{Attempt, LONGEST_PAUSE, SHORTEST_PAUSE, Turn, later};
-use crate::call::host::{DetachedState, HostAnswer, HostOp};
-use crate::call::{Call, CallError, Fault, Look, Observation, To};
 use crate::event::CallEnd;
+use crate::op::host::{DetachedState, HostAnswer, HostOp};
+use crate::op::{Call, CallError, Fault, Look, Observation, To};
 use crate::run::driver::Halt;
 
 impl Attempt<'_, '_, '_> {

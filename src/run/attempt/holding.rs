@@ -9,9 +9,9 @@ use super::patience::Patience;
 use crate::action::deferred::{self, Slot};
 use crate::action::{Named, SAYS, Site};
 use crate::base::duration::Span;
-use crate::call::{Look, Observation};
 use crate::condition::{Condition, Unmet, registry};
 use crate::event::CallEnd;
+use crate::op::{Look, Observation};
 use crate::run::driver::Halt;
 use crate::run::state::field;
 

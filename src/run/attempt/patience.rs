@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use super::holding::{Conditions, Refusal};
 use super::{Attempt, later};
 use crate::base::duration::Span;
-use crate::call::{Look, Observation};
 use crate::condition::Progress;
+use crate::op::{Look, Observation};
 
 /// A crashed etcd counts as ended only after this time, in which systemd may restart it.
 const GRACE: Duration = Duration::from_secs(15);

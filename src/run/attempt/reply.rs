@@ -3,9 +3,9 @@
 use std::sync::PoisonError;
 
 use super::Attempt;
-use crate::call::host::{HostAnswer, HostOp};
-use crate::call::{Call, CallError, Fault, Reply, To, Watch};
 use crate::event::EventKind;
+use crate::op::host::{HostAnswer, HostOp};
+use crate::op::{Call, CallError, Fault, Reply, To, Watch};
 
 impl Watch for Attempt<'_, '_, '_> {
     fn bytes(&self, done: u64, total: Option<u64>) {

@@ -6,9 +6,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use jiff::{SignedDuration, Timestamp};
 
 use super::Driver;
-use crate::call::host::HostOp;
-use crate::call::{Call, Look, Observation, To};
 use crate::look::{self, together::together};
+use crate::op::host::HostOp;
+use crate::op::{Call, Look, Observation, To};
 use crate::run::lock::Lost;
 
 /// An observation of a unit is reused for this time. A look takes half as long, so a new one would hardly be fresher.

@@ -4,10 +4,10 @@ use futures_util::future::join_all;
 
 use super::{Driver, Halt};
 use crate::action::Undone;
-use crate::call::host::HostAnswer;
-use crate::call::{Look, Observation};
 use crate::event::EventKind;
 use crate::look::{self, together::together};
+use crate::op::host::HostAnswer;
+use crate::op::{Look, Observation};
 use crate::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
 use crate::run::attempt;
 use crate::run::state::{State, doubtful_holds, doubtful_services};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::super::override_target;
 use crate::base::quote::{join, quote};
-use crate::call::host::{HostOp, ServiceSeen};
 use crate::cluster::host::Host;
 use crate::config::overriding::draft;
 use crate::config::variable_of;
+use crate::op::host::{HostOp, ServiceSeen};
 
 /// One command on each line; `None`: the operation does not concern the unit.
 pub(super) fn commands(host: &Host, fence: &str, op: &HostOp, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {

@@ -7,9 +7,9 @@ use reqwest::Client;
 use reqwest::redirect::Policy;
 
 use super::{ATTEMPT_BOUND, DIRECT_BOUND, DialError, Dialer, SharedNotes, forward_through_ssh, resolve};
-use crate::call::Fault;
 use crate::cluster::host::Route;
 use crate::cluster::inventory::address::Address;
+use crate::op::Fault;
 use crate::transport::tls::{Protocol, no_tls};
 
 impl Dialer {

@@ -11,8 +11,8 @@ use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
 
 use super::{DialError, Dialer, SharedNotes, target_of};
-use crate::call::Fault;
 use crate::cluster::inventory::address::Address;
+use crate::op::Fault;
 use crate::transport::lock;
 use crate::transport::stream::{Socket, inner_tls};
 use crate::transport::tls::explain;

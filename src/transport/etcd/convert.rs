@@ -3,10 +3,10 @@
 use etcd_client::{GetResponse, HashKvResponse, MemberListResponse, ResponseHeader, StatusResponse};
 
 use crate::base::printable::one_line;
-use crate::call::EtcdAnswer;
-use crate::call::etcd::StatusAnswer;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
+use crate::op::EtcdAnswer;
+use crate::op::etcd::StatusAnswer;
 use crate::transport::dial::{SharedNotes, with_notes};
 
 /// A count or size that etcd sends signed and that is never negative.

@@ -6,8 +6,8 @@ use etcd_client::Error;
 use tonic::{Code, Status};
 
 use super::link::Link;
-use crate::call::etcd::COMPACTED;
-use crate::call::{CallError, EtcdAnswer, EtcdOp, Fault};
+use crate::op::etcd::COMPACTED;
+use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault};
 use crate::transport::causes;
 use crate::transport::dial::{DialError, SharedNotes, Stage, with_notes};
 

@@ -4,8 +4,8 @@ use etcd_client::{Compare, CompareOp, Error, GetOptions, GetResponse, KeyValue, 
 
 use super::convert::{header, signed, unsigned};
 use crate::base::secret::Secret;
-use crate::call::keys::{KeySeen, KeyWrite};
-use crate::call::{EtcdAnswer, EtcdOp};
+use crate::op::keys::{KeySeen, KeyWrite};
+use crate::op::{EtcdAnswer, EtcdOp};
 
 /// The longest answer, in bytes: far more than etcd's largest value.
 const LONGEST: usize = 32 << 20;

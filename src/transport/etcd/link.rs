@@ -16,8 +16,8 @@ use tower_service::Service;
 
 use super::Credentials;
 use super::errors;
-use crate::call::{CallError, Fault};
 use crate::cluster::inventory::address::Address;
+use crate::op::{CallError, Fault};
 use crate::transport::dial::{DialError, Dialer, SharedNotes, target_of};
 use crate::transport::lock;
 use crate::transport::stream::Stream;

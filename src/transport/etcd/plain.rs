@@ -11,7 +11,7 @@ use tower_service::Service;
 use url::Position;
 
 use super::Etcd;
-use crate::call::{CallError, HttpAnswer, HttpRequest};
+use crate::op::{CallError, HttpAnswer, HttpRequest};
 use crate::transport::dial::{target_of, timeout_error};
 use crate::transport::http::LONGEST_BODY;
 

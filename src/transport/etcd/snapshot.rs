@@ -9,7 +9,7 @@ use super::convert::header;
 use super::errors;
 use super::link::Link;
 use crate::base::hash::{Sha256, hex};
-use crate::call::{CallError, EtcdAnswer, Fault, Watch};
+use crate::op::{CallError, EtcdAnswer, Fault, Watch};
 
 /// Length of the digest that ends each snapshot.
 const TRAILER: usize = 32;

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::base::duration::in_seconds;
-use crate::call::{Fault, Watch};
+use crate::op::{Fault, Watch};
 use crate::transport::dial::{DialError, SharedNotes, timeout_error};
 
 /// Notices incoming data, and passes the progress on.
@@ -64,8 +64,8 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::call::{EtcdOp, Unwatched};
     use crate::cluster::host::{Route, TlsFiles};
+    use crate::op::{EtcdOp, Unwatched};
     use crate::transport::dial::Dialer;
     use crate::transport::etcd::Etcd;
     use crate::transport::tls::Tls;

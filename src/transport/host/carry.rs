@@ -12,7 +12,7 @@ use super::script::{COPY, FILE};
 use super::shell::Feed;
 use super::wire::{Flow, Portion};
 use crate::base::hash::Sha256Writer;
-use crate::call::{CallError, Fault};
+use crate::op::{CallError, Fault};
 
 /// How many portions one side may be ahead of the other.
 const AHEAD: usize = 16;

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use super::Values;
 use super::frame::Frame;
-use crate::call::host::{CertificateSeen, CertificatesSeen, ServiceSeen, Setting};
 use crate::cluster::certificate::Certificate;
+use crate::op::host::{CertificateSeen, CertificatesSeen, ServiceSeen, Setting};
 use crate::service::titled;
 
 /// Settings that name a file of certificates: the flag, and the key in etcd's own config file.
@@ -112,7 +112,7 @@ fn relevant_validity(text: &str, authorities: bool, now: Timestamp) -> Option<(T
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::call::host::SettingFrom;
+    use crate::op::host::SettingFrom;
 
     fn certificate(years: std::ops::Range<i32>) -> String {
         let mut params = rcgen::CertificateParams::default();

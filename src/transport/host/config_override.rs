@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::Values;
 use super::frame::encode_base64;
-use crate::call::host::{ServiceSeen, override_conflict};
 use crate::cluster::host::Host;
 use crate::config::overriding::draft;
+use crate::op::host::{ServiceSeen, override_conflict};
 use crate::service::override_target;
 
 /// The shell variables of `op_override`.

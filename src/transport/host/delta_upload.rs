@@ -14,7 +14,7 @@ use super::Request;
 use super::op::Operation;
 use super::script::{ALIKE, FILE};
 use super::shell::Feed;
-use crate::call::CallError;
+use crate::op::CallError;
 
 /// The size of the compared blocks: small enough to find what a busy database has left unchanged, and large enough for a shell.
 const BLOCK: u64 = 64 * 1024;

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use super::Hosts;
 use crate::base::duration::Span;
-use crate::call::{CallError, Fault};
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::Address;
+use crate::op::{CallError, Fault};
 use crate::transport::dial::target_of;
 
 /// The time limit for opening a forward; the call that needs it has its own limit as well.

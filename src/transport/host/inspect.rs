@@ -9,10 +9,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::frame::Frame;
-use crate::call::host::ServiceSeen;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
 use crate::config::{self, ConfigSeen, Doubt};
+use crate::op::host::ServiceSeen;
 use crate::service::{self, titled};
 
 /// Reads the records of `inspect.sh`.

@@ -10,9 +10,9 @@ use super::shell::{Feed, Scripts};
 use crate::action::etcd_log_level::to_set;
 use crate::base::duration::Span;
 use crate::base::quote::quote;
-use crate::call::host::{ServiceSeen, Setting};
 use crate::cluster::version::Version;
 use crate::condition::log_level_reset::{known_by_key, tls_file};
+use crate::op::host::{ServiceSeen, Setting};
 use crate::service::manager;
 
 /// etcd's settings for the authority, the certificate and its key; those for peers begin with `peer-`.
@@ -98,8 +98,8 @@ fn tls_flags(settings: &BTreeMap<String, Setting>, of: &str, flags: [&str; 3]) -
 mod tests {
     use super::super::frame::decode_base64;
     use super::*;
-    use crate::call::host::SettingFrom;
     use crate::cluster::host::Host;
+    use crate::op::host::SettingFrom;
 
     const ALONE: (Span, Span) = (Span::seconds(0), Span::seconds(15));
 

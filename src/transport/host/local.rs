@@ -1,7 +1,7 @@
 //! The shell of this machine.
 
 use super::wire::Pipes;
-use crate::call::{CallError, Fault};
+use crate::op::{CallError, Fault};
 use crate::transport::process;
 
 /// Starts the command line with `sh` here.

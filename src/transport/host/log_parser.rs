@@ -5,8 +5,8 @@ use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
 
 use super::frame::Frame;
-use crate::call::host::LogSeen;
 use crate::cluster::host::ServiceKind;
+use crate::op::host::LogSeen;
 
 /// The newest lines are last. A line begins with its time in RFC 3339; a line without a time stays after the one before it.
 pub(super) fn seen(frame: &Frame) -> LogSeen {

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use super::op;
 use crate::base::quote::{join, quote};
-use crate::call::etcd::EtcdOp;
-use crate::call::host::{HostOp, ServiceSeen};
-use crate::call::http::HttpRequest;
-use crate::call::{Call, To};
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell, TlsFiles, cluster_word};
+use crate::op::etcd::EtcdOp;
+use crate::op::host::{HostOp, ServiceSeen};
+use crate::op::http::HttpRequest;
+use crate::op::{Call, To};
 use crate::service;
 
 /// The call as shell commands, one per line. A line with `#` describes a step without a short command. `seen`: the service on the host,

@@ -38,9 +38,9 @@ use tokio::sync::{Mutex, Semaphore};
 
 use crate::base::frame;
 use crate::base::secret::Secret;
-use crate::call::host::{HostAnswer, HostOp, Tag};
-use crate::call::{CallError, Fault, Watch};
 use crate::cluster::host::{ClusterConfig, Host, Route, Shell};
+use crate::op::host::{HostAnswer, HostOp, Tag};
+use crate::op::{CallError, Fault, Watch};
 use crate::transport::dial::silent::Silent;
 use crate::transport::dial::target_of;
 use crate::transport::lock;

@@ -2,8 +2,8 @@
 
 use super::Request;
 use super::frame::Frame;
-use crate::call::CallError;
-use crate::call::host::{HostAnswer, HostOp, OldCopiesSeen, OldCopy, ServiceSeen};
+use crate::op::CallError;
+use crate::op::host::{HostAnswer, HostOp, OldCopiesSeen, OldCopy, ServiceSeen};
 
 /// Parses the records of the script.
 pub(super) fn seen(frame: &Frame) -> Result<OldCopiesSeen, String> {

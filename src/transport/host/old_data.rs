@@ -7,8 +7,8 @@ use super::op::{Folders, Operation, on_old_data};
 use super::script::{FILE, OLD_DATA};
 use super::shell::Feed;
 use super::{Request, Values};
-use crate::call::host::{HostAnswer, HostOp};
-use crate::call::{CallError, Fault};
+use crate::op::host::{HostAnswer, HostOp};
+use crate::op::{CallError, Fault};
 
 /// The time limit for removing an incomplete archive.
 const CLEARING: Duration = Duration::from_secs(10);

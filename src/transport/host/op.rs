@@ -10,8 +10,8 @@ mod service;
 use std::fmt::Display;
 
 use super::frame::Frame;
-use crate::call::host::{HostAnswer, HostOp};
 use crate::cluster::host::Host;
+use crate::op::host::{HostAnswer, HostOp};
 
 pub(super) use data::{Folders, on_old_data};
 pub(super) use record::{held_by, state};

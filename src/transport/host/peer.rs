@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 
 use super::Values;
-use crate::call::host::{HostOp, ServiceSeen};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::config::called::FOR_PEERS;
 use crate::config::next_start::{LISTENERS, excludes};
+use crate::op::host::{HostOp, ServiceSeen};
 
 /// Debian gives it to the host's own name.
 const OWN_NAME: &str = "127.0.1.1";

@@ -5,8 +5,8 @@ use super::frame::Frame;
 use super::programs::Programs;
 use super::{certificates, inspect, op};
 use crate::base::id::RunId;
-use crate::call::host::{Command, HostOp, Tag};
 use crate::cluster::host::{Host, ServiceKind};
+use crate::op::host::{Command, HostOp, Tag};
 
 /// Reads the output as if it were the answer to each operation.
 pub fn read_all(output: &[u8]) {

@@ -15,10 +15,10 @@ use super::shell::{Feed, Script, Scripts};
 use super::wire::{Exchange, ExchangeError, Flow, Sudo};
 use super::{Request, Values, certificates, config_override, inspect, lease, local, op, peer, ssh, sudo};
 use crate::base::clock;
-use crate::call::host::{ClockSeen, DetachedState, HostAnswer, HostOp, RunOutput, ServiceSeen, Tag};
-use crate::call::{CallError, Fault};
 use crate::cluster::host::Become;
 use crate::config::ConfigSeen;
+use crate::op::host::{ClockSeen, DetachedState, HostAnswer, HostOp, RunOutput, ServiceSeen, Tag};
+use crate::op::{CallError, Fault};
 use crate::service::manager;
 use crate::transport::lock;
 

@@ -24,8 +24,8 @@ use super::script::{COMMON, DETACHED};
 use crate::base::hash::sha256_hex;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
-use crate::call::host::{HostOp, Tag};
 use crate::cluster::host::{Host, cluster_word};
+use crate::op::host::{HostOp, Tag};
 use crate::service;
 
 /// The program that checks a data directory on its host; empty if it could not be built for this target.

@@ -23,7 +23,7 @@ use self::session_cache::{Availability, CachedSession, FRESH};
 use super::wire::Pipes;
 use crate::base::duration::in_seconds;
 use crate::base::quote;
-use crate::call::{CallError, Fault};
+use crate::op::{CallError, Fault};
 use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 

@@ -22,11 +22,11 @@ use std::time::Duration;
 
 use super::Hosts;
 use crate::base::duration::Span;
-use crate::call::host::{
+use crate::cluster::host::{Become, ClusterConfig, Freeze, Host, Service, ServiceKind, Shell};
+use crate::op::host::{
     Command, DetachedState, FileState, HostAnswer, HostOp, Marker, Restore, RunOutput, StatSeen, Tag,
 };
-use crate::call::{CallError, Fault, Unwatched};
-use crate::cluster::host::{Become, ClusterConfig, Freeze, Host, Service, ServiceKind, Shell};
+use crate::op::{CallError, Fault, Unwatched};
 
 /// Longer than any of this takes on a busy machine.
 const BOUND: Duration = Duration::from_mins(2);

@@ -17,7 +17,7 @@ use super::shell::{Feed, Script};
 use super::sudo;
 use crate::base::quote::{join, quote};
 use crate::base::secret::Secret;
-use crate::call::Watch;
+use crate::op::Watch;
 
 /// The longest reply of a script, in bytes.
 const LONGEST_ANSWER: usize = 64 * 1024 * 1024;

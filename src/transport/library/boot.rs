@@ -14,7 +14,7 @@ use client::{Hashed, Served};
 use tools::Tools;
 
 use super::{Library, unreadable};
-use crate::call::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, Watch};
 use crate::snapshot::hash_kv::hash_kv;
 use crate::snapshot::keys::Stored;
 use crate::snapshot::{Form, Proof, StoredBackup, file};

@@ -9,7 +9,7 @@ use super::{Library, Plain, on_disk, shelf};
 use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
-use crate::call::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, Watch};
 use crate::snapshot::manifest::Encrypted;
 use crate::snapshot::wal::Position;
 use crate::snapshot::{Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, Wanted};

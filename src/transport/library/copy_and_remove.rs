@@ -8,7 +8,7 @@ use super::check::damaged_error;
 use super::intake::copy_into;
 use super::{Library, on_disk, publish, refused, shelf, stored_sha256, unnamed_file};
 use crate::base::draft::{self, Draft};
-use crate::call::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, Watch};
 use crate::snapshot::StoredBackup;
 
 impl Library {

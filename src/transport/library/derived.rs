@@ -4,7 +4,7 @@ use std::fs::File;
 
 use super::{Library, SNAPSHOT, publish};
 use crate::base::draft::Draft;
-use crate::call::{CallError, Watch};
+use crate::op::{CallError, Watch};
 use crate::snapshot::{Extracted, Inspected, Manifest, StoredBackup};
 
 /// The new file, and the backup that it was made from.

@@ -11,7 +11,7 @@ use super::derived::Derived;
 use super::intake::copy_into;
 use super::take::check_written;
 use super::{Library, SNAPSHOT, unnamed_file, unreadable};
-use crate::call::{CallError, Watch};
+use crate::op::{CallError, Watch};
 use crate::snapshot::archive::{Entry, entries};
 use crate::snapshot::data_dir::DATABASE;
 use crate::snapshot::salvage::{DamagedCopy, salvage};

@@ -10,9 +10,9 @@ use super::take::{check_written, read};
 use super::{ARCHIVE, Library, disk_error, publish, unreadable};
 use crate::base::clock;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
-use crate::call::library::Fetch;
-use crate::call::{CallError, Fault, Watch};
 use crate::cluster::member::Id;
+use crate::op::library::Fetch;
+use crate::op::{CallError, Fault, Watch};
 use crate::snapshot::{How, Manifest, Source, Wanted};
 use crate::transport::host::Hosts;
 

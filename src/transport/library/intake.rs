@@ -15,8 +15,8 @@ use super::{ARCHIVE, Library, SNAPSHOT, STRIDE, disk_error, pack, publish, refus
 use crate::base::clock;
 use crate::base::files::{existing_folder, free_space};
 use crate::base::hash::{Sha256Writer, sha256_reader};
-use crate::call::library::Add;
-use crate::call::{CallError, Unwatched, Watch};
+use crate::op::library::Add;
+use crate::op::{CallError, Unwatched, Watch};
 use crate::snapshot::{How, Inspected, Manifest, Shelf, Source, StoredBackup, inspect_any};
 
 /// The unpacked file to add.

@@ -18,8 +18,8 @@ use super::{Library, refused, unreadable};
 use crate::base::clock;
 use crate::base::files::safe_name;
 use crate::base::id::RunId;
-use crate::call::keys::{KeySeen, KeysRestored};
-use crate::call::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
+use crate::op::keys::{KeySeen, KeysRestored};
+use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 use crate::snapshot::keys::Stored;
 use crate::transport::etcd::Etcd;
 

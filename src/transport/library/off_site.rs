@@ -14,8 +14,8 @@ use super::{Library, disk_error, on_disk, publish, shelf, stored_sha256, unreada
 use crate::base::draft::Draft;
 use crate::base::files::{create_private_dir, write_private};
 use crate::base::{clock, format};
-use crate::call::{CallError, Fault, Watch};
 use crate::cluster::host::OffSite;
+use crate::op::{CallError, Fault, Watch};
 use crate::snapshot::off_site::{Copies, Failed, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo, due};
 use crate::snapshot::{Manifest, StoredBackup};
 

@@ -9,8 +9,8 @@ use jiff::Timestamp;
 
 use super::STRIDE;
 use crate::base::hash::Sha256Writer;
-use crate::call::Watch;
-use crate::call::library::Add;
+use crate::op::Watch;
+use crate::op::library::Add;
 use crate::snapshot::archive::{BLOCK, head};
 use crate::snapshot::file::V2_FOLDER;
 

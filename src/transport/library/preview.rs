@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use crate::call::{Call, LibraryAnswer, LibraryOp, Reply, To, Watch};
+use crate::op::{Call, LibraryAnswer, LibraryOp, Reply, To, Watch};
 use crate::snapshot::StoredBackup;
 use crate::transport::{Answer, Transport};
 

@@ -2,7 +2,7 @@
 
 use super::derived::Derived;
 use super::{Library, SNAPSHOT, disk_error, refused, shelf, unnamed_file, unreadable};
-use crate::call::{CallError, Watch};
+use crate::op::{CallError, Watch};
 use crate::snapshot::keys::{Stored, rewrite};
 use crate::snapshot::{Extracted, StoredBackup, Wanted, inspect};
 

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use super::fetch::{PART, PART_BOUND};
 use super::{Library, SNAPSHOT, disk_error, hosts_missing, publish, refused, shelf, unnamed_file, unreadable};
-use crate::call::host::Command;
-use crate::call::library::{Damaged, Salvage};
-use crate::call::{CallError, Fault, HostAnswer, HostOp, Watch};
 use crate::cluster::member::Id;
+use crate::op::host::Command;
+use crate::op::library::{Damaged, Salvage};
+use crate::op::{CallError, Fault, HostAnswer, HostOp, Watch};
 use crate::snapshot::data_dir::DATABASE;
 use crate::snapshot::salvage::{DamagedCopy, SalvagedBackup, salvage};
 use crate::snapshot::source::FileSource;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::place;
 use crate::base::format;
-use crate::call::{CallError, Fault};
+use crate::op::{CallError, Fault};
 use crate::snapshot::off_site::newest_first;
 use crate::snapshot::{Manifest, Shelf, StoredBackup, manifest};
 

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::{Library, SNAPSHOT, disk_error, publish, unreadable};
-use crate::call::etcd::StatusAnswer;
-use crate::call::library::Take;
-use crate::call::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 use crate::cluster::member::Id;
+use crate::op::etcd::StatusAnswer;
+use crate::op::library::Take;
+use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 use crate::snapshot::{Damage, Form, How, Inspected, Manifest, Source, Wanted, blake3_of, inspect, inspect_archive};
 use crate::transport::etcd::Etcd;
 

@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use super::*;
 use crate::base::files::write_private;
 use crate::base::hash::{Sha256, hex};
-use crate::call::Unwatched;
-use crate::call::library::Add;
+use crate::op::Unwatched;
+use crate::op::library::Add;
 use crate::snapshot::manifest::tests::sample;
 
 fn library(folder: &Path) -> Library {

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use super::boot::tools::version_of;
 use super::unreadable;
 use crate::base::hash::sha256_reader;
-use crate::call::CallError;
-use crate::call::library::LocalTool;
+use crate::op::CallError;
+use crate::op::library::LocalTool;
 
 /// The program with this name in `folder`, or else on `$PATH`, if it runs and reports its version.
 pub(super) async fn find(name: &str, folder: Option<&Path>) -> Result<Option<LocalTool>, CallError> {

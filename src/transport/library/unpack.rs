@@ -14,7 +14,7 @@ use super::pack::Packer;
 use super::{STRIDE, unnamed_file};
 use crate::base::encryption::{NotDecrypted, PrivateKeys, decrypt};
 use crate::base::size::bytes;
-use crate::call::Watch;
+use crate::op::Watch;
 use crate::snapshot::archive;
 use crate::snapshot::packing::Packing;
 use crate::snapshot::source::FileSource;

@@ -1,9 +1,9 @@
 //! Makes certificates for an etcd that has none.
 
 use super::{HostAccess, sub_tag};
-use crate::call::host::Making;
-use crate::call::{CallError, HostAnswer, HostOp, Tag};
 use crate::cluster::certificate::{Authority, Terms, all};
+use crate::op::host::Making;
+use crate::op::{CallError, HostAnswer, HostOp, Tag};
 
 impl HostAccess<'_> {
     /// The certificate is written last: if it is there, the other files are, too.

@@ -1,7 +1,7 @@
 //! The addresses at which the dead are searched.
 
 use super::*;
-use crate::call::host::{Command, HostOp};
+use crate::op::host::{Command, HostOp};
 
 #[test]
 fn dead_hosts_are_tried_at_the_urls_of_their_members() {

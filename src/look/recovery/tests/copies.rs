@@ -1,8 +1,8 @@
 //! Ways that begin from data which etcd cannot start with as things are.
 
 use super::*;
-use crate::call::copy::SetAsideData;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::op::copy::SetAsideData;
 
 fn recommended(choices: &Choices) -> Option<(Way, &str, &str)> {
     let choice = &choices.all[choices.recommended?];

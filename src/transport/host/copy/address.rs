@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 
 use super::Request;
-use crate::call::CallError;
-use crate::call::copy::CopySeen;
-use crate::call::host::ServiceSeen;
 use crate::cluster::inventory::address::{Address, parse_url};
+use crate::op::CallError;
+use crate::op::copy::CopySeen;
+use crate::op::host::ServiceSeen;
 use crate::transport::host::op::Operation;
 use crate::transport::host::script::COPY;
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::{Folder, Request};
 use crate::base::quote::join;
-use crate::call::CallError;
+use crate::op::CallError;
 use crate::snapshot::judge::{Judged, Task};
 use crate::snapshot::wal::SegmentName;
 use crate::transport::host::op::Operation;

@@ -1,10 +1,10 @@
 //! Data of this member that was moved aside, by an earlier run or by a person, and from which etcd could start.
 
 use super::Request;
-use crate::call::CallError;
-use crate::call::copy::{CopySeen, Part, SetAsideData};
-use crate::call::host::ServiceSeen;
 use crate::cluster::inventory::address::parse_url;
+use crate::op::CallError;
+use crate::op::copy::{CopySeen, Part, SetAsideData};
+use crate::op::host::ServiceSeen;
 use crate::transport::host::frame::Frame;
 use crate::transport::host::op::Operation;
 use crate::transport::host::script::COPY;

@@ -2,7 +2,7 @@
 
 use super::verdict::{fill, refused_by_etcd};
 use super::*;
-use crate::call::copy::Part;
+use crate::op::copy::Part;
 use crate::snapshot::judge::Judged;
 use crate::snapshot::summary::Summary;
 use crate::snapshot::wal::{Change, HardState, Log};

@@ -1,7 +1,7 @@
 //! Reads a data directory in parts through ssh, if our reader cannot run on the host: a few pages of the database, and the log.
 
 use super::{Folder, Request};
-use crate::call::CallError;
+use crate::op::CallError;
 use crate::snapshot::judge::Judged;
 use crate::snapshot::ranges::Ranges;
 use crate::snapshot::summary::{self, Depth, Summary};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::Folder;
 use super::listing::Listing;
-use crate::call::copy::{CopySeen, Part};
 use crate::cluster::member::{Id, Member};
+use crate::op::copy::{CopySeen, Part};
 use crate::snapshot::judge::Judged;
 use crate::snapshot::summary::Summary;
 use crate::snapshot::voters::{Applied, Voters};

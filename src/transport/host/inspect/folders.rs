@@ -5,9 +5,9 @@ use std::net::IpAddr;
 
 use super::super::frame::Frame;
 use super::v2_log;
-use crate::call::host::{DiskSeen, ServiceSeen};
 use crate::cluster::host::Host;
 use crate::config::next_start::{Folder, Ground};
+use crate::op::host::{DiskSeen, ServiceSeen};
 use crate::service::titled;
 
 /// The path without trailing slashes: names next to it are derived from it.

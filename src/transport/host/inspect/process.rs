@@ -1,8 +1,8 @@
 //! The command line and environment of the running process.
 
 use super::super::frame::Frame;
-use crate::call::host::ServiceSeen;
 use crate::config::{ConfigSeen, running};
+use crate::op::host::ServiceSeen;
 use crate::service::Files;
 
 /// The settings in force: those of the running process, or else those of the unit. If the process cannot be read, that is reported, and

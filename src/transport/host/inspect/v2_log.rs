@@ -1,8 +1,8 @@
 //! Requests of the v2 API that are in the log after the last raft snapshot.
 
 use super::super::frame::Frame;
-use crate::call::host::ServiceSeen;
 use crate::cluster::version::Version;
+use crate::op::host::ServiceSeen;
 
 /// A request in the log.
 #[derive(Debug, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 
 use super::etcdctl_words;
 use crate::base::quote::{join, quote};
-use crate::call::LibraryOp;
 use crate::cluster::host::ClusterConfig;
+use crate::op::LibraryOp;
 
 pub(super) fn manual(cluster: &ClusterConfig, op: &LibraryOp) -> String {
     let folder = cluster.library().map_or_else(String::new, |path| path.display().to_string());

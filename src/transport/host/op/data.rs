@@ -4,8 +4,8 @@ use super::super::old_copies;
 use super::super::script::{COLD, FILE, INSPECT, OLD_COPIES, OLD_DATA, RESTORE};
 use super::Operation;
 use crate::base::quote::join;
-use crate::call::host::{HostAnswer, OldDataSeen, Restore};
 use crate::cluster::host::Host;
+use crate::op::host::{HostAnswer, OldDataSeen, Restore};
 use crate::service::manager;
 
 /// A data directory, and its log if that is elsewhere.

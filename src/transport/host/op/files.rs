@@ -4,8 +4,8 @@ use super::super::frame::Frame;
 use super::super::script::FILE;
 use super::Operation;
 use crate::base::quote::{join, quote};
-use crate::call::host::{DiskSeen, FileState, HostAnswer, Restore, StatSeen};
 use crate::cluster::host::Host;
+use crate::op::host::{DiskSeen, FileState, HostAnswer, Restore, StatSeen};
 use crate::service::static_pod;
 
 /// The mode and the owner that a file gets.

@@ -3,7 +3,7 @@
 use super::super::frame::Frame;
 use super::super::script::PEER;
 use super::Operation;
-use crate::call::host::{HostAnswer, PeerProof, PeerSeen};
+use crate::op::host::{HostAnswer, PeerProof, PeerSeen};
 
 pub(super) fn listen(port: u16, connections: Option<&u32>) -> Operation {
     Operation::new(&[PEER], "op_peer_listen").with("port", port).maybe("count", connections).read(seen)

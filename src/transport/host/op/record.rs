@@ -3,8 +3,8 @@
 use super::super::frame::Frame;
 use super::super::script::{DETACHED, RECORD};
 use super::Operation;
-use crate::call::host::{DetachedState, HostAnswer, Life, Marker, RunOutput};
 use crate::cluster::host::Host;
+use crate::op::host::{DetachedState, HostAnswer, Life, Marker, RunOutput};
 use crate::service::manager;
 
 pub(super) fn read_marker() -> Operation {

@@ -4,8 +4,8 @@ use super::super::script::{CERTIFICATES, RUN};
 use super::Operation;
 use crate::base::duration::Span;
 use crate::base::quote::join;
-use crate::call::host::{Command, HostAnswer, RunOutput};
 use crate::cluster::host::{Freeze, Host};
+use crate::op::host::{Command, HostAnswer, RunOutput};
 
 pub(super) fn run(command: &Command, become_root: bool, look: bool) -> Operation {
     let call = match command {

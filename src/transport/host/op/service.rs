@@ -7,8 +7,8 @@ use super::{Operation, record};
 use crate::action::etcd_upgrade::OFTEN;
 use crate::base::duration::Span;
 use crate::base::quote::{join, quote};
-use crate::call::host::{HostAnswer, LeftoversSeen};
 use crate::cluster::host::{Host, Install};
+use crate::op::host::{HostAnswer, LeftoversSeen};
 use crate::service::manager;
 
 /// etcd's default listen address for peers.

@@ -7,8 +7,8 @@ use super::super::op;
 use super::set;
 use crate::base::quote::quote;
 use crate::base::secret::{Source, in_command, known};
-use crate::call::host::{Command, HostOp};
 use crate::cluster::host::Host;
+use crate::op::host::{Command, HostOp};
 
 /// Names the file in which they wait for the script, which reads it once and deletes it. It is in memory if the host has systemd.
 macro_rules! secrets_file {
@@ -73,7 +73,7 @@ fn exported(secrets: &BTreeMap<String, String>) -> Result<String, String> {
 mod tests {
     use super::super::{Scripts, Values};
     use super::*;
-    use crate::call::Tag;
+    use crate::op::Tag;
 
     #[test]
     fn secrets_are_kept_in_memory_on_a_host_with_systemd() {

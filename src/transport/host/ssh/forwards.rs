@@ -10,7 +10,7 @@ use openssh::ForwardType;
 
 use super::Connection;
 use super::messages::chain;
-use crate::call::CallError;
+use crate::op::CallError;
 
 /// The sockets of one connection, by the host and port to which they lead. They end with the connection.
 pub(super) struct Forwards<S> {

@@ -1,6 +1,6 @@
 //! The messages of ssh: what they say, and what they mean.
 
-use crate::call::Fault;
+use crate::op::Fault;
 use crate::transport::causes;
 
 /// The error with all its causes, without repetitions.

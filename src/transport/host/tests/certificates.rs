@@ -1,7 +1,7 @@
 //! The certificates that etcd is set to use, read on the host.
 
 use super::*;
-use crate::call::host::CertificatesSeen;
+use crate::op::host::CertificatesSeen;
 
 /// A certificate for these years, behind its own key, as one file.
 fn pem(years: std::ops::Range<i32>) -> (String, String) {

@@ -7,7 +7,7 @@ use super::super::frame::Frame;
 use super::super::inspect;
 use super::*;
 use crate::base::hash::sha256_hex;
-use crate::call::host::ServiceSeen;
+use crate::op::host::ServiceSeen;
 
 /// The inspection of an etcd with these flags.
 async fn seen(world: &World, flags: &[String]) -> ServiceSeen {

@@ -11,8 +11,8 @@ use super::super::lease::values;
 use super::super::shell::Scripts;
 use super::*;
 use crate::base::quote::quote;
-use crate::call::host::{ServiceSeen, Setting, SettingFrom};
 use crate::cluster::version::Version;
+use crate::op::host::{ServiceSeen, Setting, SettingFrom};
 
 /// Writes programs that the host finds before its own.
 fn programs(world: &World, all: &[(&str, &str)]) {

@@ -1,7 +1,7 @@
 //! The parts of a log that are read, and those that are left out.
 
 use super::*;
-use crate::call::host::LogSeen;
+use crate::op::host::LogSeen;
 
 #[tokio::test]
 async fn a_truncated_log_reports_where_it_begins() {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::*;
-use crate::call::host::{OldCopiesSeen, OldCopy};
+use crate::op::host::{OldCopiesSeen, OldCopy};
 
 const RUN: &str = "2026-11-20-1304-k3f9";
 

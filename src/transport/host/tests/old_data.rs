@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::*;
 use crate::base::hash::sha256_hex;
-use crate::call::host::OldDataSeen;
+use crate::op::host::OldDataSeen;
 use crate::transport::process;
 
 /// A world with a stopped member and a separate log.

@@ -1,7 +1,7 @@
 //! Files on a host besides etcd's: the marker, the journal, the freeze, and leftovers.
 
 use super::*;
-use crate::call::host::DiskSeen;
+use crate::op::host::DiskSeen;
 
 #[tokio::test]
 async fn exactly_one_of_two_operators_gets_the_marker() {

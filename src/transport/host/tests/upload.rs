@@ -9,7 +9,7 @@ use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::*;
 use crate::base::hash::sha256_hex;
-use crate::call::Watch;
+use crate::op::Watch;
 
 fn put(local: &str, path: &str, sha256: &str) -> HostOp {
     HostOp::PutFile {

@@ -7,7 +7,7 @@ use std::path::Path;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWrite, AsyncWriteExt};
 
-use crate::call::Watch;
+use crate::op::Watch;
 
 /// The number of bytes that are read at a time.
 const PORTION: usize = 1 << 20;
@@ -46,7 +46,7 @@ mod tests {
     use tokio::io::duplex;
 
     use super::*;
-    use crate::call::Unwatched;
+    use crate::op::Unwatched;
 
     /// Records the reported progress.
     #[derive(Default)]

@@ -141,7 +141,7 @@ impl<'a> Started<'a> {
         }
         let what = format!("etcd {} ended at its start ({status})", self.tools.version);
         match Halt::said(&what, &log, &last_line(&log)) {
-            Halt::Failed(error) if self.tools.is_foreign() && error.fault != crate::call::Fault::DiskFull => {
+            Halt::Failed(error) if self.tools.is_foreign() && error.fault != crate::op::Fault::DiskFull => {
                 Halt::NotTried(format!("{}; another version wrote the data", error.message))
             }
             halt => halt,

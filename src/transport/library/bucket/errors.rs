@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use crate::call::Fault;
+use crate::op::Fault;
 use crate::transport::causes;
 use crate::transport::library::aws::Access;
 

@@ -10,9 +10,9 @@ use tokio::task::block_in_place;
 use super::list::{Difference, Draft};
 use super::live::Live;
 use super::{Library, Member, refused};
-use crate::call::etcd::COMPACTED;
-use crate::call::keys::{CompareKeys, KeySeen, KeysCompared};
-use crate::call::{CallError, LibraryAnswer, Watch};
+use crate::op::etcd::COMPACTED;
+use crate::op::keys::{CompareKeys, KeySeen, KeysCompared};
+use crate::op::{CallError, LibraryAnswer, Watch};
 use crate::snapshot::keys::{Keys, Mark, Stored, namespace_of};
 use crate::transport::etcd::Etcd;
 

@@ -12,8 +12,8 @@ use super::refused;
 use crate::base::files::{create_private_dir, sync_dir, write_cache};
 use crate::base::format;
 use crate::base::hash::Blake3Writer;
-use crate::call::CallError;
-use crate::call::keys::KeysRestored;
+use crate::op::CallError;
+use crate::op::keys::KeysRestored;
 use crate::snapshot::key_value::Revision;
 
 const PROGRESS: &str = "progress.json";
@@ -115,7 +115,7 @@ impl Draft {
 }
 
 fn failed(error: &io::Error) -> CallError {
-    CallError::new(crate::call::Fault::of_disk(error), "keep a list of keys", "this machine", error.to_string())
+    CallError::new(crate::op::Fault::of_disk(error), "keep a list of keys", "this machine", error.to_string())
 }
 
 /// The list of a run.

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use super::Member;
-use crate::call::keys::KeySeen;
-use crate::call::{CallError, EtcdAnswer, EtcdOp};
+use crate::op::keys::KeySeen;
+use crate::op::{CallError, EtcdAnswer, EtcdOp};
 use crate::snapshot::keys::Selection;
 
 /// The number of keys in one answer.

@@ -10,8 +10,8 @@ use super::list::KeyChangeList;
 use super::{Library, Member, refused};
 use crate::base::printable::one_line;
 use crate::base::secret::Secret;
-use crate::call::keys::{KeyWrite, KeysRestored, RestoreKeys};
-use crate::call::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, Watch};
+use crate::op::keys::{KeyWrite, KeysRestored, RestoreKeys};
+use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, Watch};
 use crate::snapshot::keys::{Stored, Values};
 use crate::transport::etcd::Etcd;
 

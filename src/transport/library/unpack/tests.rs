@@ -1,5 +1,5 @@
 use super::*;
-use crate::call::Unwatched;
+use crate::op::Unwatched;
 
 fn choose(names: &[&str]) -> Result<Chosen, String> {
     let names: Vec<(String, u64)> = names.iter().map(|name| ((*name).to_owned(), 1)).collect();

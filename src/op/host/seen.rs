@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Marker, RunOutput};
-use crate::call::Fault;
-use crate::call::copy::CopySeen;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::config::next_start::{self, Around, Ground, NextStart};
 use crate::config::{ConfigSeen, Setting};
+use crate::op::Fault;
+use crate::op::copy::CopySeen;
 
 /// The space on a file system.
 #[derive(Clone, Debug, PartialEq, Eq)]

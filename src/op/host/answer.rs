@@ -4,8 +4,8 @@ use super::{
     AuthoritySeen, CertificatesSeen, ClockSeen, DetachedState, DiskSeen, LeftoversSeen, LogSeen, Marker, OldCopiesSeen,
     OldDataSeen, PeerSeen, RunOutput, ServiceSeen, ShownSeen, StatSeen,
 };
-use crate::call::copy::CopySeen;
 use crate::config::ConfigSeen;
+use crate::op::copy::CopySeen;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum HostAnswer {
