@@ -10,8 +10,11 @@ use crate::world::{Mishap, When, World};
 use etcdops::base::duration::Span;
 use etcdops::cluster::version::Version;
 use etcdops::op::etcd::StatusAnswer;
-use etcdops::op::host::{FileState, ServiceSeen};
-use etcdops::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, HostAnswer, HostOp, HttpRequest, Reply, To, Unwatched};
+use etcdops::op::host::FileState;
+use etcdops::op::{
+    self, Call, CallError, EtcdAnswer, EtcdOp, Fault, HostAnswer, HostOp, HttpRequest, Reply, To, Unwatched,
+};
+use etcdops::service::ServiceSeen;
 use etcdops::transport::Transport;
 
 const V33: Version = Version::new(3, 3, 25);
@@ -37,7 +40,7 @@ fn rpc(world: &World, host: &str, op: EtcdOp) -> Result<EtcdAnswer, CallError> {
 
 /// A start without a fence.
 fn start(enable: bool) -> HostOp {
-    HostOp::Start { enable, unfence: false }
+    op::Start { enable, unfence: false }.into()
 }
 
 fn on(world: &World, host: &str, op: HostOp) -> Result<HostAnswer, CallError> {
@@ -56,7 +59,7 @@ fn status(world: &World, host: &str) -> StatusAnswer {
 }
 
 fn service(world: &World, host: &str) -> ServiceSeen {
-    match on(world, host, HostOp::InspectService).unwrap() {
+    match on(world, host, op::InspectService.into()).unwrap() {
         HostAnswer::Service(seen) => *seen,
         other => panic!("{other:?}"),
     }

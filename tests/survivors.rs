@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Service, ServiceKind, Shell};
 use etcdops::cluster::member::Id;
-use etcdops::op::Unwatched;
 use etcdops::op::copy::{CopySeen, Part};
-use etcdops::op::host::{HostAnswer, HostOp};
+use etcdops::op::host::HostAnswer;
+use etcdops::op::{self, Unwatched};
 use etcdops::transport::host::Hosts;
 
 use crate::support::etcd::{Etcds, USUAL};
@@ -43,7 +43,7 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
 
 async fn read(hosts: &Hosts, name: &str) -> CopySeen {
     let bound = Duration::from_secs(60);
-    match hosts.perform(name, &HostOp::ReadCopy, None, bound, &Unwatched).await.unwrap() {
+    match hosts.perform(name, &op::ReadCopy.into(), None, bound, &Unwatched).await.unwrap() {
         HostAnswer::Copy(copy) => *copy,
         other => panic!("{other:?}"),
     }

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::certificates_inspect::is_trusted;
 use super::{Action, Kind, Probe, Risk, SAYS, Site, conflict, unknown};
 use crate::cluster::certificate::{Certificate, all, is_issued_by, pem};
-use crate::op::host::{CertificateSeen, CertificatesSeen, HostOp};
-use crate::op::{Look, Observation};
+use crate::op::host::{CertificateSeen, CertificatesSeen};
+use crate::op::{self, Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -117,7 +117,7 @@ impl Action for AuthoritiesInspect {
     }
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let look = |host: &str| Look::on_host(host, HostOp::Certificates);
+        let look = |host: &str| Look::on_host(host, op::Certificates);
         self.hosts(site).into_iter().map(look).collect()
     }
 

@@ -7,8 +7,8 @@ use super::authorities_inspect::Bundle;
 use super::{Action, Probe, SAYS, Site, not_yet, observation};
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::Certificate;
-use crate::op::host::{FileState, HostOp};
-use crate::op::{Call, Look, Observation};
+use crate::op::host::FileState;
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -55,7 +55,7 @@ impl Action for AuthoritiesTrust {
 
     fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
         let (bundle, was) = self.next_file(seen).ok()??;
-        let op = HostOp::WriteFile {
+        let op = op::WriteFile {
             path: bundle.path.clone(),
             content: bundle.content.clone(),
             mode: None,

@@ -7,8 +7,8 @@ use super::backup_take::name;
 use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::size::bytes;
 use crate::cluster::version::Version;
-use crate::op::host::{HostOp, ServiceSeen};
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -66,7 +66,7 @@ impl Action for BackupCopy {
 }
 
 fn copy(site: &Site<'_>, data_dir: String, wal_dir: Option<String>, v2: bool) -> Call {
-    let op = HostOp::ColdCopy { data_dir, wal_dir, to: archive(site), v2 };
+    let op = op::ColdCopy { data_dir, wal_dir, to: archive(site), v2 };
     observation::on_host(site, op)
 }
 

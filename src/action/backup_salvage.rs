@@ -5,9 +5,9 @@ use serde_json::Value;
 
 use super::backup_take::{name, output};
 use super::{Action, Kind, Probe, Site, conflict, not_yet, observation};
-use crate::op::host::ServiceSeen;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{Call, CallError, LibraryOp, Look, Observation, To};
+use crate::service::ServiceSeen;
 use crate::snapshot::Source;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

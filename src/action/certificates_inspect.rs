@@ -9,8 +9,9 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
-use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, CertificatesSeen, HostOp, Renewed, ServiceSeen};
-use crate::op::{Look, Observation};
+use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, CertificatesSeen, Renewed};
+use crate::op::{self, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -136,10 +137,10 @@ impl Action for CertificatesInspect {
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
         let host = site.host_name();
-        let mut looks = vec![Look::on_host(host, HostOp::Certificates), Look::service(host)];
+        let mut looks = vec![Look::on_host(host, op::Certificates), Look::service(host)];
         if !self.by_command {
             let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
-            looks.push(Look::on_host(host, HostOp::FindAuthority(key)));
+            looks.push(Look::on_host(host, op::FindAuthority(key)));
         }
         looks
     }

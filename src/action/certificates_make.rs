@@ -8,8 +8,8 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
-use crate::op::host::{CertificatesSeen, HostOp, Making};
-use crate::op::{Call, Look, Observation};
+use crate::op::host::CertificatesSeen;
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -37,20 +37,20 @@ impl Action for CertificatesMake {
     fn describe(&self, site: &Site<'_>) -> String {
         format!(
             "make a private key and {}, signed with {}, for {}",
-            Making::CERTIFICATE,
+            op::MakeCertificates::CERTIFICATE,
             self.ca_key,
             names(site).join(", ")
         )
     }
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::on_host(site.host_name(), HostOp::Certificates)]
+        vec![Look::on_host(site.host_name(), op::Certificates)]
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
         let found = observation::first::<CertificatesSeen>(seen)?;
         let authorities = all(&self.ca);
-        let file = found.files.iter().find(|file| file.path == Making::CERTIFICATE);
+        let file = found.files.iter().find(|file| file.path == op::MakeCertificates::CERTIFICATE);
         let file = file.filter(|file| authorities.iter().any(|authority| is_issued_by(&file.pem, authority)));
         let own = file.and_then(|file| Certificate::first(&file.pem));
         let fits =
@@ -60,14 +60,18 @@ impl Action for CertificatesMake {
                 let until = rfc3339(own.not_after);
                 Ok(json!({ "until": until, SAYS: format!("valid until {until}") }))
             }
-            None => not_yet(format!("{} is not a certificate of this authority", Making::CERTIFICATE)),
+            None => not_yet(format!("{} is not a certificate of this authority", op::MakeCertificates::CERTIFICATE)),
         }
     }
 
     fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
-        let making =
-            Making { ca_key: self.ca_key.clone(), ca: self.ca.clone(), names: names(site), valid_for: self.valid_for };
-        Some(observation::on_host(site, HostOp::MakeCertificates(Box::new(making))))
+        let making = op::MakeCertificates {
+            ca_key: self.ca_key.clone(),
+            ca: self.ca.clone(),
+            names: names(site),
+            valid_for: self.valid_for,
+        };
+        Some(observation::on_host(site, making))
     }
 
     /// Nothing uses the key before the certificate exists.

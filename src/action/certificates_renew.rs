@@ -7,10 +7,8 @@ use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::Certificate;
-use crate::op::host::{
-    AuthorityKey, CertificatesSeen, HostOp, Issuer, Renewal, Renewed, ShownSeen, certificate_mismatch,
-};
-use crate::op::{Call, Look, Observation};
+use crate::op::host::{AuthorityKey, CertificatesSeen, Issuer, Renewed, ShownSeen, certificate_mismatch};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -55,7 +53,7 @@ impl Action for CertificatesRenew {
     }
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        [HostOp::Certificates, HostOp::ShownCertificates].map(|op| Look::on_host(site.host_name(), op)).into()
+        vec![Look::on_host(site.host_name(), op::Certificates), Look::on_host(site.host_name(), op::ShownCertificates)]
     }
 
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
@@ -83,8 +81,8 @@ impl Action for CertificatesRenew {
             Some(command) => Issuer::Command(command.clone()),
             None => Issuer::Authority(AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() }),
         };
-        let renewal = Renewal { files: self.files.clone(), by, valid_for: self.valid_for };
-        let op = HostOp::RenewCertificates(Box::new(renewal));
+        let renewal = op::RenewCertificates { files: self.files.clone(), by, valid_for: self.valid_for };
+        let op = renewal;
         Some(observation::slow_on_host(site, op, TIMEOUT))
     }
 

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::{Action, Named, Probe, ReleaseWhen, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::cluster::host::Freeze;
-use crate::op::host::{Command, DetachedState, HostAnswer, HostOp, RunOutput};
-use crate::op::{Call, Look, Observation};
+use crate::op::host::{Command, DetachedState, HostAnswer, RunOutput};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -37,11 +37,11 @@ fn described(site: &Site<'_>, verb: &str, more: &str) -> String {
 }
 
 fn looks(site: &Site<'_>, busy: Option<String>) -> Vec<Look> {
-    let on_host = |op: HostOp| Look::on_host(site.host_name(), op);
     let check = commands(site).and_then(|freeze| freeze.check.as_ref());
-    let check = check.map(|_| on_host(HostOp::FreezeCheck));
-    let busy =
-        busy.map(|command| on_host(HostOp::Run { command: Command::Script(command), become_root: true, look: true }));
+    let check = check.map(|_| Look::on_host(site.host_name(), op::FreezeCheck));
+    let busy = busy.map(|command| {
+        Look::on_host(site.host_name(), op::RunLook { command: Command::Script(command), become_root: true })
+    });
     let last = commands(site).and_then(|_| site.last_call());
     check.into_iter().chain(busy).chain(last).collect()
 }
@@ -122,11 +122,11 @@ impl Action for ConfigFreeze {
         // If the host is frozen already, the step only waits for the end of the agent's run.
         let now = read(seen);
         let frozen = now.frozen.unwrap_or(now.succeeded);
-        (!frozen).then(|| observation::on_host(site, HostOp::Freeze { at_most: self.at_most }))
+        (!frozen).then(|| observation::on_host(site, op::Freeze { at_most: self.at_most }))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        vec![observation::on_host(site, HostOp::Freeze { at_most: self.at_most })]
+        vec![observation::on_host(site, op::Freeze { at_most: self.at_most })]
     }
 
     fn release(&self) -> Option<(ReleaseWhen, Named)> {
@@ -161,7 +161,7 @@ impl Action for ConfigThaw {
     }
 
     fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
-        Some(observation::on_host(site, HostOp::Thaw))
+        Some(observation::on_host(site, op::Thaw))
     }
 
     fn repeatable(&self) -> bool {

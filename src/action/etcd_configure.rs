@@ -14,9 +14,10 @@ use crate::cluster::model::Model;
 use crate::config::ConfigSeen;
 use crate::config::next_start::SharedPort;
 use crate::config::writer::{self, Edit, Refused};
-use crate::op::host::{Command, FileState, HostOp, NO_UNIT};
-use crate::op::{Call, Look, Observation};
+use crate::op::host::{Command, FileState};
+use crate::op::{self, Call, Look, Observation};
 use crate::service;
+use crate::service::NO_UNIT;
 
 pub(super) use wanted::only_loopback;
 
@@ -151,7 +152,7 @@ impl Action for EtcdConfigure {
     fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
         let config = observation::first::<ConfigSeen>(seen).ok()?;
         if config.stale {
-            return Some(observation::on_host(site, HostOp::Reload));
+            return Some(observation::on_host(site, op::Reload));
         }
         let edit = self.edits(site, config).ok()?.into_iter().next()?;
         let later = config.later.as_ref();
@@ -159,7 +160,7 @@ impl Action for EtcdConfigure {
             || config.files.iter().any(|file| file.target == edit.path && file.there),
             |later| later.there,
         );
-        let op = HostOp::WriteFile {
+        let op = op::WriteFile {
             was: Some(FileState::of(there.then_some(edit.before.as_str()))),
             path: later.map_or(edit.path, |later| later.path.clone()),
             content: edit.after,
@@ -178,7 +179,7 @@ impl Action for EtcdConfigure {
         lines
             .chain(afterwards.map(str::to_owned))
             .map(|line| {
-                let op = HostOp::Run { command: Command::Script(line), become_root: true, look: false };
+                let op = op::Run { command: Command::Script(line), become_root: true };
                 observation::on_host(site, op)
             })
             .collect()

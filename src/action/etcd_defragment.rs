@@ -151,7 +151,8 @@ mod tests {
     use crate::action::membership::tests::site_of;
     use crate::cluster::member::{Id, Member};
     use crate::op::Fault;
-    use crate::op::host::{HostAnswer, ServiceSeen};
+    use crate::op::host::HostAnswer;
+    use crate::service::ServiceSeen;
 
     /// Skips members that would gain less than this percentage.
     fn action(min_gain: u64) -> EtcdDefragment {

@@ -9,7 +9,7 @@ use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::cluster::model::Model;
 use crate::op::host::{HostOp, OldDataSeen, StatSeen};
-use crate::op::{Call, CallError, Look, Observation};
+use crate::op::{self, Call, CallError, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -45,7 +45,7 @@ impl EtcdDeleteData {
     }
 
     fn delete(&self, sha256: String, size: u64) -> HostOp {
-        HostOp::DeleteData {
+        op::DeleteData {
             data_dir: self.data_dir.clone(),
             wal_dir: self.wal_dir.clone(),
             kept_on: self.kept_on.clone(),
@@ -53,6 +53,7 @@ impl EtcdDeleteData {
             sha256,
             size,
         }
+        .into()
     }
 }
 
@@ -85,7 +86,7 @@ impl Action for EtcdDeleteData {
     }
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let left = HostOp::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() };
+        let left = op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() };
         let kept = self.kept.known().map(|kept| Look::stat(&self.kept_on, kept));
         let host = site.host_name();
         let own_looks = [Look::on_host(host, left), Look::service(host)];
@@ -134,7 +135,8 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::site_of;
-    use crate::op::host::{HostAnswer, ServiceSeen};
+    use crate::op::host::HostAnswer;
+    use crate::service::ServiceSeen;
 
     fn seen(holds: bool, service: ServiceSeen, stat: StatSeen) -> Vec<Observation> {
         let left = OldDataSeen { holds, ..OldDataSeen::default() };

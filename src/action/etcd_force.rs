@@ -12,8 +12,8 @@ use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
-use crate::op::host::{HostOp, ServiceSeen};
-use crate::op::{Call, CallError, EtcdOp, Look, Observation};
+use crate::op::{self, Call, CallError, EtcdOp, Look, Observation};
+use crate::service::ServiceSeen;
 
 /// The name of the setting, and of the override with it.
 const SETTING: &str = "force-new-cluster";
@@ -153,13 +153,13 @@ impl Action for EtcdForce {
         // A reboot of the host removes the override, and may start etcd without it.
         if !service.overrides.contains_key(SETTING) {
             let (name, settings) = (SETTING.to_owned(), self.settings.clone());
-            return Some(observation::on_host(site, HostOp::Override { name, settings }));
+            return Some(observation::on_host(site, op::SetOverride { name, settings }));
         }
         if service.fenced || !service.is_active() {
             return Self::start().call(site, seen);
         }
         if !is_forced(service) {
-            return Some(observation::on_host(site, HostOp::Restart));
+            return Some(observation::on_host(site, op::Restart));
         }
         let observed = observation::cluster(seen).ok()?;
         let id = learner(observed).filter(|_| observed.quorum_proved)?;

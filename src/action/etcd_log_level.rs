@@ -10,9 +10,10 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::version::Version;
-use crate::op::host::{HostOp, LogSeen, ServiceSeen};
+use crate::op::host::LogSeen;
 use crate::op::http::HttpRequest;
-use crate::op::{Call, Look, Observation, To};
+use crate::op::{self, Call, Look, Observation, To};
+use crate::service::ServiceSeen;
 
 /// The name of the host's timer, and of the override that newer versions need.
 const LEASE: &str = "debug-log";
@@ -62,7 +63,7 @@ pub(super) fn impossible(service: &ServiceSeen) -> Option<String> {
 
 /// The look at the newest log lines about a change of the level.
 pub(super) fn log(site: &Site<'_>) -> Look {
-    Look::on_host(site.host_name(), HostOp::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) })
+    Look::on_host(site.host_name(), op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) })
 }
 
 /// The level by the name that the logger of these versions knows. It refuses newer names.
@@ -210,7 +211,7 @@ impl Action for EtcdLogLevel {
         if !self.is_lease_right(site, service) {
             let op = match self.lasts {
                 Some(after) => arm_lease(site, LEASE, after),
-                None => HostOp::DisarmLease { name: LEASE.to_owned() },
+                None => op::DisarmLease { name: LEASE.to_owned() }.into(),
             };
             return Some(observation::on_host(site, op));
         }

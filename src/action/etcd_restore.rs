@@ -8,8 +8,9 @@ use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
-use crate::op::host::{HostOp, Restore, ServiceSeen};
+use crate::op::host::Restore;
 use crate::op::{Call, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -150,7 +151,7 @@ pub(super) fn restore_probe(
 
 /// The call for a restore, with enough time for a large database.
 pub(super) fn restore_call(site: &Site<'_>, restore: Restore) -> Call {
-    observation::slow_on_host(site, HostOp::Restore(Box::new(restore)), Span::seconds(600))
+    observation::slow_on_host(site, restore, Span::seconds(600))
 }
 
 impl EtcdRestore {
@@ -289,7 +290,7 @@ impl Action for EtcdRestore {
             user: Some("etcd".to_owned()),
             ..self.restore_with(site, tool, name, peer_urls)
         };
-        vec![observation::on_host(site, HostOp::Restore(Box::new(restore)))]
+        vec![observation::on_host(site, restore)]
     }
 
     fn repeatable(&self) -> bool {

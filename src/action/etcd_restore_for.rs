@@ -10,8 +10,9 @@ use super::{Action, Deferred, Probe, Site, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::cluster::model::Model;
-use crate::op::host::{HostOp, Restore, ServiceSeen};
+use crate::op::host::Restore;
 use crate::op::{Call, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -101,7 +102,7 @@ impl Action for EtcdRestoreFor {
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let call = |restore| observation::on_host(site, HostOp::Restore(Box::new(restore)));
+        let call = |restore| observation::on_host(site, restore);
         self.restore_with(site, "etcdutl").map(call).into_iter().collect()
     }
 
@@ -119,8 +120,8 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::{site_of, site_on};
-    use crate::op::To;
     use crate::op::host::{HostAnswer, StatSeen};
+    use crate::op::{HostOp, To};
 
     fn for_two() -> EtcdRestoreFor {
         EtcdRestoreFor {

@@ -8,8 +8,9 @@ use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
 use crate::cluster::model::Model;
-use crate::op::host::{HostOp, ServiceSeen};
-use crate::op::{Call, CallError, Look, Observation};
+use crate::op::host::HostOp;
+use crate::op::{self, Call, CallError, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -58,12 +59,13 @@ impl EtcdSendData {
     }
 
     fn send(&self, site: &Site<'_>) -> HostOp {
-        HostOp::SendData {
+        op::SendData {
             data_dir: self.data_dir.clone(),
             wal_dir: self.wal_dir.clone(),
             to: self.to.clone(),
             path: self.path(site),
         }
+        .into()
     }
 }
 

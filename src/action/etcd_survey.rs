@@ -6,8 +6,7 @@ use serde_json::{Value, json};
 use super::{Action, Kind, Probe, Risk, SAYS, Site, observation};
 use crate::cluster::member::Id;
 use crate::op::copy::{CopySeen, Part, SetAsideData};
-use crate::op::host::HostOp;
-use crate::op::{Look, Observation};
+use crate::op::{self, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -81,7 +80,7 @@ impl Action for EtcdSurvey {
     }
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::on_host(site.host_name(), HostOp::ReadCopy)]
+        vec![Look::on_host(site.host_name(), op::ReadCopy)]
     }
 
     /// A host that does not answer is reported as an unusable copy: the others must still be seen.

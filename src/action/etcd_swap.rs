@@ -8,8 +8,9 @@ use super::membership::unstarted;
 use super::{Action, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
-use crate::op::host::{HostOp, StatSeen, inside};
-use crate::op::{Call, Look, Observation};
+use crate::op::host::{HostOp, StatSeen};
+use crate::op::{self, Call, Look, Observation};
+use crate::service::inside;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -60,7 +61,7 @@ impl<'a> Place<'a> {
     }
 
     pub(super) fn swap(&self) -> HostOp {
-        HostOp::Swap { path: self.path.to_owned(), new: self.new.to_owned(), old: self.old.clone() }
+        op::Swap { path: self.path.to_owned(), new: self.new.to_owned(), old: self.old.clone() }.into()
     }
 }
 

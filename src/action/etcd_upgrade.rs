@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::Wanted;
 use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -25,9 +25,6 @@ pub struct EtcdUpgrade {
 /// Enough for the download of a package, and for etcd to open a large database.
 const TIMEOUT: Span = Span::seconds(1800);
 
-/// The name of the override that makes etcd write raft snapshots often. The upgrade removes it, or the next restart if there is none.
-pub const OFTEN: &str = "raft-snapshot";
-
 impl EtcdUpgrade {
     fn op(&self, site: &Site<'_>) -> Option<HostOp> {
         let from = match install(self.from.as_ref(), site).ok()? {
@@ -38,7 +35,7 @@ impl EtcdUpgrade {
             }
             other => other.clone(),
         };
-        Some(HostOp::Upgrade { version: self.version.clone(), from })
+        Some(op::Upgrade { version: self.version.clone(), from }.into())
     }
 }
 

@@ -4,7 +4,7 @@ mod signs;
 
 use crate::base::quote::quote;
 use crate::config::next_start::SharedPort;
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 
 use self::signs::{ID_MISMATCH, PORT_IN_USE, REFUSED, SIGNS, Sign};
 

@@ -5,8 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
-use crate::op::host::HostOp;
-use crate::op::{Call, CallError, Look, Observation};
+use crate::op::{self, Call, CallError, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -49,7 +48,7 @@ impl Action for FileCarry {
     }
 
     fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
-        let op = HostOp::Carry {
+        let op = op::Carry {
             from: self.from.clone(),
             file: self.file.known()?.clone(),
             path: self.path(site)?,
@@ -60,7 +59,7 @@ impl Action for FileCarry {
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         let file = self.file.to_string();
-        let op = HostOp::Carry {
+        let op = op::Carry {
             from: self.from.clone(),
             path: self.path(site).unwrap_or_else(|| file.clone()),
             file,

@@ -4,8 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
-use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -42,12 +41,12 @@ impl Action for FileDiscard {
 
     fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
         let path = self.path.known()?.clone();
-        Some(observation::on_host(site, HostOp::Discard { path }))
+        Some(observation::on_host(site, op::Discard { path }))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         let path = self.path.to_string();
-        vec![observation::on_host(site, HostOp::Discard { path })]
+        vec![observation::on_host(site, op::Discard { path })]
     }
 
     fn repeatable(&self) -> bool {

@@ -4,8 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation};
-use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -37,7 +36,7 @@ impl Action for FileMove {
     }
 
     fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
-        let op = HostOp::Rename { from: self.from.known()?.clone(), to: self.to.known()?.clone() };
+        let op = op::Rename { from: self.from.known()?.clone(), to: self.to.known()?.clone() };
         Some(observation::on_host(site, op))
     }
 }

@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation};
-use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -79,7 +78,7 @@ impl Action for FileMoveAside {
     }
 
     fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
-        let op = HostOp::MoveAside { path: self.path.known()?.trim_end_matches('/').to_owned(), to: self.to(site)? };
+        let op = op::MoveAside { path: self.path.known()?.trim_end_matches('/').to_owned(), to: self.to(site)? };
         Some(observation::on_host(site, op))
     }
 

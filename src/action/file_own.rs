@@ -5,8 +5,7 @@ use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
-use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -49,11 +48,8 @@ impl Action for FileOwn {
     }
 
     fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
-        let op = HostOp::Own {
-            path: self.path.known()?.clone(),
-            owner: self.owner.known()?.clone(),
-            mode: self.mode.clone(),
-        };
+        let op =
+            op::Own { path: self.path.known()?.clone(), owner: self.owner.known()?.clone(), mode: self.mode.clone() };
         Some(observation::on_host(site, op))
     }
 

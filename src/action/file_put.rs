@@ -8,7 +8,7 @@ use super::{Action, Deferred, Probe, Site, Undone, conflict, not_yet, observatio
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
 use crate::snapshot::{Manifest, StoredBackup};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -48,14 +48,8 @@ impl FilePut {
     }
 
     fn put(&self, local: String, path: String, sha256: String) -> HostOp {
-        HostOp::PutFile {
-            local,
-            path,
-            sha256,
-            mode: self.mode.clone(),
-            owner: self.owner.clone(),
-            like: self.like.clone(),
-        }
+        op::PutFile { local, path, sha256, mode: self.mode.clone(), owner: self.owner.clone(), like: self.like.clone() }
+            .into()
     }
 
     /// The path and digest of the file on the bastion, from the parameters or the library.

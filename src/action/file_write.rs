@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
 use crate::base::hash::sha256_hex;
-use crate::op::host::{FileState, HostOp};
-use crate::op::{Call, Look, Observation};
+use crate::op::host::FileState;
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -57,7 +57,7 @@ impl Action for FileWrite {
 
     fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
         let there = observation::stat(seen, 0).ok()?;
-        let op = HostOp::WriteFile {
+        let op = op::WriteFile {
             was: match (&there.kind, &there.sha256) {
                 (None, _) => Some(FileState::Nothing),
                 (_, sha256) => sha256.clone().map(FileState::File),

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::{Action, Kind, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
-use crate::op::host::{BOOT_ID, HostOp};
-use crate::op::{Call, CallError, Look, Observation};
+use crate::op::host::BOOT_ID;
+use crate::op::{self, Call, CallError, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -67,12 +67,12 @@ impl Action for HostReboot {
 
     fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
         let boot = boot(seen).ok()?.to_owned();
-        Some(observation::on_host(site, HostOp::Reboot { boot }))
+        Some(observation::on_host(site, op::Reboot { boot }))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         let boot = String::new();
-        vec![observation::on_host(site, HostOp::Reboot { boot })]
+        vec![observation::on_host(site, op::Reboot { boot })]
     }
 
     fn takes_member_down(&self) -> bool {

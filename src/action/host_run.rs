@@ -9,7 +9,7 @@ use super::{Action, Probe, Risk, Site, conflict, not_yet, observation, unknown};
 use crate::base::secret::{Source, is_name};
 use crate::cluster::model::Model;
 use crate::op::host::{Command, DetachedState, HostAnswer, HostOp, RunOutput};
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -88,7 +88,12 @@ pub fn command(script: Option<&String>, argv: &[String], secrets: &BTreeMap<Stri
 impl HostRun {
     fn op(&self) -> HostOp {
         let command = command(self.script.as_ref(), &self.argv, &self.secrets);
-        HostOp::Run { command, become_root: self.as_root, look: self.risk == Risk::Look }
+        let become_root = self.as_root;
+        if self.risk == Risk::Look {
+            op::RunLook { command, become_root }.into()
+        } else {
+            op::Run { command, become_root }.into()
+        }
     }
 }
 
@@ -119,7 +124,7 @@ impl Action for HostRun {
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
         if self.risk == Risk::Look {
-            return vec![Look::on_host(site.host_name(), self.op())];
+            return vec![Look::Host { host: site.host_name().to_owned(), op: self.op() }];
         }
         site.last_call().into_iter().collect()
     }

@@ -74,8 +74,8 @@ use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
-use crate::op::host::ServiceSeen;
-use crate::op::{Call, CallError, HostOp, Look, Observation, Reply, Tag, To};
+use crate::op::{self, Call, CallError, Look, Observation, Reply, Tag, To};
+use crate::service::ServiceSeen;
 
 pub use deferred::Deferred;
 
@@ -125,7 +125,7 @@ impl Site<'_> {
     pub fn last_call(&self) -> Option<Look> {
         let host = self.host?;
         let tag = (self.attempts > 0).then(|| Tag::of(self.run, self.step, Some(&host.name), self.last_attempt))?;
-        Some(Look::on_host(&host.name, HostOp::Detached { tag }))
+        Some(Look::on_host(&host.name, op::Detached { tag }))
     }
 
     /// A call with the step's timeout.

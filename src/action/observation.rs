@@ -6,9 +6,10 @@ use crate::base::duration::Span;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::{self, Ambiguous};
 use crate::cluster::observed::{MemberSeen, Observed};
-use crate::op::host::{DetachedState, HostAnswer, HostOp, ServiceSeen, StatSeen};
+use crate::op::host::{DetachedState, HostAnswer, HostOp, StatSeen};
 use crate::op::library::LocalTool;
 use crate::op::{Answer, Call, Observation, To};
+use crate::service::ServiceSeen;
 use crate::snapshot::StoredBackup;
 
 use super::{Site, Undone};
@@ -77,12 +78,12 @@ pub fn member_to_change<'a>(observed: &'a Observed, word: &str) -> Result<Option
 }
 
 /// A call on the step's host.
-pub fn on_host(site: &Site<'_>, op: HostOp) -> Call {
-    site.call(To::Host { host: site.host_name().to_owned(), op, tag: None })
+pub fn on_host(site: &Site<'_>, op: impl Into<HostOp>) -> Call {
+    site.call(To::Host { host: site.host_name().to_owned(), op: op.into(), tag: None })
 }
 
 /// A call on the step's host that may take longer: its timeout is at least `at_least`.
-pub fn slow_on_host(site: &Site<'_>, op: HostOp, at_least: Span) -> Call {
+pub fn slow_on_host(site: &Site<'_>, op: impl Into<HostOp>, at_least: Span) -> Call {
     Call { timeout: site.timeout.max(at_least), ..on_host(site, op) }
 }
 

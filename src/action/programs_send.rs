@@ -10,7 +10,7 @@ use crate::base::quote::quote;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::Wanted;
 use crate::op::host::{Command, HostOp, RunOutput, StatSeen};
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -81,7 +81,7 @@ impl SendPrograms {
     }
 
     fn put(&self, site: &Site<'_>, program: Program) -> HostOp {
-        HostOp::PutFile {
+        op::PutFile {
             path: place(site, program.name, &self.version),
             local: program.local,
             sha256: program.sha256,
@@ -89,6 +89,7 @@ impl SendPrograms {
             owner: None,
             like: None,
         }
+        .into()
     }
 }
 
@@ -102,7 +103,7 @@ impl Action for SendPrograms {
         let mut looks: Vec<Look> =
             PROGRAMS.iter().map(|program| Look::stat(host, &place(site, program, &self.version))).collect();
         let argv = vec![place(site, PROGRAMS[0], &self.version), "--version".to_owned()];
-        looks.push(Look::on_host(host, HostOp::Run { command: Command::Argv(argv), become_root: true, look: true }));
+        looks.push(Look::on_host(host, op::RunLook { command: Command::Argv(argv), become_root: true }));
         if let Ok(Install::Binaries(folder)) = install(self.from.as_ref(), site) {
             let command = digest_command(folder, &self.version);
             looks.push(Look::Bastion { command, patient: true });

@@ -3,11 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::etcd_upgrade::OFTEN;
 use super::{Action, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
-use crate::op::host::HostOp;
-use crate::op::{Call, EtcdOp, Look, Observation, To};
+use crate::op::host::upgrade::OFTEN;
+use crate::op::{self, Call, EtcdOp, Look, Observation, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -47,20 +46,19 @@ impl Action for RaftSnapshot {
     fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
         let service = observation::service(seen).ok()?;
         if !service.overrides.contains_key(OFTEN) {
-            let op =
-                HostOp::Override { name: OFTEN.to_owned(), settings: [(COUNT.to_owned(), EACH.to_owned())].into() };
+            let op = op::SetOverride { name: OFTEN.to_owned(), settings: [(COUNT.to_owned(), EACH.to_owned())].into() };
             return Some(observation::on_host(site, op));
         }
         let running = service.setting(COUNT);
         if running != Some(EACH) {
-            return Some(observation::on_host(site, HostOp::Restart));
+            return Some(observation::on_host(site, op::Restart));
         }
         let member = observation::cluster(seen).ok()?.on_host(site.host_name())?;
         Some(site.call(To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::LogEntries { count: ENTRIES } }))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        vec![observation::on_host(site, HostOp::Restart)]
+        vec![observation::on_host(site, op::Restart)]
     }
 
     fn takes_member_down(&self) -> bool {

@@ -10,8 +10,8 @@ use super::{Action, Kind, Probe, Risk, SAYS, Site, backup_copy, conflict, etcd_l
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
 use crate::config::manifest;
-use crate::op::host::ServiceSeen;
 use crate::op::{Look, Observation};
+use crate::service::ServiceSeen;
 
 pub(super) use member::name;
 use member::{advertised, as_member};

@@ -9,8 +9,8 @@ use super::{Action, Kind, Probe, Risk, Site, Undone, observation, unknown};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::config::called::{FOR_PEERS, hears, reaches};
 use crate::config::next_start::{LISTENERS, excludes};
-use crate::op::host::ServiceSeen;
 use crate::op::{Look, Observation};
+use crate::service::ServiceSeen;
 
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";
@@ -121,7 +121,7 @@ mod tests {
 
     use super::other_listeners;
     use crate::config::{Setting, SettingFrom};
-    use crate::op::host::ServiceSeen;
+    use crate::service::ServiceSeen;
 
     fn listen_urls(now: &str, peer_url: &str) -> Result<Option<(String, String)>, String> {
         super::listen_urls(now, peer_url, None, &[])

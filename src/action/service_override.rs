@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Action, Named, Probe, ReleaseWhen, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -33,12 +33,13 @@ const TURN: u64 = 15;
 pub(super) fn arm_lease(site: &Site<'_>, name: &str, after: Span) -> HostOp {
     let hosts = &site.cluster.hosts;
     let place = hosts.iter().position(|host| host.name == site.host_name());
-    HostOp::ArmLease {
+    op::ArmLease {
         name: name.to_owned(),
         after,
         turn: Span::seconds(place.unwrap_or(0) as u64 * TURN),
         round: Span::seconds(hosts.len().max(1) as u64 * TURN),
     }
+    .into()
 }
 
 impl Action for ServiceOverride {
@@ -83,12 +84,12 @@ impl Action for ServiceOverride {
         let service = observation::service(seen).ok()?;
         let name = self.name.clone();
         let armed = service.lease_is_armed(&self.name);
-        let op = match (self.off, self.lease) {
-            (true, _) if service.leases.contains_key(&self.name) => HostOp::DisarmLease { name },
-            (true, _) => HostOp::DropOverride { name },
+        let op: HostOp = match (self.off, self.lease) {
+            (true, _) if service.leases.contains_key(&self.name) => op::DisarmLease { name }.into(),
+            (true, _) => op::DropOverride { name }.into(),
             // The timer is armed before the override, so that the host reverts it in any case.
             (false, Some(after)) if !armed || site.attempts == 0 => arm_lease(site, &name, after),
-            (false, _) => HostOp::Override { name, settings: self.settings.clone() },
+            (false, _) => op::SetOverride { name, settings: self.settings.clone() }.into(),
         };
         Some(observation::on_host(site, op))
     }
@@ -96,7 +97,8 @@ impl Action for ServiceOverride {
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         let name = self.name.clone();
         let settings = self.settings.clone();
-        let op = if self.off { HostOp::DropOverride { name } } else { HostOp::Override { name, settings } };
+        let op: HostOp =
+            if self.off { op::DropOverride { name }.into() } else { op::SetOverride { name, settings }.into() };
         vec![observation::on_host(site, op)]
     }
 

@@ -3,10 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::etcd_upgrade::OFTEN;
 use super::{Action, Probe, Site, conflict, not_yet, observation, service_start};
-use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation};
+use crate::op::host::upgrade::OFTEN;
+use crate::op::{self, Call, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -45,11 +44,11 @@ impl Action for ServiceRestart {
 
     fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
         // An upgrade that was given up may have left this override, and nothing else takes it away.
-        Some(observation::on_host(site, HostOp::RestartWithout { name: OFTEN.to_owned() }))
+        Some(observation::on_host(site, op::RestartWithout { name: OFTEN.to_owned() }))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        vec![observation::on_host(site, HostOp::Restart)]
+        vec![observation::on_host(site, op::Restart)]
     }
 
     fn takes_member_down(&self) -> bool {

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::explain::how_it_ended;
 use super::{Action, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::cluster::model::Model;
-use crate::op::host::{HostOp, ServiceSeen};
-use crate::op::{Call, Look, Observation};
+use crate::op::{self, Call, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -21,7 +21,7 @@ pub struct ServiceStart {
 impl ServiceStart {
     fn start(&self, site: &Site<'_>, unfence: bool) -> Call {
         let enable = self.enable;
-        observation::on_host(site, HostOp::Start { enable, unfence })
+        observation::on_host(site, op::Start { enable, unfence })
     }
 }
 

@@ -7,8 +7,9 @@ use super::explain::killed;
 use super::{Action, Named, Probe, ReleaseWhen, SAYS, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
-use crate::op::host::{HostOp, ServiceSeen};
-use crate::op::{Call, Look, Observation};
+use crate::op::host::HostOp;
+use crate::op::{self, Call, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -27,7 +28,7 @@ pub struct ServiceStop {
 
 impl ServiceStop {
     fn stop(&self) -> HostOp {
-        HostOp::Stop { disable: self.disable, start_again: self.start_again_after }
+        op::Stop { disable: self.disable, start_again: self.start_again_after }.into()
     }
 
     fn must_disable(&self, service: &ServiceSeen) -> bool {
@@ -45,7 +46,7 @@ impl ServiceStop {
     }
 
     fn fence(&self) -> HostOp {
-        HostOp::Fence { last: self.last }
+        op::Fence { last: self.last }.into()
     }
 }
 
@@ -168,8 +169,9 @@ mod tests {
     use crate::action::membership::tests::site_of;
     use crate::action::{Action, Site, Undone};
     use crate::base::duration::Span;
-    use crate::op::host::{HostAnswer, HostOp, ServiceSeen};
-    use crate::op::{Observation, To};
+    use crate::op::host::{HostAnswer, HostOp};
+    use crate::op::{self, Observation, To};
+    use crate::service::ServiceSeen;
 
     #[test]
     fn what_stopped_by_itself_is_disabled_all_the_same() {
@@ -187,7 +189,7 @@ mod tests {
             let enabled = seen(Some(true));
             assert!(matches!(stop.probe(site, None, &enabled), Err(Undone::NotYet(_))));
             let call = stop.call(site, &enabled).map(|call| call.to);
-            let disables = |to: &To| matches!(to, To::Host { op: HostOp::Stop { disable: true, .. }, .. });
+            let disables = |to: &To| matches!(to, To::Host { op: HostOp::Stop(op::Stop { disable: true, .. }), .. });
             assert!(call.as_ref().is_some_and(disables), "{call:?}");
             // A unit that cannot be enabled is not asked for more.
             for enabled in [Some(false), None] {

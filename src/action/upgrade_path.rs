@@ -14,9 +14,10 @@ use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::cluster::upgrade::{Wanted, path_down, path_up};
 use crate::cluster::version::Version;
-use crate::op::host::{Command, HostOp, RunOutput, ServiceSeen};
+use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
-use crate::op::{Answer, CopySeen, HttpAnswer, Look, Observation};
+use crate::op::{self, Answer, CopySeen, HttpAnswer, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -72,7 +73,7 @@ impl UpgradePath {
             }
             Ok(Install::Package(name)) => {
                 let argv = ["apt-cache", "madison", name].map(str::to_owned).to_vec();
-                let op = HostOp::Run { command: Command::Argv(argv), become_root: true, look: true };
+                let op = op::RunLook { command: Command::Argv(argv), become_root: true };
                 let each = self.hosts.iter().map(|host| Look::on_host(host, op.clone()));
                 each.collect()
             }
@@ -238,7 +239,7 @@ impl Action for UpgradePath {
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
         let units = self.hosts.iter().map(|host| Look::service(host));
         let old = || self.hosts.iter().filter(|_| self.old);
-        let copies = old().map(|host| Look::on_host(host, HostOp::ReadCopy));
+        let copies = old().map(|host| Look::on_host(host, op::ReadCopy));
         let urls = old().filter_map(|host| site.cluster.host(host)?.client_url.as_deref());
         let v2_keys = urls.map(|url| Look::Http(HttpRequest::get(url, "/v2/keys/")));
         units.chain([Look::Cluster]).chain(self.source_looks(site)).chain(copies).chain(v2_keys).collect()

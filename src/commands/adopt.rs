@@ -8,7 +8,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::event::RunOutcome;
 use crate::op::host::HostAnswer;
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{HostOp, Reply, Unwatched};
+use crate::op::{self, Reply, Unwatched};
 use crate::run::copies::{self, Relation};
 use crate::run::journal::FileJournal;
 use crate::run::operator;
@@ -205,7 +205,7 @@ pub(super) async fn read_copies(
 }
 
 async fn read_copy(host: &str, run: &RunId, transport: &dyn Transport) -> Result<Option<String>, Failure> {
-    let call = on_host(host, HostOp::ReadJournal { run: run.clone() }, HOST_LOOK_BOUND);
+    let call = on_host(host, op::ReadJournal { run: run.clone() }, HOST_LOOK_BOUND);
     match transport.perform(&call, &Unwatched).await? {
         Reply::Host(HostAnswer::Journal(text)) => Ok(text),
         _ => Ok(None),

@@ -6,8 +6,8 @@ use crate::snapshot::Shelf;
 use crate::transport::Transport;
 
 /// An operation on a host that ends with this process.
-pub(super) fn on_host(host: &str, op: HostOp, timeout: Span) -> Call {
-    let to = To::Host { host: host.to_owned(), op, tag: None };
+pub(super) fn on_host(host: &str, op: impl Into<HostOp>, timeout: Span) -> Call {
+    let to = To::Host { host: host.to_owned(), op: op.into(), tag: None };
     Call { to, timeout }
 }
 

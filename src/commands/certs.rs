@@ -18,7 +18,7 @@ use crate::cluster::host::TlsFiles;
 use crate::look::certificates::{HERE, Overview};
 use crate::look::see;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
-use crate::op::{HostOp, Look};
+use crate::op::{self, Look};
 use crate::ui::certs_view;
 
 /// A year, as most authorities issue certificates.
@@ -133,7 +133,7 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     let transport = context.connect(&settings).await?;
     context.ui.status(Some("looks at the certificates"));
     let looks = hosts.iter().map(async |host| {
-        let look = Look::on_host(&host.name, HostOp::Certificates);
+        let look = Look::on_host(&host.name, op::Certificates);
         let seen = see(&look, &settings.cluster, &transport, settings.look_timeout()).await;
         (host.name.clone(), seen.read::<CertificatesSeen>().cloned().map_err(Clone::clone))
     });

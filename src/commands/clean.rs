@@ -18,7 +18,7 @@ use crate::base::size::bytes;
 use crate::cluster::host::Host;
 use crate::look::old_copies::{Fate, ask, decide, find_put_back};
 use crate::look::{Depth, observe};
-use crate::op::{HostOp, Unwatched};
+use crate::op::{self, Unwatched};
 use crate::run::consent::{Question, QuestionKind};
 use crate::transport::Transport;
 use crate::transport::real::RealTransport;
@@ -198,7 +198,7 @@ async fn delete(context: &Context, transport: &RealTransport, going: &[&Fate]) -
         on.entry(&fate.host).or_default().push(fate.copy.path.clone());
     }
     let removals = on.into_iter().map(async |(host, paths)| {
-        let call = on_host(host, HostOp::RemoveCopies { paths }, REMOVAL);
+        let call = on_host(host, op::RemoveCopies { paths }, REMOVAL);
         transport.perform(&call, &Unwatched).await
     });
     let failures: Vec<String> =

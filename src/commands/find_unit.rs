@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::cluster::host::ClusterConfig;
 use crate::look::see;
-use crate::op::Look;
-use crate::op::host::{Command, HostOp, RunOutput};
+use crate::op::host::{Command, RunOutput};
 use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{self, Look};
 use crate::transport::Transport;
 
 /// Prints the name of the unit.
@@ -26,7 +26,7 @@ pub(super) async fn find(wanted: &Wanted<'_>, cluster: &ClusterConfig, transport
     let ports: Vec<String> = wanted.ports.iter().map(u16::to_string).collect();
     let stopped = if wanted.stopped { "yes" } else { "no" };
     let script = format!("ports='{}' stopped={stopped}\n{FIND_UNIT}", ports.join(" "));
-    let op = HostOp::Run { command: Command::Script(script), become_root: true, look: true };
+    let op = op::RunLook { command: Command::Script(script), become_root: true };
     let seen = see(&Look::on_host(wanted.host, op), cluster, transport, HOST_LOOK_BOUND).await;
     let unit = seen.read::<RunOutput>().ok()?.stdout.trim();
     (!unit.is_empty()).then(|| unit.to_owned())

@@ -17,8 +17,8 @@ use crate::base::nearest::nearest;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::Observed;
 use crate::look::{self, Depth};
-use crate::op::host::{HostAnswer, HostOp, LogSeen};
-use crate::op::{Call, CallError, Reply, Unwatched};
+use crate::op::host::{HostAnswer, LogSeen};
+use crate::op::{self, Call, CallError, Reply, Unwatched};
 use crate::service;
 use crate::transport::Transport;
 
@@ -197,7 +197,7 @@ impl LogStream {
         let read = self.read.get(host);
         let since = now.duration_since(*read.unwrap_or(&self.oldest)).unsigned_abs();
         let most = if read.is_some() { MAX_NEW_LINES } else { MAX_LINES };
-        let op = HostOp::Log {
+        let op = op::Log {
             since: Some(Span(since + OVERLAP + 2 * bound.0)),
             lines: contains.map_or(most, |_| MAX_SEARCHED_LINES),
             contains: contains.map(ToOwned::to_owned),
@@ -283,7 +283,7 @@ fn show(context: &Context, record: &Record) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::To;
+    use crate::op::{HostOp, To};
 
     #[test]
     fn each_query_shows_only_new_lines() {
@@ -318,7 +318,7 @@ mod tests {
         let reaches = |stream: &LogStream, after: u64| {
             let now = began + Duration::from_secs(after);
             match stream.look("h", None, now, Span::seconds(10)).to {
-                To::Host { op: HostOp::Log { since: Some(since), .. }, .. } => since.0.as_secs(),
+                To::Host { op: HostOp::Log(op::Log { since: Some(since), .. }), .. } => since.0.as_secs(),
                 other => panic!("{other:?}"),
             }
         };

@@ -6,10 +6,10 @@ use crate::action::{Risk, registry};
 use crate::cluster::host::Host;
 use crate::look::next_start::ask as ask_for_units;
 use crate::op::etcd::EtcdOp;
-use crate::op::host::ServiceSeen;
 use crate::op::{Call, To};
 use crate::plan::build::CALL_BOUND;
 use crate::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::service::ServiceSeen;
 use crate::transport::Transport;
 
 /// The units of hosts as they were seen.

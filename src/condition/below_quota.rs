@@ -7,8 +7,8 @@ use crate::action::{Site, observation};
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::config::quota::{self, DEFAULT};
-use crate::op::host::ServiceSeen;
 use crate::op::{Answer, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

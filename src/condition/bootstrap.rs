@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::explain::{is_to_join, missing_data_dir};
 use crate::action::{Site, observation};
-use crate::op::host::ServiceSeen;
 use crate::op::{Look, Observation};
+use crate::service::ServiceSeen;
 
 /// The hosts on which etcd must not start without data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -70,8 +70,8 @@ mod tests {
     use crate::action::membership;
     use crate::action::membership::tests::{member, site_of, three};
     use crate::cluster::observed::MemberSeen;
+    use crate::config::{Setting, SettingFrom};
     use crate::op::host::HostAnswer;
-    use crate::op::host::{Setting, SettingFrom};
 
     fn service(empty: bool, exists: bool, state: &str) -> ServiceSeen {
         let setting = Setting { value: state.to_owned(), from: SettingFrom::Flag };

@@ -7,8 +7,8 @@ use super::{Condition, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::clock::rfc3339;
 use crate::cluster::host::Host;
-use crate::op::host::{CertificateSeen, CertificatesSeen, HostOp};
-use crate::op::{Look, Observation};
+use crate::op::host::{CertificateSeen, CertificatesSeen};
+use crate::op::{self, Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -43,7 +43,7 @@ impl Condition for Certificates {
     }
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let look = |host: &str| Look::on_host(host, HostOp::Certificates);
+        let look = |host: &str| Look::on_host(host, op::Certificates);
         hosts(&self.of, site).into_iter().map(look).collect()
     }
 

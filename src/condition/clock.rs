@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::duration::Span;
-use crate::op::host::{ClockSeen, HostOp};
-use crate::op::{Look, Observation};
+use crate::op::host::ClockSeen;
+use crate::op::{self, Look, Observation};
 
 /// A larger difference is reported, even if the condition holds.
 const WORTH_SAYING_MS: f64 = 1000.0;
@@ -33,7 +33,7 @@ impl Condition for Clock {
     }
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        hosts(&self.of, site).into_iter().map(|host| Look::on_host(host, HostOp::Clock)).collect()
+        hosts(&self.of, site).into_iter().map(|host| Look::on_host(host, op::Clock)).collect()
     }
 
     fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Verdict, refuse_without_hint};
 use crate::action::host_run::{SecretValue, command, with_secrets};
 use crate::action::{Site, observation};
-use crate::op::host::{HostOp, RunOutput};
-use crate::op::{Look, Observation};
+use crate::op::host::RunOutput;
+use crate::op::{self, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -58,7 +58,7 @@ impl Condition for CommandSays {
 
     fn looks(&self, site: &Site<'_>) -> Vec<Look> {
         let command = command(self.script.as_ref(), &self.argv, &self.secrets);
-        let op = HostOp::Run { command, become_root: self.as_root, look: true };
+        let op = op::RunLook { command, become_root: self.as_root };
         vec![Look::on_host(self.host(site), op)]
     }
 

@@ -6,8 +6,8 @@ use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::{Site, observation};
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
-use crate::op::host::ServiceSeen;
 use crate::op::{Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -82,8 +82,9 @@ impl Condition for DefragRoom {
 mod tests {
     use super::*;
     use crate::action::membership::tests::{seen, site_of, three};
-    use crate::op::host::{DiskSeen, HostAnswer};
+    use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault};
+    use crate::service::DiskSeen;
 
     fn unit(free: Option<u64>) -> Observation {
         let data_disk = free.map(|free| DiskSeen { free, total: 1 << 40, device: None });

@@ -9,8 +9,9 @@ use super::{Condition, Unmet, Verdict, hosts, old_data, refuse};
 use crate::action::{Site, observation};
 use crate::base::size;
 use crate::cluster::host::Host;
-use crate::op::host::{DiskSeen, HostOp, OldDataSeen};
-use crate::op::{LibraryOp, Look, Observation};
+use crate::op::host::OldDataSeen;
+use crate::op::{self, LibraryOp, Look, Observation};
+use crate::service::DiskSeen;
 
 const DEFAULT_PATH: &str = "/var/lib/etcd";
 const DEFAULT_PROGRAM_DIR: &str = "/usr/bin";
@@ -204,7 +205,7 @@ impl Condition for Disk {
             let wanted = self.paths(site, host, &Leaving::new()).into_iter();
             wanted.map(move |wanted| (host, wanted.path))
         });
-        let disks = places.map(|(host, path)| Look::on_host(host, HostOp::Disk { path }));
+        let disks = places.map(|(host, path)| Look::on_host(host, op::Disk { path }));
         let library = (self.library > 0.0).then_some(Look::Library(LibraryOp::Room));
         leaving.chain(disks).chain(library).collect()
     }

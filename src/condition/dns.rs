@@ -7,8 +7,7 @@ use crate::action::Site;
 use crate::action::members_tell::{address, record};
 use crate::cluster::host::Discovery;
 use crate::cluster::version::Version;
-use crate::op::host::HostOp;
-use crate::op::{Look, Observation};
+use crate::op::{self, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -82,7 +81,7 @@ impl Condition for Dns {
         if self.domain.is_none() {
             return Vec::new();
         }
-        let look = |host: &String| Look::on_host(host, HostOp::ServiceRecords { name: self.records() });
+        let look = |host: &String| Look::on_host(host, op::ServiceRecords { name: self.records() });
         self.seen_from.iter().map(look).collect()
     }
 

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::Site;
-use crate::op::host::ServiceSeen;
 use crate::op::{Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -73,7 +73,8 @@ mod tests {
     use crate::action::membership::tests::site_of;
     use crate::condition::{Condition, Unmet};
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, ServiceSeen};
+    use crate::op::host::HostAnswer;
+    use crate::service::ServiceSeen;
 
     fn service(fenced: bool, active: &str) -> Observation {
         Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {

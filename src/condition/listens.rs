@@ -76,9 +76,9 @@ mod tests {
     use crate::action::membership::tests::site_of;
     use crate::cluster::host::Route;
     use crate::condition::{Condition, Unmet, Verdict};
-    use crate::config::ConfigSeen;
+    use crate::config::{ConfigSeen, Setting, SettingFrom};
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, Setting, SettingFrom};
+    use crate::op::host::HostAnswer;
 
     fn judged(set: Option<&str>, at: &str) -> Verdict {
         judge(("listen-peer-urls", set), (at, None), Route::Direct)

@@ -8,8 +8,9 @@ use super::{Condition, Unmet, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
-use crate::op::host::{ServiceSeen, Setting};
+use crate::config::Setting;
 use crate::op::{Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -102,8 +103,8 @@ impl Condition for WayBack {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
+    use crate::config::SettingFrom;
     use crate::op::host::HostAnswer;
-    use crate::op::host::SettingFrom;
 
     #[test]
     fn the_process_must_be_readable_if_it_proves_the_log_level() {

@@ -7,8 +7,8 @@ use crate::action::{Named, Site, observation};
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::config::Place;
 use crate::config::next_start::{Around, Outcome, Trouble};
-use crate::op::host::ServiceSeen;
 use crate::op::{Answer, Look, Observation};
+use crate::service::ServiceSeen;
 
 /// The name of the condition, and of the refusal that it gives.
 pub const NEXT_START: &str = "next_start";

@@ -6,8 +6,8 @@ use super::disk::Found;
 use super::{Condition, Verdict, refuse};
 use crate::action::{Site, observation};
 use crate::base::size::bytes;
-use crate::op::host::{HostOp, OldDataSeen, StatSeen};
-use crate::op::{Look, Observation};
+use crate::op::host::{OldDataSeen, StatSeen};
+use crate::op::{self, Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -29,7 +29,7 @@ pub struct OldData {
 /// The look at the data that would leave a host; `None` if its data directory is unknown.
 pub(super) fn look(site: &Site<'_>, found: &[Found], host: &str) -> Option<Look> {
     let (data_dir, wal_dir) = places(site, found, host);
-    Some(Look::on_host(host, HostOp::OldData { data_dir: data_dir?, wal_dir }))
+    Some(Look::on_host(host, op::OldData { data_dir: data_dir?, wal_dir }))
 }
 
 /// The places of a host's data, and of a separate log.

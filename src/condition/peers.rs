@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::inventory::address::parse_url;
-use crate::op::host::{HostOp, PeerProof, PeerSeen};
-use crate::op::{Look, Observation};
+use crate::op::host::{PeerProof, PeerSeen};
+use crate::op::{self, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -142,15 +142,11 @@ impl Condition for Peers {
         let listen = towards.first().map(|path| {
             let connections = u32::try_from(towards.len()).ok().filter(|_| !self.dialled);
             let address = path.address.clone();
-            Look::on_host(&self.and, HostOp::PeerListen { address, port: path.port, connections, tls: self.tls })
+            Look::on_host(&self.and, op::PeerListen { address, port: path.port, connections, tls: self.tls })
         });
         let reach = paths.iter().map(|path| {
-            let op = HostOp::PeerReach {
-                address: path.address.clone(),
-                port: path.port,
-                tls: path.tls,
-                patient: path.to_new,
-            };
+            let op =
+                op::PeerReach { address: path.address.clone(), port: path.port, tls: path.tls, patient: path.to_new };
             Look::on_host(path.from, op)
         });
         listen.into_iter().chain(reach).collect()

@@ -4,8 +4,8 @@ use crate::action::Site;
 use crate::action::explain::{self, how_it_ended};
 use crate::base::duration::Span;
 use crate::base::size::bytes;
-use crate::op::host::ServiceSeen;
 use crate::service;
+use crate::service::ServiceSeen;
 
 /// The longest time without growth.
 const SILENCE: Span = Span::seconds(120);

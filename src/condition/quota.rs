@@ -6,8 +6,8 @@ use super::{Condition, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::config::quota::{SETTING, in_force};
-use crate::op::host::ServiceSeen;
 use crate::op::{Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -62,8 +62,8 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::Unmet;
+    use crate::config::{Setting, SettingFrom};
     use crate::op::host::HostAnswer;
-    use crate::op::host::{Setting, SettingFrom};
 
     fn service_with(set: Option<&str>) -> ServiceSeen {
         let setting = set.map(|value| Setting { value: value.to_owned(), from: SettingFrom::Flag });

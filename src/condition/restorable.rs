@@ -7,9 +7,9 @@ use super::{Condition, Verdict, hosts, refuse};
 use crate::action::etcd_restore::{fitting, tool};
 use crate::action::{Site, observation};
 use crate::cluster::version::Version;
-use crate::op::host::ServiceSeen;
 use crate::op::library::LocalTool;
 use crate::op::{Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]

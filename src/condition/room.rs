@@ -74,7 +74,9 @@ mod tests {
     use crate::action::membership::tests::{member, seen, site_of};
     use crate::condition::Unmet;
     use crate::config::quota::SETTING;
-    use crate::op::host::{HostAnswer, ServiceSeen, Setting, SettingFrom};
+    use crate::config::{Setting, SettingFrom};
+    use crate::op::host::HostAnswer;
+    use crate::service::ServiceSeen;
 
     #[test]
     fn writing_more_than_the_quota_takes_is_refused() {

@@ -8,8 +8,8 @@ use crate::action::explain::how_it_ended;
 use crate::action::{Site, observation};
 use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::op::host::ServiceSeen;
 use crate::op::{Answer, Look, Observation};
+use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]

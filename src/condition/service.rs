@@ -9,8 +9,8 @@ use super::{Condition, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::action::{Site, observation};
 use crate::cluster::model::Model;
 use crate::config::ConfigSeen;
-use crate::op::host::{ServiceSeen, override_conflict};
 use crate::op::{Look, Observation};
+use crate::service::{ServiceSeen, override_conflict};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -227,7 +227,8 @@ impl ServiceIs {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
-    use crate::op::host::{HostAnswer, Setting, SettingFrom};
+    use crate::config::{Setting, SettingFrom};
+    use crate::op::host::HostAnswer;
 
     fn judged(condition: &ServiceIs, service: &ServiceSeen) -> Verdict {
         let condition = ServiceIs { on: Some("etcd-1".to_owned()), ..condition.clone() };

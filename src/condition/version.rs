@@ -107,7 +107,7 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::{seen, site_of, three};
     use crate::op::HostAnswer;
-    use crate::op::host::ServiceSeen;
+    use crate::service::ServiceSeen;
 
     /// The message about a joining member with this etcd among voters with these.
     fn judged(joiner: Option<&str>, voters: [&str; 3]) -> Verdict {

@@ -5,7 +5,7 @@ use super::problems::warning;
 use super::verdict::Problem;
 use crate::action::etcd_defragment::remove_left;
 use crate::base::size::bytes;
-use crate::op::host::{DiskSeen, ServiceSeen};
+use crate::service::{DiskSeen, ServiceSeen};
 
 /// A disk with less free space than this, in percent, is nearly full.
 const LEAST: u64 = 10;

@@ -3,14 +3,14 @@
 use super::ask_hosts;
 use super::problems::warning;
 use super::verdict::Problem;
-use crate::action::etcd_upgrade::OFTEN;
 use crate::action::service_inspect::gave_up;
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
-use crate::op::CallError;
-use crate::op::host::{HostOp, LeftoversSeen, Marker};
+use crate::op::host::upgrade::OFTEN;
+use crate::op::host::{LeftoversSeen, Marker};
+use crate::op::{self, CallError};
 use crate::transport::Transport;
 
 /// A host, and its leftovers.
@@ -19,7 +19,7 @@ pub type Found = (String, Result<LeftoversSeen, CallError>);
 /// Asks these hosts in parallel, each within `bound`. Asks none if the transport does not reach hosts.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span) -> Vec<Found> {
     let hosts = if transport.reaches_hosts() { hosts } else { &[] };
-    ask_hosts(hosts, HostOp::Leftovers, transport, bound).await
+    ask_hosts(hosts, op::Leftovers, transport, bound).await
 }
 
 /// Whether no leftovers were found. The fence of a host that has left the cluster is to stay.

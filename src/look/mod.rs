@@ -35,9 +35,10 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::op::host::{HostOp, ServiceSeen};
+use crate::op::host::HostOp;
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{Answer, Call, CallError, Fault, Look, Observation, Reply, To, Unwatched};
+use crate::op::{Call, CallError, Fault, Look, Observation, Query, Reply, To, Unwatched};
+use crate::service::ServiceSeen;
 use crate::transport::Transport;
 
 use self::alarms::Alarm;
@@ -163,26 +164,27 @@ pub fn observe_with_evidence<'a>(
 }
 
 /// Sends one read-only request to a host.
-async fn ask_host<T: Answer + Clone>(
+async fn ask_host<Q: Query<Answer: Clone>>(
     host: &str,
-    op: HostOp,
+    query: Q,
     transport: &dyn Transport,
     timeout: Span,
-) -> Result<T, CallError> {
-    let to = To::Host { host: host.to_owned(), op, tag: None };
+) -> Result<Q::Answer, CallError> {
+    let to = To::Host { host: host.to_owned(), op: query.into(), tag: None };
     let seen = observation(transport.perform(&Call { to, timeout }, &Unwatched).await);
     seen.read().cloned().map_err(Clone::clone)
 }
 
 /// Sends the same read-only request to several hosts in parallel. Returns the answer of each.
-async fn ask_hosts<T: Answer + Clone>(
+async fn ask_hosts<Q: Query<Answer: Clone> + Clone>(
     hosts: &[&Host],
-    op: HostOp,
+    query: Q,
     transport: &dyn Transport,
     timeout: Span,
-) -> Vec<(String, Result<T, CallError>)> {
-    let asked =
-        hosts.iter().map(async |host| (host.name.clone(), ask_host(&host.name, op.clone(), transport, timeout).await));
+) -> Vec<(String, Result<Q::Answer, CallError>)> {
+    let asked = hosts
+        .iter()
+        .map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, timeout).await));
     join_all(asked).await
 }
 
@@ -215,10 +217,10 @@ pub fn see<'a>(
             Look::Library(op) => To::Library(op.clone()),
         };
         let timeout = match look {
-            Look::Host { op: HostOp::ReadCopy, .. } => READING_BOUND,
-            Look::Bastion { patient: true, .. } | Look::Host { op: HostOp::Stat { .. }, .. } => HASHING_BOUND,
+            Look::Host { op: HostOp::ReadCopy(_), .. } => READING_BOUND,
+            Look::Bastion { patient: true, .. } | Look::Host { op: HostOp::Stat(_), .. } => HASHING_BOUND,
             // The listener and the hosts that connect to it must run at the same time.
-            Look::Host { op: HostOp::PeerListen { .. } | HostOp::PeerReach { .. }, .. } => bound.max(HOST_LOOK_BOUND),
+            Look::Host { op: HostOp::PeerListen(_) | HostOp::PeerReach(_), .. } => bound.max(HOST_LOOK_BOUND),
             _ => bound,
         };
         observation(transport.perform(&Call { to, timeout }, &Unwatched).await)

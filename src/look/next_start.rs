@@ -13,8 +13,9 @@ use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::version::Version;
 use crate::condition::next_start::around;
 use crate::config::next_start::{Around, Outcome, Trouble};
-use crate::op::host::{HostOp, ServiceSeen};
+use crate::op;
 use crate::plan::misplaced::{Homes, Misplaced};
+use crate::service::ServiceSeen;
 use crate::transport::Transport;
 
 /// A host and its unit.
@@ -22,7 +23,7 @@ pub type Found = (String, ServiceSeen);
 
 /// The units of these hosts, as far as they answer within the bound.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Duration) -> Vec<Found> {
-    let answers = ask_hosts(hosts, HostOp::InspectService, transport, Span(bound)).await;
+    let answers = ask_hosts(hosts, op::InspectService, transport, Span(bound)).await;
     answers.into_iter().filter_map(|(host, service)| Some((host, service.ok()?))).collect()
 }
 

@@ -17,9 +17,9 @@ use crate::base::duration::Span;
 use crate::base::size;
 use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Standing};
-use crate::op::CallError;
 use crate::op::copy::CopySeen;
-use crate::op::host::{HostOp, OldCopiesSeen, OldCopy};
+use crate::op::host::{OldCopiesSeen, OldCopy};
+use crate::op::{self, CallError};
 use crate::snapshot::{Manifest, Shelf};
 use crate::transport::Transport;
 
@@ -28,7 +28,7 @@ pub type Found = (String, Result<OldCopiesSeen, CallError>);
 
 /// Asks these hosts in parallel. `whole`: also for the last entry of each copy, which takes longer.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span, whole: bool) -> Vec<Found> {
-    ask_hosts(hosts, HostOp::OldCopies { whole }, transport, bound).await
+    ask_hosts(hosts, op::OldCopies { whole }, transport, bound).await
 }
 
 /// Reports old copies and their size. Hosts that do not answer are reported elsewhere.
@@ -116,7 +116,7 @@ pub async fn find_put_back(fates: &mut [Fate], observed: &Observed, transport: &
         .filter(|fate| fate.goes && fate.copy.holds.is_some() && !healthy_on(observed, &fate.host))
         .map(|fate| fate.host.clone())
         .collect();
-    let looks = hosts.iter().map(async |host| (host, ask_host(host, HostOp::ReadCopy, transport, bound).await));
+    let looks = hosts.iter().map(async |host| (host, ask_host(host, op::ReadCopy, transport, bound).await));
     let read: BTreeMap<&String, Result<CopySeen, CallError>> = join_all(looks).await.into_iter().collect();
     for fate in fates.iter_mut().filter(|fate| fate.goes) {
         let startable = read.get(&fate.host).into_iter().flatten().flat_map(|copy| &copy.beside);

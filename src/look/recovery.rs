@@ -26,9 +26,8 @@ use crate::condition::newest::Copies;
 use crate::condition::restorable::why_not_restorable;
 use crate::condition::unmanaged_voters::UnmanagedVoters;
 use crate::op::copy::{CopySeen, discount_blank};
-use crate::op::host::{HostOp, ServiceSeen};
 use crate::op::library::LocalTool;
-use crate::op::{CallError, Look};
+use crate::op::{self, CallError, Look};
 use crate::plan::scope::restored_hosts;
 use crate::snapshot::choice::{ClusterIdentity, doubt};
 use crate::snapshot::kubernetes::has_kubernetes;
@@ -231,9 +230,9 @@ impl Tried {
 /// Looks at all copies and members in parallel.
 pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Found {
     let read = cluster.hosts.iter().map(async |host| {
-        let copy = ask_host::<CopySeen>(&host.name, HostOp::ReadCopy, transport, READING_BOUND);
+        let copy = ask_host(&host.name, op::ReadCopy, transport, READING_BOUND);
         // If both run at the same time, the host is asked for its unit only once.
-        let service = ask_host::<ServiceSeen>(&host.name, HostOp::InspectService, transport, bound);
+        let service = ask_host(&host.name, op::InspectService, transport, bound);
         let (copy, service) = join(copy, service).await;
         let service = service.ok().filter(|service| service.exists);
         ((host.name.clone(), copy), service.map(|service| (host.name.clone(), service)))

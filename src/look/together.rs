@@ -5,7 +5,7 @@ use std::future::Future;
 use futures_util::future::{Either, join_all, select};
 
 use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerSeen};
-use crate::op::{Look, Observation};
+use crate::op::{self, Look, Observation};
 
 /// Carries out all looks in parallel, each by `one`; equal looks are carried out once.
 ///
@@ -42,7 +42,7 @@ where
 
 fn listens_without_end(look: &Look) -> bool {
     let Look::Host { op, .. } = look else { return false };
-    matches!(op, HostOp::PeerListen { connections: None, .. })
+    matches!(op, HostOp::PeerListen(op::PeerListen { connections: None, .. }))
 }
 
 /// The listener's answer, if all hosts have connected to it. `None`: at least one has not.
@@ -52,7 +52,7 @@ fn answer_of_listener(looks: &[Look], places: &[usize], seen: &[Observation]) ->
         let Look::Host { op, .. } = &looks[*place] else {
             continue;
         };
-        if !matches!(op, HostOp::PeerReach { patient: true, .. }) {
+        if !matches!(op, HostOp::PeerReach(op::PeerReach { patient: true, .. })) {
             continue;
         }
         let Observation::Host(HostAnswer::Peer(PeerSeen { proof: found, trouble: None, .. })) = answer else {
@@ -77,13 +77,13 @@ mod tests {
     }
 
     fn listen() -> Look {
-        let op = HostOp::PeerListen { address: "new".to_owned(), port: 2380, connections: None, tls: true };
-        on("new", op)
+        let op = op::PeerListen { address: "new".to_owned(), port: 2380, connections: None, tls: true };
+        on("new", op.into())
     }
 
     fn reach(host: &str) -> Look {
-        let op = HostOp::PeerReach { address: "new".to_owned(), port: 2380, tls: true, patient: true };
-        on(host, op)
+        let op = op::PeerReach { address: "new".to_owned(), port: 2380, tls: true, patient: true };
+        on(host, op.into())
     }
 
     fn peer(proof: PeerProof, trouble: Option<&str>) -> Observation {

@@ -3,15 +3,14 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::Evidence;
 use super::alarms::{Writes, writes};
 use super::compare::Comparison;
-use super::problems;
 use super::rehearsal::Rehearsal;
+use super::{Evidence, problems};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 use crate::snapshot::Shelf;
 
 /// The state of the cluster as a whole.

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use super::copy::CopySeen;
 use super::error::{CallError, Fault};
 use super::host::{
-    AuthoritySeen, CertificatesSeen, ClockSeen, DiskSeen, HostAnswer, LeftoversSeen, LogSeen, OldCopiesSeen,
-    OldDataSeen, PeerSeen, RunOutput, ServiceSeen, ShownSeen, StatSeen,
+    AuthoritySeen, CertificatesSeen, ClockSeen, DetachedState, FilePart, LeftoversSeen, LogSeen, Marker, OldCopiesSeen,
+    OldDataSeen, PeerSeen, RunOutput, ShownSeen, StatSeen,
 };
 use super::http::HttpAnswer;
 use super::keys::KeysCompared;
@@ -14,6 +14,7 @@ use super::library::{LibraryAnswer, LocalTool};
 use super::look::{Observation, StoresSeen};
 use crate::cluster::observed::Observed;
 use crate::config::ConfigSeen;
+use crate::service::{DiskSeen, ServiceSeen};
 use crate::snapshot::off_site::Sent;
 use crate::snapshot::{Shelf, StoredBackup};
 
@@ -50,6 +51,31 @@ impl Observation {
     }
 }
 
+/// Makes `HostAnswer` from the types that hosts answer with. `in` names the box of a large one.
+macro_rules! host_answers {
+    ($($variant:ident($answer:ty $(, in $boxed:ty)?),)*) => {
+        /// The answer of a host to any operation.
+        #[derive(Clone, Debug, PartialEq)]
+        pub enum HostAnswer {
+            $($variant(host_answers!(@held $answer $(, $boxed)?)),)*
+            /// The output of a command.
+            Ran(RunOutput),
+            /// A change has ended.
+            Done,
+        }
+
+        $(impl From<$answer> for HostAnswer {
+            fn from(answer: $answer) -> Self {
+                Self::$variant(answer.into())
+            }
+        })*
+
+        answers! { $($answer: Observation::Host(HostAnswer::$variant(seen)) => seen,)* }
+    };
+    (@held $answer:ty) => { $answer };
+    (@held $answer:ty, $boxed:ty) => { $boxed };
+}
+
 macro_rules! answers {
     ($($answer:ty: $place:pat => $seen:ident,)*) => {
         $(impl Answer for $answer {
@@ -65,21 +91,6 @@ macro_rules! answers {
 
 answers! {
     Observed: Observation::Cluster(seen) => seen,
-    ServiceSeen: Observation::Host(HostAnswer::Service(seen)) => seen,
-    ConfigSeen: Observation::Host(HostAnswer::Config(seen)) => seen,
-    PeerSeen: Observation::Host(HostAnswer::Peer(seen)) => seen,
-    StatSeen: Observation::Host(HostAnswer::Stat(seen)) => seen,
-    DiskSeen: Observation::Host(HostAnswer::Disk(seen)) => seen,
-    ClockSeen: Observation::Host(HostAnswer::Clock(seen)) => seen,
-    CertificatesSeen: Observation::Host(HostAnswer::Certificates(seen)) => seen,
-    Vec<ShownSeen>: Observation::Host(HostAnswer::ShownCertificates(seen)) => seen,
-    AuthoritySeen: Observation::Host(HostAnswer::Authority(seen)) => seen,
-    Vec<String>: Observation::Host(HostAnswer::ServiceRecords(seen)) => seen,
-    LogSeen: Observation::Host(HostAnswer::Log(seen)) => seen,
-    OldDataSeen: Observation::Host(HostAnswer::OldData(seen)) => seen,
-    OldCopiesSeen: Observation::Host(HostAnswer::OldCopies(seen)) => seen,
-    LeftoversSeen: Observation::Host(HostAnswer::Leftovers(seen)) => seen,
-    CopySeen: Observation::Host(HostAnswer::Copy(seen)) => seen,
     RunOutput: Observation::Host(HostAnswer::Ran(seen)) | Observation::Ran(seen) => seen,
     HttpAnswer: Observation::Http(seen) => seen,
     StoresSeen: Observation::Hashes(seen) => seen,
@@ -89,4 +100,33 @@ answers! {
     Option<LocalTool>: Observation::Library(LibraryAnswer::Tool(seen)) => seen,
     KeysCompared: Observation::Library(LibraryAnswer::KeysCompared(seen)) => seen,
     u64: Observation::Library(LibraryAnswer::Room(seen)) => seen,
+}
+
+host_answers! {
+    Authority(AuthoritySeen),
+    Certificates(CertificatesSeen),
+    Clock(ClockSeen),
+    Config(ConfigSeen, in Box<ConfigSeen>),
+    Copy(CopySeen, in Box<CopySeen>),
+    Detached(DetachedState),
+    Disk(DiskSeen),
+    Frozen(bool),
+    Journal(Option<String>),
+    Leftovers(LeftoversSeen),
+    Log(LogSeen),
+    Marker(Option<Marker>),
+    OldCopies(OldCopiesSeen),
+    OldData(OldDataSeen),
+    Part(FilePart),
+    Peer(PeerSeen),
+    Service(ServiceSeen, in Box<ServiceSeen>),
+    ServiceRecords(Vec<String>),
+    ShownCertificates(Vec<ShownSeen>),
+    Stat(StatSeen),
+}
+
+impl From<RunOutput> for HostAnswer {
+    fn from(ran: RunOutput) -> Self {
+        Self::Ran(ran)
+    }
 }

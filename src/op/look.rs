@@ -1,5 +1,6 @@
 //! Looks: the read-only queries of probes, conditions and facts. The module `look` answers each with one or more calls.
 
+use super::Query;
 use super::error::CallError;
 use super::host::{HostAnswer, HostOp, RunOutput};
 use super::http::{HttpAnswer, HttpRequest};
@@ -47,14 +48,13 @@ pub enum Observation {
 
 impl Look {
     /// A read-only operation on a host.
-    pub fn on_host(host: &str, op: HostOp) -> Self {
-        let host = host.to_owned();
-        Self::Host { host, op }
+    pub fn on_host(host: &str, op: impl Query) -> Self {
+        Self::Host { host: host.to_owned(), op: op.into() }
     }
 
     /// The unit and process of a host.
     pub fn service(host: &str) -> Self {
-        Self::on_host(host, HostOp::InspectService)
+        Self::on_host(host, super::InspectService)
     }
 
     /// One backup of the library.
@@ -74,11 +74,11 @@ impl Look {
 
     /// The settings for the next start of etcd on a host.
     pub fn config(host: &str) -> Self {
-        Self::on_host(host, HostOp::ReadConfig)
+        Self::on_host(host, super::ReadConfig)
     }
 
     pub fn stat(host: &str, path: &str) -> Self {
-        Self::on_host(host, HostOp::Stat { path: path.to_owned() })
+        Self::on_host(host, super::Stat { path: path.to_owned() })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 
 use super::observations::Known;
 use super::types::Baseline;

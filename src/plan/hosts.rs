@@ -9,7 +9,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::condition::peers::NO_URL;
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 
 /// The cluster as a plan needs it, and the hosts that are left out.
 pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Known) -> (ClusterConfig, Vec<String>) {
@@ -118,11 +118,13 @@ mod tests {
     use crate::cluster::member::{Id, Member};
     use crate::cluster::observed::{MemberSeen, Observed, Remembered};
     use crate::condition::peers::NO_URL;
-    use crate::op::host::{HostAnswer, ServiceSeen, Setting, SettingFrom};
+    use crate::config::{Setting, SettingFrom};
+    use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault, Look, Observation};
     use crate::plan::build::{Refusal, Request};
     use crate::plan::observations::Known;
     use crate::runbook::types::Runbook;
+    use crate::service::ServiceSeen;
 
     fn member(number: u64, peer: &str) -> Member {
         Member {

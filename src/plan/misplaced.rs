@@ -12,7 +12,7 @@ use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{Observed, Remembered};
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 
 /// The settings with the URLs of a member. Others find it there.
 const ADVERTISED: [&str; 2] = ["initial-advertise-peer-urls", "advertise-client-urls"];
@@ -171,7 +171,7 @@ mod tests {
     use crate::cluster::inventory::Entry;
     use crate::cluster::member::Id;
     use crate::cluster::observed::MemberSeen;
-    use crate::op::host::{Setting, SettingFrom};
+    use crate::config::{Setting, SettingFrom};
 
     /// A running etcd with these settings: name, peer URL, client URL.
     pub(super) fn etcd(name: &str, peer: &str, client: &str) -> ServiceSeen {

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
-use crate::op::host::ServiceSeen;
 use crate::op::{Answer, CallError, CopySeen, Fault, LibraryOp, Look, Observation};
+use crate::service::ServiceSeen;
 use crate::snapshot::Shelf;
 
 #[derive(Debug, Default)]

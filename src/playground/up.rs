@@ -3,20 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::binary;
 use super::down::refuse_foreign_files;
 use super::health::{Answer, answers, connect, has_member, look};
 use super::layout::{host_dir, log_path, write_host, write_inventory};
 use super::lock::make_and_lock;
-use super::ports;
 use super::process::{Process, holders, read_pid_file};
 use super::state::{PlayHost, State};
-use super::{PlaygroundError, certificates, log};
+use super::{PlaygroundError, binary, certificates, log, ports};
 use crate::base::clock::now;
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
-use crate::op::{Call, HostOp, To, Unwatched};
+use crate::op::{self, Call, To, Unwatched};
 use crate::transport::Transport;
 
 /// The default number of members of `up`.
@@ -153,8 +151,8 @@ async fn start_all(
     }
     tell(&format!("starting etcd {} on {}", state.version, dead.join(", ")));
     for host in hosts {
-        let op = HostOp::Start { enable: false, unfence: false };
-        let start = Call { to: To::Host { host: host.name.clone(), op, tag: None }, timeout: START_TIMEOUT };
+        let op = op::Start { enable: false, unfence: false };
+        let start = Call { to: To::Host { host: host.name.clone(), op: op.into(), tag: None }, timeout: START_TIMEOUT };
         let started = transport.perform(&start, &Unwatched).await;
         started.map_err(|source| PlaygroundError::Start { host: host.name.clone(), source })?;
     }

@@ -10,8 +10,8 @@ use futures_util::StreamExt;
 
 use crate::base::duration::Span;
 use crate::event::{CallEnd, EventKind, Operator, Outcome, RunOutcome};
-use crate::op::host::{HostOp, Life};
-use crate::op::{Call, CallError, Fault, Reply, Watch};
+use crate::op::host::Life;
+use crate::op::{self, Call, CallError, Fault, Reply, Watch};
 use crate::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::transport::Transport;
 
@@ -247,14 +247,14 @@ impl<'a, 'r> Driver<'a, 'r> {
             part.1.push_str(&text);
         }
         let copies = missing.iter().map(|(host, (from_seq, text))| {
-            let op = HostOp::AppendJournal {
+            let op = op::AppendJournal {
                 run: self.plan.run.clone(),
                 life: Some(self.life.clone()),
                 held: change,
                 from_seq: *from_seq,
                 text: text.clone(),
             };
-            lock::call_host(self.transport, host, op)
+            lock::call_host(self.transport, host, op.into())
         });
         let mut ends = futures_util::future::join_all(copies).await.into_iter();
         missing.retain(|_, _| match ends.next() {

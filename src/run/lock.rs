@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::event::Operator;
 use crate::op::host::{HostAnswer, HostOp, Life, Marker};
-use crate::op::{Call, CallError, Fault, Reply, To, Unwatched};
+use crate::op::{self, Call, CallError, Fault, Reply, To, Unwatched};
 use crate::plan::types::Plan;
 use crate::transport::{SUSPICIOUS, Transport};
 
@@ -158,8 +158,8 @@ impl Locking<'_> {
         let name = || vec![host.to_owned()];
         let ours = Locked { hosts: name(), ..Locked::default() };
         let unit = self.plan.cluster.host(host).map(|host| host.service.unit.clone());
-        let op = HostOp::WriteMarker { marker: Marker { unit, ..self.marker.clone() }, adopt: self.adopt };
-        let Err(failed) = call_host(self.transport, host, op).await else {
+        let op = op::WriteMarker { marker: Marker { unit, ..self.marker.clone() }, adopt: self.adopt };
+        let Err(failed) = call_host(self.transport, host, op.into()).await else {
             return (ours, None);
         };
         let never_arrived = matches!(failed.fault, Fault::Name | Fault::Connect | Fault::Timeout) && !failed.maybe_done;
@@ -210,7 +210,7 @@ impl Locking<'_> {
 
 /// The cluster's marker on a host.
 pub async fn read(transport: &dyn Transport, host: &str) -> Result<Option<Marker>, CallError> {
-    match call_host(transport, host, HostOp::ReadMarker).await? {
+    match call_host(transport, host, op::ReadMarker.into()).await? {
         Reply::Host(HostAnswer::Marker(marker)) => Ok(marker),
         _ => Ok(None),
     }
@@ -283,8 +283,8 @@ pub async fn clear(run: &RunId, transport: &dyn Transport, left: &[Left]) -> Vec
             transport.pause(Duration::from_secs(1)).await;
         }
         let clears = left.iter().map(|(host, life)| {
-            let op = HostOp::ClearMarker { run: run.clone(), life: life.clone() };
-            call_host(transport, host, op)
+            let op = op::ClearMarker { run: run.clone(), life: life.clone() };
+            call_host(transport, host, op.into())
         });
         let cleared = join_all(clears).await;
         left = left.into_iter().zip(cleared).filter_map(|(left, cleared)| cleared.is_err().then_some(left)).collect();

@@ -9,8 +9,8 @@ use super::{left, operator};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::event::RunOutcome;
-use crate::op::Reply;
-use crate::op::host::{HostAnswer, HostOp, Marker};
+use crate::op::host::{HostAnswer, Marker};
+use crate::op::{self, Reply};
 use crate::transport::Transport;
 
 /// How far another run is, by its record.
@@ -176,7 +176,7 @@ impl EarlierRun {
 /// The copies of a run's record on hosts that answer.
 async fn copies_of<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport) -> Vec<(&'h str, Stored)> {
     let looks = hosts.iter().map(async |host| {
-        match lock::call_host(transport, host, HostOp::ReadJournal { run: run.clone() }).await {
+        match lock::call_host(transport, host, op::ReadJournal { run: run.clone() }.into()).await {
             Ok(Reply::Host(HostAnswer::Journal(Some(text)))) => Some((*host, Store::parsed(&text).ok()?)),
             _ => None,
         }

@@ -130,7 +130,7 @@ impl<'a> Gathering<'a> {
     /// A host that is slow to answer is most likely down: already starts the looks that the plan needs in that case. The plan itself uses
     /// only actual answers.
     fn ask_ahead(&mut self, known: &Known) {
-        let late = |look: &&Look| matches!(look, Look::Host { op: HostOp::InspectService, .. }) && !known.has(look);
+        let late = |look: &&Look| matches!(look, Look::Host { op: HostOp::InspectService(_), .. }) && !known.has(look);
         let late: Vec<&Look> = self.asked.iter().filter(late).collect();
         if late.is_empty() {
             return;
@@ -205,7 +205,7 @@ fn time_limit_of(look: &Look, time_limit: Span) -> Span {
 
 fn is_proof(look: &Look) -> bool {
     let Look::Host { op, .. } = look else { return false };
-    matches!(op, HostOp::PeerListen { .. } | HostOp::PeerReach { .. })
+    matches!(op, HostOp::PeerListen(_) | HostOp::PeerReach(_))
 }
 
 /// Looks again while the cluster is electing a leader, or a member answers late: this must not lead to a recovery.

@@ -2,7 +2,7 @@
 //! one of them has etcd's data, and a static pod if kubelet has a manifest of etcd, or had one until etcd was stopped. Otherwise it is the
 //! unit.
 
-use super::{Frame, Host, HostOp, ServiceManager, ServiceSeen, of_kind};
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen, of_kind};
 use crate::cluster::host::ServiceKind;
 use crate::config::ConfigSeen;
 
@@ -31,9 +31,9 @@ impl ServiceManager for Detected {
         of_kind(kind.unwrap_or_default()).read(host, records, seen)
     }
 
-    fn typed(&self, host: &Host, fence: &str, op: &HostOp, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+    fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
         // A host that was not queried yet counts as one with a systemd unit.
-        of_kind(seen.map(|seen| seen.kind).unwrap_or_default()).typed(host, fence, op, seen)
+        of_kind(seen.map(|seen| seen.kind).unwrap_or_default()).typed(host, fence, intent, seen)
     }
 
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {

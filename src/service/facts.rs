@@ -1,7 +1,9 @@
 //! Reads records that the scripts of several service kinds write.
 
+use std::collections::BTreeMap;
+
+use super::ServiceSeen;
 use crate::base::frame::Frame;
-use crate::op::host::ServiceSeen;
 
 /// Clock ticks per second in /proc, on every Linux that etcd runs on.
 const TICKS: u64 = 100;
@@ -39,4 +41,20 @@ fn boot_to_start(records: &Frame) -> Option<u64> {
     // Field 22 of /proc/PID/stat; the record begins with field 3.
     let ticks: u64 = records.text("stat")?.split_ascii_whitespace().nth(19)?.parse().ok()?;
     Some(ticks / TICKS)
+}
+
+/// For each lease by its name: when it ends, and since when the host has given it up.
+pub fn leases(frame: &Frame) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
+    let (mut due, mut given_up) = (BTreeMap::new(), BTreeMap::new());
+    for (first, second) in titled(frame, "lease") {
+        let Some((name, when)) = first.trim().split_once(' ') else {
+            continue;
+        };
+        due.insert(name.to_owned(), when.to_owned());
+        let since = second.trim();
+        if !since.is_empty() {
+            given_up.insert(name.to_owned(), since.to_owned());
+        }
+    }
+    (due, given_up)
 }

@@ -3,7 +3,7 @@
 
 use super::facts::{RUNNING, STOPPED, read_run, set_state};
 use super::files::Files;
-use super::{Frame, Host, HostOp, ServiceManager, ServiceSeen};
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
 use crate::cluster::host::ServiceKind;
 use crate::config::{ConfigSeen, reader};
 
@@ -32,11 +32,17 @@ impl ServiceManager for K3s {
         ConfigSeen { exists: true, ..read }
     }
 
-    fn typed(&self, _host: &Host, _fence: &str, op: &HostOp, _seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
-        let look = match op {
-            HostOp::InspectService => "systemctl status k3s rke2-server",
-            HostOp::ReadConfig => "cat /var/lib/rancher/*/server/db/etcd/config",
-            HostOp::Log { .. } => "journalctl -u k3s -u rke2-server",
+    fn typed(
+        &self,
+        _host: &Host,
+        _fence: &str,
+        intent: Intent<'_>,
+        _seen: Option<&ServiceSeen>,
+    ) -> Option<Vec<String>> {
+        let look = match intent {
+            Intent::Inspect => "systemctl status k3s rke2-server",
+            Intent::ReadConfig => "cat /var/lib/rancher/*/server/db/etcd/config",
+            Intent::Log { .. } => "journalctl -u k3s -u rke2-server",
             _ => return None,
         };
         Some(vec![look.to_owned()])

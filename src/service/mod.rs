@@ -6,18 +6,36 @@ mod facts;
 mod files;
 mod k3s;
 mod process;
+mod seen;
 pub mod static_pod;
 mod systemd;
+
+use std::collections::BTreeMap;
 
 use crate::base::frame::Frame;
 use crate::base::quote::quote;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::config::ConfigSeen;
 use crate::config::overriding::Target;
-use crate::op::host::{HostOp, ServiceSeen};
 
-pub use facts::titled;
+pub use facts::{leases, titled};
 pub use files::Files;
+pub use seen::{DiskSeen, NO_UNIT, ServiceSeen, inside, override_conflict};
+
+/// What a person may want of the service. Each kind has its own commands for it.
+#[derive(Clone, Copy, Debug)]
+pub enum Intent<'a> {
+    Inspect,
+    ReadConfig,
+    Log { lines: u32 },
+    Start { enable: bool, unfence: bool },
+    Stop { disable: bool },
+    Restart,
+    Reload,
+    Fence,
+    Override { name: &'a str, settings: &'a BTreeMap<String, String> },
+    DropOverride { name: &'a str },
+}
 
 /// One way to run etcd on a host.
 ///
@@ -37,9 +55,9 @@ pub trait ServiceManager: Sync {
     /// Reads the records of `facts` and `sources`: the state into `seen`, and what etcd reads at its next start.
     fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen;
 
-    /// The commands to type on the host for this operation, one on each line; `None` if it does not concern the service. `fence` is the
+    /// The commands to type on the host for this intent, one on each line; `None` if there are none. `fence` is the
     /// file that keeps etcd from starting, `seen` the state of the service if it is known.
-    fn typed(&self, host: &Host, fence: &str, op: &HostOp, seen: Option<&ServiceSeen>) -> Option<Vec<String>>;
+    fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>>;
 
     /// The place of etcd's settings, and the commands to type after a change.
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::facts::{RUNNING, STOPPED, read_run, set_state, titled};
 use super::files::Files;
-use super::{Frame, Host, HostOp, ServiceManager, ServiceSeen};
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ServiceKind;
 use crate::config::{ConfigKind, ConfigSeen, ConfigText, reader};
@@ -40,18 +40,11 @@ impl ServiceManager for Process {
         reader::read_process(argv, env_files, &added, seen.version, &|path, kind| files.get(path, kind))
     }
 
-    fn typed(&self, host: &Host, _fence: &str, op: &HostOp, _seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
-        Some(vec![match op {
-            HostOp::InspectService => join(["cat", &file(host, "pid")]),
-            HostOp::ReadConfig => join(["cat", &file(host, "argv"), &file(host, "env")]),
-            HostOp::Log { lines, .. } => join(["tail", "-n", &lines.to_string(), &file(host, "log")]),
-            HostOp::Start { .. }
-            | HostOp::Stop { .. }
-            | HostOp::Restart
-            | HostOp::Reload
-            | HostOp::Fence { .. }
-            | HostOp::Override { .. }
-            | HostOp::DropOverride { .. } => format!("# {} (a process of the playground)", op.what()),
+    fn typed(&self, host: &Host, _fence: &str, intent: Intent<'_>, _seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+        Some(vec![match intent {
+            Intent::Inspect => join(["cat", &file(host, "pid")]),
+            Intent::ReadConfig => join(["cat", &file(host, "argv"), &file(host, "env")]),
+            Intent::Log { lines } => join(["tail", "-n", &lines.to_string(), &file(host, "log")]),
             _ => return None,
         }])
     }

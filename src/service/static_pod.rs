@@ -2,7 +2,7 @@
 
 use super::facts::{RUNNING, STOPPED, read_run, set_state};
 use super::files::Files;
-use super::{Frame, Host, HostOp, ServiceManager, ServiceSeen};
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
@@ -41,8 +41,8 @@ impl ServiceManager for StaticPod {
         config
     }
 
-    fn typed(&self, _host: &Host, fence: &str, op: &HostOp, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
-        typed(fence, op, seen.and_then(|seen| seen.unit_file.as_deref()).unwrap_or(DEFAULT_MANIFEST))
+    fn typed(&self, _host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+        Some(typed(fence, intent, seen.and_then(|seen| seen.unit_file.as_deref()).unwrap_or(DEFAULT_MANIFEST)))
     }
 
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
@@ -173,7 +173,7 @@ fn sed(script: &str, path: &str, aside: &str) -> String {
 }
 
 /// The commands to type.
-fn typed(fence: &str, op: &HostOp, path: &str) -> Option<Vec<String>> {
+fn typed(fence: &str, intent: Intent<'_>, path: &str) -> Vec<String> {
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
     let aside = format!("{folder}.etcdops");
     let out = || {
@@ -184,29 +184,28 @@ fn typed(fence: &str, op: &HostOp, path: &str) -> Option<Vec<String>> {
         ]
     };
     let back = join(["mv", &format!("{aside}/{name}"), &format!("{folder}/")]);
-    Some(match op {
-        HostOp::InspectService => vec!["pgrep -ax etcd".to_owned()],
-        HostOp::ReadConfig => vec![join(["cat", path])],
-        HostOp::Log { lines, .. } => vec![format!("tail -n {lines} /var/log/pods/*_etcd-*/etcd/*.log")],
-        HostOp::Start { unfence, .. } => {
+    match intent {
+        Intent::Inspect => vec!["pgrep -ax etcd".to_owned()],
+        Intent::ReadConfig => vec![join(["cat", path])],
+        Intent::Log { lines } => vec![format!("tail -n {lines} /var/log/pods/*_etcd-*/etcd/*.log")],
+        Intent::Start { unfence, .. } => {
             let unfence = unfence.then(|| join(["rm", "-f", fence]));
             unfence.into_iter().chain([back]).collect()
         }
-        HostOp::Stop { .. } => out(),
-        HostOp::Restart => out().into_iter().chain([back]).collect(),
-        HostOp::Fence { .. } => {
+        Intent::Stop { .. } => out(),
+        Intent::Restart => out().into_iter().chain([back]).collect(),
+        Intent::Fence => {
             let mark = format!("touch {}", quote(fence));
             std::iter::once(mark).chain(out()).collect()
         }
-        HostOp::Override { settings, .. } => {
+        Intent::Override { settings, .. } => {
             let flags = settings.iter().map(|(key, value)| format!("\\n\\1- --{key}={value}"));
             let flags: String = flags.collect();
             vec![sed(&format!("s|^\\( *\\)- etcd$|&{flags}|"), path, &aside)]
         }
-        HostOp::DropOverride { name } => vec![format!("# take the settings of {name} out of {path} again")],
-        HostOp::Reload => Vec::new(),
-        _ => return None,
-    })
+        Intent::DropOverride { name } => vec![format!("# take the settings of {name} out of {path} again")],
+        Intent::Reload => Vec::new(),
+    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::facts::{read_run, titled};
 use super::files::Files;
-use super::{Frame, Host, HostOp, ServiceManager, ServiceSeen};
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
 use crate::cluster::host::ServiceKind;
 use crate::config::reader::{self, Sources};
 use crate::config::{ConfigKind, ConfigSeen};
@@ -35,8 +35,8 @@ impl ServiceManager for Systemd {
         config
     }
 
-    fn typed(&self, host: &Host, fence: &str, op: &HostOp, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
-        typed::commands(host, fence, op, seen)
+    fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+        Some(typed::commands(host, fence, intent, seen))
     }
 
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {

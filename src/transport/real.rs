@@ -10,16 +10,14 @@ use super::etcd::{Credentials, Etcd};
 use super::host::Hosts;
 use super::http::Http;
 use super::library::{Library, Plain};
-use super::process;
 use super::renewal::HostAccess;
-use super::scrub;
 use super::tls::{Tls, TlsError};
-use super::{Answer, Transport};
+use super::{Answer, Transport, process, scrub};
 use crate::base::clock;
 use crate::base::secret::{Secret, in_command, keep};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::op::host::RunOutput;
-use crate::op::{Call, CallError, Fault, HostAnswer, HostOp, HttpAnswer, HttpRequest, Reply, Tag, To, Watch};
+use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, HttpAnswer, HttpRequest, Reply, Tag, To, Watch};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
 const BACKSTOP: Duration = Duration::from_secs(2);
@@ -82,14 +80,14 @@ impl RealTransport {
 
     /// If the library has encrypted the file to send: the operation with the decrypted file, which exists as long as the second value.
     fn sendable(&self, op: &HostOp) -> Result<Option<(HostOp, Plain)>, CallError> {
-        let (Some(library), HostOp::PutFile { local, .. }) = (&self.library, op) else {
+        let (Some(library), HostOp::PutFile(op::PutFile { local, .. })) = (&self.library, op) else {
             return Ok(None);
         };
         let Some(plain) = tokio::task::block_in_place(|| library.plain_at(local))? else {
             return Ok(None);
         };
         let mut op = op.clone();
-        if let HostOp::PutFile { local, .. } = &mut op {
+        if let HostOp::PutFile(op::PutFile { local, .. }) = &mut op {
             *local = plain.path().display().to_string();
         }
         Ok(Some((op, plain)))

@@ -12,10 +12,11 @@ use super::host::Hosts;
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::{Authority, Certificate, Terms, all, is_issued_by, pem};
 use crate::op::host::{
-    AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issue, Issuer, Renewal, Renewed, ServiceSeen,
-    ShownSeen, StatSeen, certificate_mismatch,
+    AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issuer, Renewed, ShownSeen, StatSeen,
+    certificate_mismatch,
 };
-use crate::op::{CallError, Fault, HostAnswer, HostOp, Tag, Watch};
+use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Tag, Watch};
+use crate::service::ServiceSeen;
 
 /// New connections must get the new certificates within this time.
 const PROOF: Duration = Duration::from_secs(10);
@@ -36,13 +37,15 @@ impl HostAccess<'_> {
     /// `None`: the operation has nothing to do with certificates or DNS.
     pub(super) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Option<Result<HostAnswer, CallError>> {
         Some(match op {
-            HostOp::ShownCertificates => self.served_certificates().await.map(HostAnswer::ShownCertificates),
-            HostOp::FindAuthority(key) => self.authority(key).await.map(|(authority, key)| {
+            HostOp::ShownCertificates(_) => self.served_certificates().await.map(HostAnswer::ShownCertificates),
+            HostOp::FindAuthority(op::FindAuthority(key)) => self.authority(key).await.map(|(authority, key)| {
                 HostAnswer::Authority(AuthoritySeen { pem: pem(&[authority.certificate]), key })
             }),
             HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostAnswer::Authority),
             HostOp::RenewCertificates(renewal) => self.renew(renewal, tag).await.map(|()| HostAnswer::Done),
-            HostOp::ServiceRecords { name } => self.service_records(name).await.map(HostAnswer::ServiceRecords),
+            HostOp::ServiceRecords(op::ServiceRecords { name }) => {
+                self.service_records(name).await.map(HostAnswer::ServiceRecords)
+            }
             HostOp::MakeCertificates(making) => self.make(making, tag).await.map(|()| HostAnswer::Done),
             _ => return None,
         })
@@ -61,7 +64,7 @@ impl HostAccess<'_> {
     }
 
     async fn certificates(&self) -> Result<CertificatesSeen, CallError> {
-        match self.ask(HostOp::Certificates).await? {
+        match self.ask(op::Certificates.into()).await? {
             HostAnswer::Certificates(seen) => Ok(seen),
             _ => Err(self.refused("look at etcd's certificates", "the host gave another answer")),
         }
@@ -69,7 +72,7 @@ impl HostAccess<'_> {
 
     /// The certificates that the ports of a running etcd send.
     async fn served_certificates(&self) -> Result<Vec<ShownSeen>, CallError> {
-        let HostAnswer::Service(service) = self.ask(HostOp::InspectService).await? else {
+        let HostAnswer::Service(service) = self.ask(op::InspectService.into()).await? else {
             return Err(self.refused("look at the service", "the host gave another answer"));
         };
         let urls = ports(&service);
@@ -120,7 +123,7 @@ impl HostAccess<'_> {
         Err(CallError::new(Fault::Missing, what, self.host, why))
     }
 
-    async fn issued(&self, issue: &Issue) -> Result<AuthoritySeen, CallError> {
+    async fn issued(&self, issue: &op::IssueCertificate) -> Result<AuthoritySeen, CallError> {
         let (authority, key) = self.authority(&issue.authority).await?;
         let terms = Terms { names: &[], now: self.certificates().await?.now, valid_for: issue.valid_for };
         let new = authority
@@ -142,7 +145,7 @@ impl HostAccess<'_> {
     }
 
     /// Replaces the certificates that were not replaced yet, and puts the old ones back if etcd does not use the new ones.
-    async fn renew(&self, renewal: &Renewal, tag: Option<&Tag>) -> Result<(), CallError> {
+    async fn renew(&self, renewal: &op::RenewCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
         let seen = self.certificates().await?;
         let open: Vec<&Renewed> = renewal.files.iter().filter(|file| is_old(file, &seen)).collect();
         match &renewal.by {
@@ -170,11 +173,13 @@ impl HostAccess<'_> {
         authority: &Authority,
         file: &Renewed,
         seen: &CertificatesSeen,
-        renewal: &Renewal,
+        renewal: &op::RenewCertificates,
     ) -> Result<HostOp, CallError> {
         let what = format!("renew {}", file.path);
-        let look = HostOp::Stat { path: file.path.clone() };
-        let HostAnswer::Stat(StatSeen { content: Some(text), sha256: Some(sha256), .. }) = self.ask(look).await? else {
+        let look = op::Stat { path: file.path.clone() };
+        let HostAnswer::Stat(StatSeen { content: Some(text), sha256: Some(sha256), .. }) =
+            self.ask(look.into()).await?
+        else {
             return Err(self.refused(&what, "it is not a text file"));
         };
         if text.contains("PRIVATE KEY") {
@@ -184,20 +189,26 @@ impl HostAccess<'_> {
         }
         let terms = Terms { names: &file.names, now: seen.now, valid_for: renewal.valid_for };
         let new = authority.renew(&first_certificate(&text), terms).map_err(|why| self.refused(&what, why))?;
-        Ok(HostOp::WriteFile {
+        Ok(op::WriteFile {
             path: file.path.clone(),
             content: with_issuers(&text, &pem(&[new]), &authority.certificate),
             mode: None,
             owner: None,
             was: Some(FileState::File(sha256)),
-        })
+        }
+        .into())
     }
 
-    async fn by_command(&self, command: &str, renewal: &Renewal, tag: Option<&Tag>) -> Result<(), CallError> {
-        let keep = HostOp::KeepFiles { paths: paths(renewal) };
-        self.change(&keep, sub_tag(tag, 0).as_ref()).await?;
-        let run = HostOp::Run { command: Command::Script(command.to_owned()), become_root: true, look: false };
-        let why = match self.change(&run, sub_tag(tag, 1).as_ref()).await? {
+    async fn by_command(
+        &self,
+        command: &str,
+        renewal: &op::RenewCertificates,
+        tag: Option<&Tag>,
+    ) -> Result<(), CallError> {
+        let keep = op::KeepFiles { paths: paths(renewal) };
+        self.change(&keep.into(), sub_tag(tag, 0).as_ref()).await?;
+        let run = op::Run { command: Command::Script(command.to_owned()), become_root: true };
+        let why = match self.change(&run.into(), sub_tag(tag, 1).as_ref()).await? {
             HostAnswer::Ran(ran) if ran.code == 0 => {
                 let seen = self.certificates().await?;
                 match renewal.files.iter().find(|file| is_old(file, &seen)) {
@@ -214,9 +225,9 @@ impl HostAccess<'_> {
         Err(self.refused("renew etcd's certificates", why))
     }
 
-    async fn put_back(&self, renewal: &Renewal, tag: Option<&Tag>) -> Result<(), CallError> {
-        let back = HostOp::PutBack { paths: paths(renewal) };
-        self.change(&back, sub_tag(tag, "back").as_ref()).await.map(drop)
+    async fn put_back(&self, renewal: &op::RenewCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
+        let back = op::PutBack { paths: paths(renewal) };
+        self.change(&back.into(), sub_tag(tag, "back").as_ref()).await.map(drop)
     }
 
     /// Why new connections do not get the new certificates; `None`: they do, or etcd does not run on the host.
@@ -251,7 +262,7 @@ fn first_certificate(pem: &str) -> CertificateDer<'static> {
 }
 
 /// The files of the certificates and of their keys.
-fn paths(renewal: &Renewal) -> Vec<String> {
+fn paths(renewal: &op::RenewCertificates) -> Vec<String> {
     let files = renewal.files.iter();
     files.flat_map(|file| [Some(file.path.clone()), file.key.clone()]).flatten().collect()
 }

@@ -76,7 +76,7 @@ struct Mute(World);
 impl Transport for Mute {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::Answer<'a> {
         match &call.to {
-            To::Host { op: HostOp::Stat { .. }, .. } => Box::pin(std::future::pending()),
+            To::Host { op: HostOp::Stat(_), .. } => Box::pin(std::future::pending()),
             _ => self.0.perform(call, watch),
         }
     }

@@ -1,6 +1,7 @@
 //! The basic simulations: runs that end well, are killed, or cannot be recorded, and the texts of a plan.
 
 use super::*;
+use etcdops::op;
 
 #[test]
 fn restarting_three_members_one_by_one_ends_well() {
@@ -42,7 +43,7 @@ fn a_host_that_another_tool_has_thawed_is_frozen_again_before_the_next_step() {
         |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step == "host_work/stopped/hold");
     let kept = killed_behind(&world, &plan, inside);
     let thaw =
-        Call { to: To::Host { host: "etcd-1".to_owned(), op: HostOp::Thaw, tag: None }, timeout: Span::seconds(10) };
+        Call { to: To::Host { host: "etcd-1".to_owned(), op: op::Thaw.into(), tag: None }, timeout: Span::seconds(10) };
     world.drive(world.perform(&thaw, &Unwatched)).unwrap().unwrap();
 
     let ending = carried_out(&world, &plan, &kept).unwrap();

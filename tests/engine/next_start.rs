@@ -1,7 +1,8 @@
 //! The effect of settings on the next start, in the simulated world: a harmful start is refused, and unusual files are edited correctly.
 
 use super::*;
-use etcdops::action::etcd_upgrade::OFTEN;
+use etcdops::op;
+use etcdops::op::host::upgrade::OFTEN;
 use etcdops::plan::build::Refusal;
 
 const ENV: &str = "/etc/default/etcd";
@@ -89,8 +90,9 @@ fn a_restart_does_not_leave_the_data_behind() {
 fn a_restart_takes_away_what_an_upgrade_that_was_given_up_has_left() {
     let (world, cluster) = world();
     let settings = [("snapshot-count".to_owned(), "10".to_owned())].into();
-    let op = HostOp::Override { name: OFTEN.to_owned(), settings };
-    let call = Call { to: To::Host { host: "etcd-2".to_owned(), op, tag: None }, timeout: Span::seconds(10) };
+    let op = op::SetOverride { name: OFTEN.to_owned(), settings };
+    let call =
+        Call { to: To::Host { host: "etcd-2".to_owned(), op: op.into(), tag: None }, timeout: Span::seconds(10) };
     world.drive(world.perform(&call, &Unwatched)).unwrap().unwrap();
     assert!(world.essence().contains("snapshot-count"));
     ends_well(&world, &cluster, "restart", &restart_all());

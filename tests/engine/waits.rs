@@ -227,7 +227,7 @@ impl Transport for Deferred<'_> {
                         return Err(CallError::new(Fault::Timeout, "look", host, "no answer in time"));
                     }
                 }
-                To::Host { op: HostOp::PeerReach { .. }, .. } => {
+                To::Host { op: HostOp::PeerReach(_), .. } => {
                     self.tried.lock().unwrap().get_or_insert_with(|| self.now());
                 }
                 _ => {}

@@ -1,8 +1,9 @@
 //! Units, overrides, leases, fences, files, misfortunes and time.
 
 use super::*;
+use etcdops::op;
 
-const STOP: HostOp = HostOp::Stop { disable: false, start_again: None };
+const STOP: HostOp = HostOp::Stop(op::Stop { disable: false, start_again: None });
 
 #[test]
 fn the_log_level_is_set_live_up_to_3_4_and_not_at_all_later() {
@@ -29,12 +30,12 @@ fn an_override_counts_from_the_next_start_and_its_lease_takes_it_back() {
     let (world, _) = World::of(V3535, 3).build();
     let settings = [("log-level".to_owned(), "debug".to_owned())].into();
     let name = || "debug-log".to_owned();
-    on(&world, "etcd-2", HostOp::Override { name: name(), settings }).unwrap();
+    on(&world, "etcd-2", op::SetOverride { name: name(), settings }.into()).unwrap();
     assert!(!world.debugging("etcd-2"));
     let lease =
-        HostOp::ArmLease { name: name(), after: Span::seconds(60), turn: Span::seconds(0), round: Span::seconds(15) };
-    on(&world, "etcd-2", lease).unwrap();
-    on(&world, "etcd-2", HostOp::Restart).unwrap();
+        op::ArmLease { name: name(), after: Span::seconds(60), turn: Span::seconds(0), round: Span::seconds(15) };
+    on(&world, "etcd-2", lease.into()).unwrap();
+    on(&world, "etcd-2", op::Restart.into()).unwrap();
     pass(&world, 20);
     assert!(world.debugging("etcd-2") && service(&world, "etcd-2").leases.contains_key("debug-log"));
     pass(&world, 60);
@@ -45,14 +46,14 @@ fn an_override_counts_from_the_next_start_and_its_lease_takes_it_back() {
 #[test]
 fn a_stop_for_a_while_ends_by_itself_unless_a_later_one_is_to_last() {
     let (world, _) = World::of(V3535, 3).build();
-    let for_a_while = HostOp::Stop { disable: false, start_again: Some(Span::seconds(60)) };
-    on(&world, "etcd-3", for_a_while.clone()).unwrap();
+    let for_a_while = op::Stop { disable: false, start_again: Some(Span::seconds(60)) };
+    on(&world, "etcd-3", for_a_while.clone().into()).unwrap();
     assert!(service(&world, "etcd-3").starts_again);
     on(&world, "etcd-3", STOP).unwrap();
     pass(&world, 120);
     let seen = service(&world, "etcd-3");
     assert!(!seen.is_active() && !seen.starts_again);
-    on(&world, "etcd-3", for_a_while).unwrap();
+    on(&world, "etcd-3", for_a_while.into()).unwrap();
     pass(&world, 120);
     assert!(service(&world, "etcd-3").is_active());
 }
@@ -64,14 +65,14 @@ fn a_fence_holds_against_starts_boots_and_agents() {
     pass(&world, 40);
     assert!(service(&world, "etcd-3").is_active(), "the agent started it");
     on(&world, "etcd-3", STOP).unwrap();
-    on(&world, "etcd-3", HostOp::Fence { last: false }).unwrap();
+    on(&world, "etcd-3", op::Fence { last: false }.into()).unwrap();
     pass(&world, 40);
     world.power_off("etcd-3");
     world.power_on("etcd-3");
     assert!(on(&world, "etcd-3", start(true)).is_err());
     assert!(service(&world, "etcd-3").proved_stopped());
-    let lifted = HostOp::Start { enable: true, unfence: true };
-    on(&world, "etcd-3", lifted).unwrap();
+    let lifted = op::Start { enable: true, unfence: true };
+    on(&world, "etcd-3", lifted.into()).unwrap();
     pass(&world, 5);
     assert!(service(&world, "etcd-3").is_active());
 }
@@ -115,15 +116,15 @@ fn renames_never_land_on_something_and_mount_points_stay() {
     world.allow_quorum_loss();
     world.stop_etcd("etcd-1");
     let path = || "/var/lib/etcd/default".to_owned();
-    let rename = HostOp::Rename { from: path(), to: "/var/lib/etcd/old".to_owned() };
-    assert!(on(&world, "etcd-1", rename).unwrap_err().message.contains("mount point"));
-    let aside = HostOp::MoveAside { path: path(), to: "/var/lib/etcd/default/aside".to_owned() };
-    on(&world, "etcd-1", aside).unwrap();
+    let rename = op::Rename { from: path(), to: "/var/lib/etcd/old".to_owned() };
+    assert!(on(&world, "etcd-1", rename.into()).unwrap_err().message.contains("mount point"));
+    let aside = op::MoveAside { path: path(), to: "/var/lib/etcd/default/aside".to_owned() };
+    on(&world, "etcd-1", aside.into()).unwrap();
     let seen = service(&world, "etcd-1");
     assert!(seen.data_dir_empty && seen.data_dir_is_mount);
     assert_eq!(world.check_promises(), Vec::<String>::new());
-    let onto = HostOp::Rename { from: "/var/lib/etcd/default/aside".to_owned(), to: path() };
-    assert!(on(&world, "etcd-1", onto).unwrap_err().message.contains("already exists"));
+    let onto = op::Rename { from: "/var/lib/etcd/default/aside".to_owned(), to: path() };
+    assert!(on(&world, "etcd-1", onto.into()).unwrap_err().message.contains("already exists"));
 }
 
 #[test]
@@ -131,7 +132,7 @@ fn a_file_that_somebody_else_has_changed_is_not_written_over() {
     let (world, _) = World::of(V3535, 1).build();
     let path = "/etc/default/etcd";
     let seen = world.read_file("etcd-1", path).unwrap();
-    let write = |content: &str| HostOp::WriteFile {
+    let write = |content: &str| op::WriteFile {
         path: path.to_owned(),
         content: content.to_owned(),
         mode: None,
@@ -139,12 +140,12 @@ fn a_file_that_somebody_else_has_changed_is_not_written_over() {
         was: Some(FileState::of(Some(&seen))),
     };
     world.write_file("etcd-1", path, "theirs");
-    let error = on(&world, "etcd-1", write("ours")).unwrap_err();
+    let error = on(&world, "etcd-1", write("ours").into()).unwrap_err();
     assert_eq!(error.fault, Fault::Refused);
     assert!(error.message.contains("changed by another program"), "{error}");
     assert_eq!(world.read_file("etcd-1", path).as_deref(), Some("theirs"));
     world.write_file("etcd-1", path, &seen);
-    on(&world, "etcd-1", write("ours")).unwrap();
+    on(&world, "etcd-1", write("ours").into()).unwrap();
     assert_eq!(world.read_file("etcd-1", path).as_deref(), Some("ours"));
 }
 
@@ -198,11 +199,11 @@ fn a_slow_change_outlives_the_caller() {
     };
     assert!(world.drive(world.perform(&call, &Unwatched)).is_none());
     world.revive();
-    let look = || HostOp::Detached { tag: tag.clone() };
-    let running = on(&world, "etcd-3", look()).unwrap();
+    let look = || op::Detached { tag: tag.clone() };
+    let running = on(&world, "etcd-3", look().into()).unwrap();
     assert!(format!("{running:?}").contains("Running") && service(&world, "etcd-3").is_active());
     pass(&world, 6);
-    let ended = on(&world, "etcd-3", look()).unwrap();
+    let ended = on(&world, "etcd-3", look().into()).unwrap();
     assert!(format!("{ended:?}").contains("Ended(RunOutput { code: 0"), "{ended:?}");
     assert!(!service(&world, "etcd-3").is_active());
 }

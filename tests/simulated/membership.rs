@@ -1,6 +1,7 @@
 //! Elections, quorum and membership, version by version.
 
 use super::*;
+use etcdops::op;
 
 #[test]
 fn the_leader_dies_and_another_is_elected_after_a_while() {
@@ -24,7 +25,7 @@ fn without_quorum_reads_fail_status_answers_and_a_restarted_member_is_mute() {
     assert_eq!(read(&world, "etcd-1").unwrap_err().fault, Fault::Timeout);
     assert_eq!(status(&world, "etcd-1").leader, None);
     assert!(rpc(&world, "etcd-1", EtcdOp::MemberList).is_ok());
-    on(&world, "etcd-1", HostOp::Restart).unwrap();
+    on(&world, "etcd-1", op::Restart.into()).unwrap();
     pass(&world, 30);
     assert_eq!(rpc(&world, "etcd-1", EtcdOp::Status).unwrap_err().fault, Fault::Silent);
     let seen = service(&world, "etcd-1");
@@ -67,7 +68,7 @@ fn an_add_with_one_down_depends_on_size_and_version() {
 #[test]
 fn for_five_seconds_after_a_restart_an_add_is_refused() {
     let (world, _) = World::of(V37, 3).spare(1).build();
-    on(&world, "etcd-3", HostOp::Restart).unwrap();
+    on(&world, "etcd-3", op::Restart.into()).unwrap();
     pass(&world, 3);
     assert!(refusal(add(&world, "etcd-1", "etcd-4", true)).contains("unhealthy cluster"));
     pass(&world, 5);

@@ -8,8 +8,8 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use super::World;
 use super::state::{SimHost, State, time_at};
 use etcdops::cluster::certificate::{Authority, Certificate, Terms, all, pem};
-use etcdops::op::Fault;
-use etcdops::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Issuer, Making, Renewal, ShownSeen};
+use etcdops::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Issuer, ShownSeen};
+use etcdops::op::{self, Fault};
 
 /// etcd's own certificate, for clients and for peers.
 const OWN: &str = "/etc/etcd/server.crt";
@@ -95,7 +95,11 @@ pub(super) fn find_authority(wanted: &AuthorityKey) -> Result<AuthoritySeen, (Fa
 }
 
 impl State {
-    pub(super) fn renew_certificates(&mut self, host: usize, renewal: &Renewal) -> Result<(), (Fault, String)> {
+    pub(super) fn renew_certificates(
+        &mut self,
+        host: usize,
+        renewal: &op::RenewCertificates,
+    ) -> Result<(), (Fault, String)> {
         let wrong = |why: String| (Fault::Refused, why);
         let found = match &renewal.by {
             Issuer::Authority(key) => find_authority(key)?.pem,
@@ -123,23 +127,32 @@ impl State {
     }
 
     /// A certificate of the authority, where etcd's settings name it.
-    pub(super) fn make_certificates(&mut self, host: usize, making: &Making) -> Result<(), (Fault, String)> {
+    pub(super) fn make_certificates(
+        &mut self,
+        host: usize,
+        making: &op::MakeCertificates,
+    ) -> Result<(), (Fault, String)> {
         let known = AUTHORITIES.iter().find(|known| making.ca_key == format!("{}.key", known.name));
         let known = known.ok_or_else(|| (Fault::Missing, format!("{}: No such file or directory", making.ca_key)))?;
         let terms = Terms { names: &making.names, now: self.host_time(host), valid_for: making.valid_for };
         let target = &mut self.hosts[host];
-        target.space_for(Making::KEY)?;
+        target.space_for(op::MakeCertificates::KEY)?;
         let made = known.authority().and_then(|authority| authority.issue(&target.name, terms));
         let made = made.map_err(|why| (Fault::Refused, why))?;
         target.certificates = ["peer-cert-file", "peer-trusted-ca-file", "cert-file", "trusted-ca-file"]
             .map(|setting| CertificateSeen {
                 setting: setting.to_owned(),
-                path: if setting.ends_with("ca-file") { Making::AUTHORITY } else { Making::CERTIFICATE }.to_owned(),
+                path: if setting.ends_with("ca-file") {
+                    op::MakeCertificates::AUTHORITY
+                } else {
+                    op::MakeCertificates::CERTIFICATE
+                }
+                .to_owned(),
                 ..CertificateSeen::default()
             })
             .into();
-        target.certificates_written(Making::CERTIFICATE, &made.certificate);
-        target.certificates_written(Making::AUTHORITY, &making.ca);
+        target.certificates_written(op::MakeCertificates::CERTIFICATE, &made.certificate);
+        target.certificates_written(op::MakeCertificates::AUTHORITY, &making.ca);
         Ok(())
     }
 

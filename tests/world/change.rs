@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use super::hostops::no_freeze;
 use super::state::{FileEntry, Later, State};
-use etcdops::op::Fault;
-use etcdops::op::host::{HostAnswer, HostOp, Marker, override_conflict};
+use etcdops::op::host::{HostAnswer, HostOp, Marker};
+use etcdops::op::{self, Fault};
+use etcdops::service::override_conflict;
 
 /// The time in which a host reboots.
 const BOOT: u64 = 40_000;
@@ -13,24 +14,20 @@ const BOOT: u64 = 40_000;
 impl State {
     pub(super) fn change(&mut self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
         match op {
-            HostOp::Start { .. }
-            | HostOp::Stop { .. }
-            | HostOp::ColdCopy { .. }
-            | HostOp::Restart
-            | HostOp::Fence { .. } => {
+            HostOp::Start(_) | HostOp::Stop(_) | HostOp::ColdCopy(_) | HostOp::Restart(_) | HostOp::Fence(_) => {
                 self.change_unit(host, op)?;
             }
-            HostOp::RestartWithout { name } => {
+            HostOp::RestartWithout(op::RestartWithout { name }) => {
                 self.drop_override(host, name);
-                self.change_unit(host, &HostOp::Restart)?;
+                self.change_unit(host, &op::Restart.into())?;
             }
-            HostOp::Override { name, settings } => {
+            HostOp::SetOverride(op::SetOverride { name, settings }) => {
                 if let Some(why) = override_conflict(&self.hosts[host].overrides, name) {
                     return Err((Fault::Refused, why));
                 }
                 self.set_override(host, name, settings).map_err(|why| (Fault::Refused, why))?;
             }
-            HostOp::Reboot { boot } => {
+            HostOp::Reboot(op::Reboot { boot }) => {
                 if boot.trim() == format!("boot-{}", self.hosts[host].boots) {
                     self.transfer(host, None);
                     self.exit(host, 0, "received signal: terminated; shutting down");
@@ -38,46 +35,46 @@ impl State {
                     self.later(BOOT, Later::HostReturns(host));
                 }
             }
-            HostOp::Upgrade { version, from } => self.upgrade(host, version, from)?,
-            HostOp::Reload => self.hosts[host].unit.stale = false,
-            HostOp::DropOverride { name } => {
+            HostOp::Upgrade(op::Upgrade { version, from }) => self.upgrade(host, version, from)?,
+            HostOp::Reload(_) => self.hosts[host].unit.stale = false,
+            HostOp::DropOverride(op::DropOverride { name }) => {
                 self.drop_override(host, name);
             }
-            HostOp::ArmLease { name, after, turn, .. } => {
+            HostOp::ArmLease(op::ArmLease { name, after, turn, .. }) => {
                 let length = super::milliseconds(after.0) + super::milliseconds(turn.0);
                 self.hosts[host].leases.insert(name.clone(), self.now + length);
                 self.later(length, Later::Lease(host, name.clone()));
             }
-            HostOp::DisarmLease { name } => {
+            HostOp::DisarmLease(op::DisarmLease { name }) => {
                 self.hosts[host].leases.remove(name);
             }
-            HostOp::Freeze { .. } | HostOp::Thaw => {
+            HostOp::Freeze(_) | HostOp::Thaw(_) => {
                 if !self.hosts[host].agent {
                     return Err(no_freeze());
                 }
-                self.hosts[host].frozen = matches!(op, HostOp::Freeze { .. });
+                self.hosts[host].frozen = matches!(op, HostOp::Freeze(_));
             }
-            HostOp::Run { command, .. } => {
+            HostOp::Run(op::Run { command, .. }) => {
                 self.watch_copy(host, command);
                 return Ok(HostAnswer::Ran(self.run_command(host, command)));
             }
-            HostOp::WriteMarker { marker, adopt } => self.write_marker(host, marker, *adopt)?,
-            HostOp::ClearMarker { run, life } => {
+            HostOp::WriteMarker(op::WriteMarker { marker, adopt }) => self.write_marker(host, marker, *adopt)?,
+            HostOp::ClearMarker(op::ClearMarker { run, life }) => {
                 let own = |marker: &Marker| life.as_ref().is_none_or(|life| marker.life() == *life);
                 self.hosts[host].marker.take_if(|marker| marker.run == *run && own(marker));
             }
-            HostOp::AppendJournal { .. } => self.append_journal(host, op)?,
+            HostOp::AppendJournal(_) => self.append_journal(host, op)?,
             HostOp::RenewCertificates(renewal) => self.renew_certificates(host, renewal)?,
             HostOp::MakeCertificates(making) => self.make_certificates(host, making)?,
-            HostOp::SendData { .. } => self.send_data(host, op)?,
-            HostOp::DeleteData { .. } => self.delete_data(host, op)?,
+            HostOp::SendData(_) => self.send_data(host, op)?,
+            HostOp::DeleteData(_) => self.delete_data(host, op)?,
             files => self.change_files(host, files)?,
         }
         Ok(HostAnswer::Done)
     }
 
     fn append_journal(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {
-        let HostOp::AppendJournal { run, life, held, from_seq, text } = op else {
+        let HostOp::AppendJournal(op::AppendJournal { run, life, held, from_seq, text }) = op else {
             return Ok(());
         };
         let marker = self.hosts[host].marker.as_ref();
@@ -113,18 +110,18 @@ impl State {
             return Err((Fault::Missing, format!("Unit {unit}.service could not be found.")));
         }
         match op {
-            HostOp::Start { unfence: false, .. } if self.hosts[host].unit.fenced => {
+            HostOp::Start(op::Start { unfence: false, .. }) if self.hosts[host].unit.fenced => {
                 let fence = "/etc/systemd/system/etcd.service.d/zz-etcdops-fence.conf";
                 return Err((Fault::Refused, format!("etcd is fenced on this host: {fence}")));
             }
-            HostOp::Start { enable, .. } => {
+            HostOp::Start(op::Start { enable, .. }) => {
                 self.hosts[host].unit.fenced = false;
                 self.hosts[host].start_again = None;
                 self.hosts[host].unit.enabled |= *enable;
                 self.start_unit(host);
             }
-            HostOp::ColdCopy { data_dir, to, .. } => self.cold_copy(host, data_dir, to)?,
-            HostOp::Stop { disable, start_again } => {
+            HostOp::ColdCopy(op::ColdCopy { data_dir, to, .. }) => self.cold_copy(host, data_dir, to)?,
+            HostOp::Stop(op::Stop { disable, start_again }) => {
                 let after = start_again.map(|after| super::milliseconds(after.0));
                 self.hosts[host].start_again = after.map(|after| self.now + after);
                 if let Some(after) = after {
@@ -135,7 +132,7 @@ impl State {
                     self.hosts[host].unit.enabled = false;
                 }
             }
-            HostOp::Restart => {
+            HostOp::Restart(_) => {
                 self.stop_process(host);
                 self.start_unit(host);
             }
@@ -151,7 +148,7 @@ impl State {
     fn change_files(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {
         let target = &mut self.hosts[host];
         match op {
-            HostOp::WriteFile { path, content, mode, owner, was } => {
+            HostOp::WriteFile(op::WriteFile { path, content, mode, owner, was }) => {
                 target.as_it_was(path, was.as_ref())?;
                 if let Some(old) = target.files.get(path).filter(|old| !old.dir).cloned() {
                     let kept = format!("/var/lib/etcdops/kept{path}");
@@ -162,17 +159,17 @@ impl State {
                 target.unit.stale |= path.contains("/systemd/system/");
                 Ok(())
             }
-            HostOp::PutFile { sha256, path, mode, owner, .. } => {
+            HostOp::PutFile(op::PutFile { sha256, path, mode, owner, .. }) => {
                 // Content is represented by its digest.
                 target.write_file(path, &format!("sha256:{sha256}"), mode.as_deref(), owner.as_deref())
             }
-            HostOp::Carry { from, file, path, sha256 } => self.carry(host, from, file, (path, sha256)),
-            HostOp::Discard { path } => target.discard(path),
-            HostOp::Rename { from, to } => target.rename(from, to),
-            HostOp::MoveAside { path, to } => target.move_aside(path, to),
-            HostOp::Own { path, owner, mode } => target.own(path, owner, mode.as_deref()),
+            HostOp::Carry(op::Carry { from, file, path, sha256 }) => self.carry(host, from, file, (path, sha256)),
+            HostOp::Discard(op::Discard { path }) => target.discard(path),
+            HostOp::Rename(op::Rename { from, to }) => target.rename(from, to),
+            HostOp::MoveAside(op::MoveAside { path, to }) => target.move_aside(path, to),
+            HostOp::Own(op::Own { path, owner, mode }) => target.own(path, owner, mode.as_deref()),
             HostOp::Restore(restore) => self.restore(host, restore),
-            HostOp::Swap { path, new, old } => target.swap(path, new, old),
+            HostOp::Swap(op::Swap { path, new, old }) => target.swap(path, new, old),
             other => Err((Fault::Unsupported, format!("{} is not simulated", other.what()))),
         }
     }

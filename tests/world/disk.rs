@@ -4,7 +4,8 @@ use super::build::DATA_DIR;
 use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
 use etcdops::op::Fault;
-use etcdops::op::host::{BOOT_ID, DiskSeen, FileState, HostAnswer, Restore, StatSeen};
+use etcdops::op::host::{BOOT_ID, FileState, HostAnswer, Restore, StatSeen};
+use etcdops::service::DiskSeen;
 
 /// Bytes that a data directory weighs.
 const DATA_BYTES: u64 = 20 << 20;

@@ -4,10 +4,10 @@ use super::certificates::find_authority;
 use super::machine::refused;
 use super::state::{Job, Later, State};
 use etcdops::op::host::{
-    CertificatesSeen, ClockSeen, Command, DetachedState, HostAnswer, HostOp, LeftoversSeen, PeerProof, PeerSeen,
-    RunOutput,
+    CertificatesSeen, ClockSeen, Command, DetachedState, FilePart, HostAnswer, HostOp, LeftoversSeen, PeerProof,
+    PeerSeen, RunOutput,
 };
-use etcdops::op::{CallError, Fault, Tag};
+use etcdops::op::{self, CallError, Fault, Tag};
 
 impl State {
     /// One look or change on a host. A change with a tag leaves its end behind, and is not begun a second time under it.
@@ -79,7 +79,7 @@ impl State {
     fn once(&self, host: usize, op: &HostOp, tag: &Tag) -> Option<Result<HostAnswer, (Fault, String)>> {
         match self.detached(host, tag) {
             DetachedState::Absent => None,
-            DetachedState::Ended(ran) if matches!(op, HostOp::Run { .. }) => Some(Ok(HostAnswer::Ran(ran))),
+            DetachedState::Ended(ran) if matches!(op, HostOp::Run(_)) => Some(Ok(HostAnswer::Ran(ran))),
             DetachedState::Ended(ran) if ran.code == 0 => Some(Ok(HostAnswer::Done)),
             DetachedState::Ended(ran) => Some(Err((Fault::Refused, ran.stderr))),
             DetachedState::Running { .. } => Some(Err((Fault::Timeout, "it still runs on the host".to_owned()))),
@@ -103,7 +103,7 @@ impl State {
         }
         let answer = self.change(host, op);
         // Nothing of the cluster follows from our own bookkeeping, and that is most of what is done on hosts.
-        let own = matches!(op, HostOp::WriteMarker { .. } | HostOp::ClearMarker { .. } | HostOp::AppendJournal { .. });
+        let own = matches!(op, HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_));
         if !own {
             self.settle();
         }
@@ -113,37 +113,37 @@ impl State {
     fn look(&self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
         let target = &self.hosts[host];
         Ok(match op {
-            HostOp::InspectService => HostAnswer::Service(Box::new(self.inspect(host))),
-            HostOp::ReadConfig => HostAnswer::Config(Box::new(self.read_config(host))),
-            HostOp::Stat { path } => HostAnswer::Stat(target.stat(path)),
-            HostOp::Disk { path } => target.space(path),
-            HostOp::Clock => HostAnswer::Clock(ClockSeen {
+            HostOp::InspectService(_) => HostAnswer::Service(Box::new(self.inspect(host))),
+            HostOp::ReadConfig(_) => HostAnswer::Config(Box::new(self.read_config(host))),
+            HostOp::Stat(op::Stat { path }) => HostAnswer::Stat(target.stat(path)),
+            HostOp::Disk(op::Disk { path }) => target.space(path),
+            HostOp::Clock(_) => HostAnswer::Clock(ClockSeen {
                 round_trip_ms: 1.0,
                 #[expect(clippy::cast_precision_loss, reason = "a difference of clocks")]
                 offset_ms: target.skew as f64,
             }),
-            HostOp::Certificates => HostAnswer::Certificates(CertificatesSeen {
+            HostOp::Certificates(_) => HostAnswer::Certificates(CertificatesSeen {
                 now: self.host_time(host),
                 files: target.certificates.clone(),
             }),
-            HostOp::ShownCertificates => HostAnswer::ShownCertificates(target.shown_certificates()),
-            HostOp::FindAuthority(key) => HostAnswer::Authority(find_authority(key)?),
-            HostOp::ServiceRecords { .. } => {
+            HostOp::ShownCertificates(_) => HostAnswer::ShownCertificates(target.shown_certificates()),
+            HostOp::FindAuthority(op::FindAuthority(key)) => HostAnswer::Authority(find_authority(key)?),
+            HostOp::ServiceRecords(_) => {
                 HostAnswer::ServiceRecords(self.hosts.iter().map(|host| format!("{}:2380", host.name)).collect())
             }
-            HostOp::ReadMarker => HostAnswer::Marker(target.marker.clone()),
-            HostOp::Log { since, lines, contains } => {
+            HostOp::ReadMarker(_) => HostAnswer::Marker(target.marker.clone()),
+            HostOp::Log(op::Log { since, lines, contains }) => {
                 let since = since.map(|span| super::milliseconds(span.0));
                 HostAnswer::Log(self.read_log(host, since, *lines, contains.as_deref()))
             }
-            HostOp::Detached { tag } => HostAnswer::Detached(self.detached(host, tag)),
-            HostOp::PeerListen { .. } => HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, ..PeerSeen::default() }),
-            HostOp::PeerReach { address, port, patient, .. } => {
+            HostOp::Detached(op::Detached { tag }) => HostAnswer::Detached(self.detached(host, tag)),
+            HostOp::PeerListen(_) => HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, ..PeerSeen::default() }),
+            HostOp::PeerReach(op::PeerReach { address, port, patient, .. }) => {
                 HostAnswer::Peer(self.reach_peer(host, address, *port, *patient))
             }
-            HostOp::FreezeCheck if !target.agent => return Err(no_freeze()),
-            HostOp::FreezeCheck => HostAnswer::Frozen(target.frozen),
-            HostOp::Leftovers => HostAnswer::Leftovers(LeftoversSeen {
+            HostOp::FreezeCheck(_) if !target.agent => return Err(no_freeze()),
+            HostOp::FreezeCheck(_) => HostAnswer::Frozen(target.frozen),
+            HostOp::Leftovers(_) => HostAnswer::Leftovers(LeftoversSeen {
                 fenced: target.unit.fenced,
                 departed: target.unit.fenced && !target.unit.enabled,
                 frozen: target.agent.then_some(target.frozen),
@@ -153,20 +153,20 @@ impl State {
                 no_start_limit: false,
                 marker: target.marker.clone(),
             }),
-            HostOp::OldData { data_dir, .. } => HostAnswer::OldData(self.old_data(host, data_dir)),
-            HostOp::ReadJournal { run } => {
+            HostOp::OldData(op::OldData { data_dir, .. }) => HostAnswer::OldData(self.old_data(host, data_dir)),
+            HostOp::ReadJournal(op::ReadJournal { run }) => {
                 let parts = target.journals.get(run.as_str());
                 HostAnswer::Journal(parts.map(|lines| lines.iter().flat_map(|line| [&**line, "\n"]).collect()))
             }
-            HostOp::ReadPart { path, .. } => {
+            HostOp::ReadPart(op::ReadPart { path, .. }) => {
                 let size = target.files.get(path).map_or(0, |entry| entry.content.len());
-                HostAnswer::Part { bytes: Vec::new(), size: size as u64 }
+                HostAnswer::Part(FilePart { bytes: Vec::new(), size: size as u64 })
             }
-            HostOp::ReadCopy => match self.inspect(host).why_data_unknown() {
+            HostOp::ReadCopy(_) => match self.inspect(host).why_data_unknown() {
                 Some(hidden) => return Err(hidden),
                 None => HostAnswer::Copy(Box::new(self.read_copy(host))),
             },
-            HostOp::Run { command, .. } => HostAnswer::Ran(self.run_command(host, command)),
+            HostOp::RunLook(op::RunLook { command, .. }) => HostAnswer::Ran(self.run_command(host, command)),
             other => return Err((Fault::Unsupported, format!("{} is no look", other.what()))),
         })
     }

@@ -3,8 +3,8 @@
 use super::disk::Trouble;
 use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
-use etcdops::op::Fault;
 use etcdops::op::host::{HostOp, OldDataSeen};
+use etcdops::op::{self, Fault};
 
 /// Bytes of what is packed of a data directory.
 const PACKED: u64 = 21 << 20;
@@ -51,7 +51,7 @@ impl State {
     }
 
     pub(super) fn send_data(&mut self, host: usize, op: &HostOp) -> Result<(), Trouble> {
-        let HostOp::SendData { data_dir, to, path, .. } = op else {
+        let HostOp::SendData(op::SendData { data_dir, to, path, .. }) = op else {
             return Ok(());
         };
         self.stopped_for_good(host)?;
@@ -77,7 +77,7 @@ impl State {
 
     /// Only data that is byte for byte the same on the other host.
     pub(super) fn delete_data(&mut self, host: usize, op: &HostOp) -> Result<(), Trouble> {
-        let HostOp::DeleteData { data_dir, kept_on, kept, sha256, size, .. } = op else {
+        let HostOp::DeleteData(op::DeleteData { data_dir, kept_on, kept, sha256, size, .. }) = op else {
             return Ok(());
         };
         let Some(other) = self.find(kept_on) else {

@@ -6,8 +6,8 @@ use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::version::Version;
 use etcdops::config::{ConfigKind, ConfigSeen};
-use etcdops::op::host::ServiceSeen;
 use etcdops::op::library::LocalTool;
+use etcdops::service::ServiceSeen;
 use etcdops::service::static_pod::{self, Folder};
 
 const FOLDER: &str = "/etc/kubernetes/manifests";

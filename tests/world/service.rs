@@ -14,7 +14,8 @@ use etcdops::config::next_start::{Folder, Ground};
 use etcdops::config::overriding::{Target, draft};
 use etcdops::config::reader::{self, Sources};
 use etcdops::config::{self, ConfigKind, ConfigSeen, ConfigText, Setting};
-use etcdops::op::host::{LogSeen, ServiceSeen};
+use etcdops::op::host::LogSeen;
+use etcdops::service::ServiceSeen;
 
 /// Debug logging fills in so many milliseconds all that is searched of a log.
 const FLOOD: u64 = 1_000_000;

@@ -5,13 +5,13 @@ use std::time::Duration;
 use super::World;
 use super::data::Change;
 use super::state::State;
-use etcdops::action::etcd_upgrade::OFTEN;
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::Install;
 use etcdops::cluster::upgrade::Wanted;
 use etcdops::cluster::version::Version;
 use etcdops::op::Fault;
 use etcdops::op::host::RunOutput;
+use etcdops::op::host::upgrade::OFTEN;
 
 /// The folder of the bastion with a folder of programs for each version.
 pub const PROGRAMS: &str = "/srv/etcd";

@@ -1,7 +1,8 @@
 use super::*;
 use crate::action::membership::tests::site_of;
 use crate::cluster::host::Host;
-use crate::op::host::{HostAnswer, LogSeen, Setting, SettingFrom};
+use crate::config::{Setting, SettingFrom};
+use crate::op::host::{HostAnswer, LogSeen};
 
 #[test]
 fn the_level_is_set_on_the_member_of_the_host_and_not_on_one_of_this_machine() {

@@ -3,7 +3,7 @@
 use crate::action::etcd_configure::only_loopback;
 use crate::action::{Site, membership};
 use crate::config::called::{AdvertisedUrl, FOR_PEERS};
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 
 /// The member's name in the unit, or else the host's name.
 pub(in crate::action) fn name(service: &ServiceSeen, site: &Site<'_>) -> String {

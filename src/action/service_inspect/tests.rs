@@ -3,7 +3,8 @@ use crate::action::Undone;
 use crate::action::membership::tests::site_of;
 use crate::cluster::host::Host;
 use crate::config;
-use crate::op::host::{HostAnswer, LogSeen, Setting, SettingFrom};
+use crate::config::{Setting, SettingFrom};
+use crate::op::host::{HostAnswer, LogSeen};
 
 fn set((key, value): &(&str, &str)) -> (String, Setting) {
     let setting = Setting { value: (*value).to_owned(), from: SettingFrom::Process };

@@ -12,7 +12,7 @@ use crate::config::next_start::{self, Around, Ground, Outcome, Trouble};
 use crate::config::writer::{self, Edit};
 use crate::config::{ConfigSeen, renamed};
 use crate::op::CopySeen;
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 
 const V3_4: Version = Version::new(3, 4, 0);
 const V3_5: Version = Version::new(3, 5, 0);

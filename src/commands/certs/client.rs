@@ -10,8 +10,8 @@ use crate::commands::calls::on_host;
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::settings::Settings;
 use crate::commands::{Context, Exit, Failure};
-use crate::op::host::{AuthorityKey, AuthoritySeen, Issue};
-use crate::op::{HostAnswer, HostOp, Reply, Unwatched};
+use crate::op::host::{AuthorityKey, AuthoritySeen};
+use crate::op::{self, HostAnswer, Reply, Unwatched};
 use crate::transport::Transport;
 
 const BOUND: Span = Span::seconds(60);
@@ -55,12 +55,12 @@ async fn issue(
     let key = args.ca_key.as_deref().map(key_location).transpose()?;
     let mut failure = Failure::usage("the inventory names no hosts of this cluster").hint("etcdops config show");
     for host in &settings.cluster.hosts {
-        let issue = Issue {
+        let issue = op::IssueCertificate {
             authority: AuthorityKey { key: key.clone(), certificate: None },
             old: old.to_owned(),
             valid_for: args.valid_for,
         };
-        let call = on_host(&host.name, HostOp::IssueCertificate(Box::new(issue)), BOUND);
+        let call = on_host(&host.name, issue, BOUND);
         match transport.perform(&call, &Unwatched).await {
             Ok(Reply::Host(HostAnswer::Authority(issued))) => return Ok(issued),
             Ok(_) => return Err(Failure::bug("the host gave another answer")),

@@ -20,9 +20,9 @@ use crate::commands::settings::{PasswordSource, Settings};
 use crate::commands::{Context, Exit, Failure, find_unit};
 use crate::condition::next_start::around;
 use crate::look::{self, Depth};
-use crate::op::host::ServiceSeen;
 use crate::op::{CallError, Look};
 use crate::plan::misplaced::{self, Homes, Misplaced};
+use crate::service::ServiceSeen;
 use crate::transport::Transport;
 
 pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
@@ -231,7 +231,8 @@ mod tests {
     use super::*;
     use crate::base::clock;
     use crate::cluster::inventory::Entry;
-    use crate::op::host::{RunOutput, Setting, SettingFrom};
+    use crate::config::{Setting, SettingFrom};
+    use crate::op::host::RunOutput;
     use crate::op::{Call, Fault, HostAnswer, HostOp, Reply, To};
     use crate::transport::Answer;
     use std::collections::BTreeMap;
@@ -244,7 +245,7 @@ mod tests {
     impl Transport for Stage {
         fn perform<'a>(&'a self, call: &'a Call, _watch: &'a dyn crate::op::Watch) -> Answer<'a> {
             let reply = match &call.to {
-                To::Host { op: HostOp::Run { .. }, .. } => Ok(Reply::Host(HostAnswer::Ran(RunOutput {
+                To::Host { op: HostOp::RunLook(_), .. } => Ok(Reply::Host(HostAnswer::Ran(RunOutput {
                     code: 0,
                     stdout: "etcd-events\n".into(),
                     stderr: String::new(),

@@ -5,7 +5,7 @@ use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 
 /// `services`: the units of the hosts, in their order, as far as they answered.
 pub(super) fn missing_lines(

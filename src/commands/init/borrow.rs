@@ -9,9 +9,10 @@ use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::{Context, Exit, Failure, folders};
 use crate::look::see;
-use crate::op::host::{HostAnswer, HostOp, ServiceSeen};
+use crate::op::host::{FilePart, HostAnswer};
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{Look, Observation};
+use crate::op::{self, Look, Observation};
+use crate::service::ServiceSeen;
 use crate::transport::real::RealTransport;
 
 /// The most that is read of a file; a certificate is smaller.
@@ -85,9 +86,9 @@ impl Source<'_> {
     }
 
     async fn read(&self, path: &str) -> Option<Vec<u8>> {
-        let op = HostOp::ReadPart { path: path.to_owned(), offset: 0, length: LARGEST };
+        let op = op::ReadPart { path: path.to_owned(), offset: 0, length: LARGEST };
         match see(&Look::on_host(self.host, op), self.cluster, self.transport, HOST_LOOK_BOUND).await {
-            Observation::Host(HostAnswer::Part { bytes, .. }) if !bytes.is_empty() => Some(bytes),
+            Observation::Host(HostAnswer::Part(FilePart { bytes, .. })) if !bytes.is_empty() => Some(bytes),
             _ => None,
         }
     }

@@ -14,10 +14,10 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::commands::{Failure, find_unit};
 use crate::look::see;
-use crate::op::host::ServiceSeen;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look};
 use crate::plan::misplaced::{ports_in, runs_another};
+use crate::service::ServiceSeen;
 
 /// The host of a member, or one for a later member.
 pub(super) struct FoundHost {

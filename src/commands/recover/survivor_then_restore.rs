@@ -12,9 +12,9 @@ use crate::cluster::host::Host;
 use crate::condition::restorable::why_not_restorable;
 use crate::look::next_start::ask as ask_for_units;
 use crate::look::recovery;
-use crate::op::host::ServiceSeen;
 use crate::op::library::LocalTool;
 use crate::plan::build::CALL_BOUND;
+use crate::service::ServiceSeen;
 
 /// What the first run has done.
 const SURVIVES: &str = "the survivor is the only member, and serves";

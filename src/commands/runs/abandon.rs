@@ -18,13 +18,12 @@ use crate::commands::settings::Settings;
 use crate::commands::{Context, Exit, Failure, clean};
 use crate::event::{Event, EventKind};
 use crate::look::{Depth, leftovers, observe};
-use crate::op::{HostOp, Unwatched};
+use crate::op::{self, Unwatched};
 use crate::plan::build::CALL_BOUND;
 use crate::run::consent::{Question, QuestionKind};
 use crate::run::journal::{FileJournal, Journal, Record};
-use crate::run::left;
 use crate::run::store::Stored;
-use crate::run::{lock, operator};
+use crate::run::{left, lock, operator};
 use crate::transport::Transport;
 use crate::transport::real::RealTransport;
 use crate::ui::runs_view::{self, Standing};
@@ -244,7 +243,7 @@ fn unfinished_member(member: &Member, cluster: &ClusterConfig) -> Option<(String
 /// Appends the end to the hosts' copies of the record, for other bastions. A host that cannot be reached keeps its old copy.
 async fn copy_to_hosts(cluster: &ClusterConfig, run: &RunId, record: &Record, transport: &dyn Transport) {
     let copies = cluster.hosts.iter().map(async |host| {
-        let op = HostOp::AppendJournal {
+        let op = op::AppendJournal {
             run: run.clone(),
             life: None,
             held: false,

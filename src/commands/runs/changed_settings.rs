@@ -7,8 +7,8 @@ use crate::commands::calls::on_host;
 use crate::config::ConfigSeen;
 use crate::config::manifest::runs_etcd;
 use crate::look::next_start;
-use crate::op::host::{HostAnswer, HostOp, StatSeen};
-use crate::op::{Reply, Unwatched};
+use crate::op::host::{HostAnswer, StatSeen};
+use crate::op::{self, Reply, Unwatched};
 use crate::plan::build::CALL_BOUND;
 use crate::run::left;
 use crate::run::store::Stored;
@@ -68,7 +68,7 @@ fn put_back(kept: &str, path: &str) -> String {
 
 /// `None`: the host does not answer.
 async fn file(host: &str, path: &str, transport: &dyn Transport) -> Option<StatSeen> {
-    let look = on_host(host, HostOp::Stat { path: path.to_owned() }, CALL_BOUND);
+    let look = on_host(host, op::Stat { path: path.to_owned() }, CALL_BOUND);
     match transport.perform(&look, &Unwatched).await {
         Ok(Reply::Host(HostAnswer::Stat(seen))) => Some(seen),
         _ => None,

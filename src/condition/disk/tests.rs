@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::action::membership::tests::site_of;
-use crate::op::LibraryAnswer;
 use crate::op::host::HostAnswer;
+use crate::op::{self, HostOp, LibraryAnswer};
 
 fn has(free: u64, device: Option<&str>) -> Observation {
     Observation::Host(HostAnswer::Disk(DiskSeen { free, total: 1 << 40, device: device.map(str::to_owned) }))
@@ -76,7 +76,7 @@ fn needs_on_the_same_file_system_are_summed() {
             .looks(site)
             .into_iter()
             .map(|look| match look {
-                Look::Host { op: HostOp::Disk { path }, .. } => path,
+                Look::Host { op: HostOp::Disk(op::Disk { path }), .. } => path,
                 other => panic!("{other:?}"),
             })
             .collect();

@@ -10,9 +10,9 @@ use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::condition::{Condition, Verdict, refuse};
-use crate::op::host::{Command, HostAnswer, HostOp};
+use crate::op::host::{Command, HostAnswer};
 use crate::op::http::HttpRequest;
-use crate::op::{CallError, Fault, Look, Observation};
+use crate::op::{self, CallError, Fault, Look, Observation};
 
 /// Seconds that one attempt from another host may take.
 const PATIENCE: &str = "4";
@@ -134,7 +134,7 @@ fn is_remote(address: &str) -> bool {
 fn connect_from(from: &str, address: &str, port: u16) -> Look {
     let words = ["timeout", PATIENCE, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", address, &port.to_string()];
     let command = Command::Argv(words.map(str::to_owned).to_vec());
-    Look::on_host(from, HostOp::Run { command, become_root: false, look: true })
+    Look::on_host(from, op::RunLook { command, become_root: false })
 }
 
 /// The ports of the host: address, number, and name for the message.

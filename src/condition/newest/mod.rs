@@ -15,8 +15,8 @@ use crate::base::quote::quote;
 use crate::cluster::member::Member;
 use crate::cluster::model;
 use crate::op::copy::{CopySeen, discount_blank};
-use crate::op::host::{HostAnswer, HostOp};
-use crate::op::{Look, Observation};
+use crate::op::host::HostAnswer;
+use crate::op::{self, Look, Observation};
 
 pub use dead::Dead;
 pub use ranking::{Absent, Copies, GONE_HINT, UNIT_HINT, could_elect, peer_urls_gone, several};
@@ -267,7 +267,7 @@ impl Condition for Newest {
 
 /// The look that reads the copy on a host.
 pub fn copy_on(host: &str) -> Look {
-    Look::on_host(host, HostOp::ReadCopy)
+    Look::on_host(host, op::ReadCopy)
 }
 
 /// The looks at a backup, and then at the copies on these hosts.

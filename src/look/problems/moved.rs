@@ -6,7 +6,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::{Cause, CauseKind, MemberSeen};
 use crate::look::Evidence;
 use crate::look::verdict::{Problem, Quorum, answers_without_leader, voters};
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 
 /// `None`: enough members are at the expected addresses, or too few run to decide.
 pub(super) fn problem(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quorum) -> Option<Problem> {

@@ -4,7 +4,7 @@ use super::Survey;
 use crate::cluster::host::Host;
 use crate::cluster::member::Member;
 use crate::look::answers::Question;
-use crate::op::{EtcdOp, HostOp, HttpRequest, To};
+use crate::op::{self, EtcdOp, HttpRequest, To};
 
 impl<'a> Survey<'a> {
     pub(super) fn destination(&self, endpoint: usize, question: Question) -> Option<To> {
@@ -29,7 +29,7 @@ impl<'a> Survey<'a> {
                 Some(To::Http(HttpRequest { method: "HEAD".to_owned(), ..request }))
             }
             Question::Service => {
-                Some(To::Host { host: self.host(endpoint)?.name.clone(), op: HostOp::InspectService, tag: None })
+                Some(To::Host { host: self.host(endpoint)?.name.clone(), op: op::InspectService.into(), tag: None })
             }
         }
     }

@@ -1,9 +1,10 @@
 use super::*;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, Observed, OwnList};
+use crate::config::{Setting, SettingFrom};
 use crate::look::sample::assert_contains;
-use crate::op::host::{ServiceSeen, Setting, SettingFrom};
 use crate::op::{CallError, Fault};
+use crate::service::ServiceSeen;
 
 mod causes;
 mod writes;

@@ -1,9 +1,37 @@
-//! Certificates on hosts: their present state, and how to renew them.
+//! Reads the certificates that etcd will use from its next start on, and the host's time, which decides whether they are valid.
 
-use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
-use crate::base::duration::Span;
+use jiff::Timestamp;
+
+use super::script::{Script, Values};
+use super::{Op, Prompt, Query};
+use crate::base::frame::Frame;
 use crate::cluster::certificate::Certificate;
+use crate::cluster::host::Host;
+use crate::config::Setting;
+use crate::service::{ServiceSeen, titled};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Certificates;
+
+impl Op for Certificates {
+    fn what(&self) -> String {
+        "look at etcd's certificates".to_owned()
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[include_str!("certificates.sh")], "op_certificates"))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(vec!["date".to_owned()])
+    }
+}
+
+impl Query for Certificates {
+    type Answer = CertificatesSeen;
+}
 
 /// The certificates that etcd on a host is set to use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,131 +58,144 @@ pub struct CertificateSeen {
     pub key: Option<String>,
 }
 
-/// The certificate that a port of etcd presents to a new connection.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ShownSeen {
-    /// The setting that names its file: `cert-file` or `peer-cert-file`.
-    pub setting: String,
-    pub url: String,
-    /// SHA-256 of the certificate, 64 hex digits; `None` if nothing listens there.
-    pub fingerprint: Option<String>,
-    /// Why clients cannot use the port.
-    pub trouble: Option<String>,
-}
+/// Settings that name a file of certificates: the flag, and the key in etcd's own config file.
+const SETTINGS: [(&str, &str); 6] = [
+    ("peer-cert-file", "peer-transport-security.cert-file"),
+    ("peer-client-cert-file", "peer-transport-security.client-cert-file"),
+    ("peer-trusted-ca-file", "peer-transport-security.trusted-ca-file"),
+    ("cert-file", "client-transport-security.cert-file"),
+    ("client-cert-file", "client-transport-security.client-cert-file"),
+    ("trusted-ca-file", "client-transport-security.trusted-ca-file"),
+];
 
-/// A certificate authority whose private key can be read.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuthoritySeen {
-    /// Its certificate, as PEM.
-    pub pem: String,
-    /// The place of its key: a file of this machine, or `HOST:FILE`.
-    pub key: String,
-}
+/// Settings with which etcd makes its own certificate, unless another setting names a file; and the folder of that certificate in the
+/// data directory.
+const MADE: [(&str, &str, &str); 2] =
+    [("peer-auto-tls", "peer-cert-file", "fixtures/peer"), ("auto-tls", "cert-file", "fixtures/client")];
 
-/// The key of an authority.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuthorityKey {
-    /// A file of this machine, or `HOST:FILE`; `None`: on the host, next to the authorities that etcd trusts.
-    pub key: Option<String>,
-    /// The authority's certificate as PEM, if the host does not trust it yet.
-    pub certificate: Option<String>,
-}
-
-/// A certificate that is issued again.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Issue {
-    pub authority: AuthorityKey,
-    /// The old certificate, as PEM.
-    pub old: String,
-    pub valid_for: Span,
-}
-
-/// Certificates for an etcd that has none.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Making {
-    /// The private key of the authority: a file of this machine, or `HOST:FILE`.
-    pub ca_key: String,
-    /// The authority, as PEM.
-    pub ca: String,
-    /// DNS names and addresses that clients and peers use for etcd.
-    pub names: Vec<String>,
-    pub valid_for: Span,
-}
-
-impl Making {
-    /// The destinations of etcd's certificate, its private key and the authority.
-    pub const CERTIFICATE: &str = "/etc/etcd/pki/server.crt";
-    pub const KEY: &str = "/etc/etcd/pki/server.key";
-    pub const AUTHORITY: &str = "/etc/etcd/pki/ca.crt";
-}
-
-/// Files of certificates that are to be replaced.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Renewal {
-    pub files: Vec<Renewed>,
-    pub by: Issuer,
-    pub valid_for: Span,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Renewed {
-    pub path: String,
-    /// SHA-256 of the certificate that is replaced, 64 hex digits.
-    pub fingerprint: String,
-    /// The file of its private key.
-    #[serde(default)]
-    pub key: Option<String>,
-    /// DNS names and addresses that the new one needs.
-    #[serde(default)]
-    pub names: Vec<String>,
-}
-
-/// The way to make new certificates.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Issuer {
-    Authority(AuthorityKey),
-    /// A shell command on the host, which replaces the files.
-    Command(String),
-}
-
-/// A message about the first port that clients cannot use, or that presents another certificate than that of its file.
-pub fn certificate_mismatch(files: &[CertificateSeen], shown: &[ShownSeen]) -> Option<String> {
-    shown.iter().find_map(|port| {
-        let file = files.iter().find(|file| file.setting == port.setting)?;
-        if let Some(trouble) = &port.trouble {
-            return Some(format!("{}: {trouble}", port.url));
+/// The certificate files that etcd is given, and those that it has made.
+pub fn of(seen: &ServiceSeen) -> Vec<Named> {
+    let settings = &seen.config.settings;
+    let mut found = named(settings);
+    for (flag, instead, folder) in MADE {
+        let is_on = settings.get(flag).is_some_and(|set| set.value == "true");
+        if let Some(data) = seen.data_dir.as_ref().filter(|_| is_on)
+            && !found.iter().any(|(setting, _)| *setting == instead)
+        {
+            found.push((flag, format!("{data}/{folder}/cert.pem")));
         }
-        let fingerprint = port.fingerprint.as_ref()?;
-        let own = Certificate::first(&file.pem)?.fingerprint;
-        (*fingerprint != own).then(|| format!("{} shows another certificate than that of {}", port.url, file.path))
-    })
+    }
+    found
+}
+
+/// A setting, and the file that it names.
+pub type Named = (&'static str, String);
+
+/// The file with the private key of the certificate in this setting.
+fn key_of(setting: &str, path: &str, settings: &BTreeMap<String, Setting>) -> Option<String> {
+    if setting.ends_with("auto-tls") {
+        return path.strip_suffix("cert.pem").map(|folder| format!("{folder}key.pem"));
+    }
+    let (_, key) = SETTINGS.iter().find(|(flag, _)| *flag == setting)?;
+    let names = [setting, key].map(|name| name.replace("cert-file", "key-file"));
+    let found = names.iter().find_map(|name| settings.get(name));
+    found.filter(|_| setting.ends_with("cert-file")).map(|set| set.value.clone())
+}
+
+/// The files that settings name. A relative path cannot be resolved: it begins at etcd's own working directory.
+fn named(settings: &BTreeMap<String, Setting>) -> Vec<Named> {
+    let named = SETTINGS.iter().filter_map(|(flag, key)| {
+        let set = settings.get(*flag).or_else(|| settings.get(*key))?;
+        Some((*flag, set.value.clone()))
+    });
+    named.filter(|(_, path)| path.starts_with('/')).collect()
+}
+
+pub fn values(named: &[Named]) -> Values {
+    let mut files: Vec<&str> = named.iter().map(|(_, path)| path.as_str()).collect();
+    files.sort_unstable();
+    files.dedup();
+    vec![("files", files.join("\n"))]
+}
+
+/// `None`: the host reports no time.
+pub fn read(named: &[Named], settings: &BTreeMap<String, Setting>, frame: &Frame) -> Option<CertificatesSeen> {
+    let now = Timestamp::from_second(frame.number("now")?).ok()?;
+    let certificates = titled(frame, "certificates");
+    let (gone, closed) = (frame.all("gone"), frame.all("closed"));
+    // etcd makes its own certificate only when it starts.
+    let not_made = |(setting, path): &&Named| setting.ends_with("auto-tls") && gone.contains(path);
+    let files = named.iter().filter(|one| !not_made(one)).map(|(setting, path)| {
+        let text = certificates.iter().find(|(name, _)| name == path).map(|(_, text)| text.as_str());
+        let found = match text {
+            Some(text) => relevant_validity(text, setting.ends_with("ca-file"), now).ok_or("holds no certificate"),
+            None if gone.contains(path) => Err("does not exist"),
+            None if closed.contains(path) => Err("cannot be read"),
+            None => Err("was not looked at"),
+        };
+        let (not_before, not_after) = found.unwrap_or_default();
+        CertificateSeen {
+            setting: (*setting).to_owned(),
+            path: path.clone(),
+            not_before,
+            not_after,
+            trouble: found.err().map(str::to_owned),
+            pem: text.unwrap_or_default().to_owned(),
+            key: key_of(setting, path, settings),
+        }
+    });
+    Some(CertificatesSeen { now, files: files.collect() })
+}
+
+/// The validity of the certificate that counts: the first one, which its issuers may follow. Of several authorities an expired one may
+/// be next to its successor: a valid one counts, or else the one that was valid longest.
+fn relevant_validity(text: &str, authorities: bool, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
+    let mut all = Certificate::all(text).into_iter().map(|one| (one.not_before, one.not_after));
+    if !authorities {
+        return all.next();
+    }
+    all.max_by_key(|(from, until)| (*from <= now && now <= *until, *until))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::hash::sha256_hex;
+    use crate::config::SettingFrom;
+
+    fn certificate(years: std::ops::Range<i32>) -> String {
+        let mut params = rcgen::CertificateParams::default();
+        params.not_before = rcgen::date_time_ymd(years.start, 1, 1);
+        params.not_after = rcgen::date_time_ymd(years.end, 1, 1);
+        let key = rcgen::KeyPair::generate().unwrap();
+        params.self_signed(&key).unwrap().pem()
+    }
 
     #[test]
-    fn every_port_must_show_the_certificate_of_its_file() {
-        let made = rcgen::generate_simple_self_signed(["etcd-1".to_owned()]).unwrap().cert;
-        let file = CertificateSeen {
-            setting: "cert-file".to_owned(),
-            path: "/server.crt".to_owned(),
-            pem: made.pem(),
-            ..CertificateSeen::default()
+    fn the_first_certificate_of_a_server_and_a_valid_authority_count() {
+        let now: Timestamp = "2026-06-01T00:00:00Z".parse().unwrap();
+        let year = |year: i32| format!("{year}-01-01T00:00:00Z").parse::<Timestamp>().unwrap();
+        let both = certificate(2020..2025) + &certificate(2024..2030) + &certificate(2027..2040);
+        assert_eq!(relevant_validity(&both, false, now), Some((year(2020), year(2025))));
+        assert_eq!(relevant_validity(&both, true, now), Some((year(2024), year(2030))));
+        let ended = certificate(2020..2025) + &certificate(2020..2022);
+        assert_eq!(relevant_validity(&ended, true, now), Some((year(2020), year(2025))));
+        assert_eq!(relevant_validity("", true, now), None);
+        assert_eq!(relevant_validity("no certificate", false, now), None);
+    }
+
+    #[test]
+    fn certificate_files_are_found_in_flags_and_in_etcds_config_file() {
+        let set = |key: &str, value: &str| {
+            let setting = Setting { value: value.to_owned(), from: SettingFrom::Flag };
+            (key.to_owned(), setting)
         };
-        let port = |fingerprint: Option<String>, trouble: Option<&str>| ShownSeen {
-            setting: "cert-file".to_owned(),
-            url: "https://etcd-1:2379".to_owned(),
-            fingerprint,
-            trouble: trouble.map(str::to_owned),
-        };
-        let judged = |port| certificate_mismatch(std::slice::from_ref(&file), &[port]);
-        assert_eq!(judged(port(Some(sha256_hex(made.der())), None)), None);
-        assert_eq!(judged(port(None, None)), None, "etcd does not run");
-        assert!(judged(port(Some("00".to_owned()), None)).unwrap().contains("another certificate"));
-        assert!(judged(port(None, Some("refused"))).unwrap().contains("refused"));
+        let settings = [
+            set("peer-cert-file", "/a.pem"),
+            set("client-transport-security.cert-file", "/b.pem"),
+            set("trusted-ca-file", "beside.pem"),
+            set("peer-key-file", "/a.key"),
+        ];
+        let found = named(&settings.into());
+        assert_eq!(found, [("peer-cert-file", "/a.pem".to_owned()), ("cert-file", "/b.pem".to_owned())]);
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::quote::join;
+
 /// argv (each word quoted) or a script (the author's shell text, values quoted by `${{ … | quote }}`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
@@ -22,6 +24,22 @@ impl Command {
             return self;
         }
         Self::Secretly { secrets: secrets.clone(), command: Box::new(self) }
+    }
+
+    /// The command as shell text.
+    pub(super) fn text(&self) -> String {
+        match self {
+            Self::Argv(words) => join(words),
+            Self::Script(text) => text.clone(),
+            Self::Secretly { command, .. } => command.text(),
+        }
+    }
+
+    /// The lines to type: those that ask for its secrets, then the command.
+    pub(super) fn by_hand(&self) -> Vec<String> {
+        let Self::Secretly { secrets, .. } = self else { return vec![self.text()] };
+        let asked = secrets.iter().map(|(name, source)| format!("read -rs {name}; export {name}  # {source}"));
+        asked.chain([self.text()]).collect()
     }
 }
 

@@ -74,6 +74,25 @@ pub struct Life {
     pub pid_started: u64,
 }
 
+/// Which run holds the host, from its marker.
+pub fn held_by(marker: &str) -> String {
+    match Marker::read(marker) {
+        Ok(marker) => {
+            format!("run {} of {} holds this host since {} ({})", marker.run, marker.who, marker.since, marker.doing)
+        }
+        Err(why) => why,
+    }
+}
+
+/// The text that only this process's marker contains. Empty: any process may have written the marker.
+pub(super) fn in_marker(life: Option<&Life>) -> Result<String, String> {
+    let Some(life) = life else {
+        return Ok(String::new());
+    };
+    let text = serde_json::to_string(life).map_err(|error| error.to_string())?;
+    Ok(format!("{},", text.trim_matches(['{', '}'])))
+}
+
 #[cfg(test)]
 mod tests {
     use super::Marker;

@@ -1,8 +1,12 @@
-//! The restore of a data directory, and the proof that it is complete.
+//! Restores a data directory from a snapshot with etcd's own tool. It gets its name only when it is complete.
 
+use super::rename;
+use super::script::{FILE, Script};
+use super::{Op, Prompt};
 use crate::base::hash::sha256_hex;
+use crate::base::quote::join;
+use crate::cluster::host::Host;
 
-/// A data directory to be made from a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
     /// `etcdutl` or `etcdctl`; `tar` if the file is an archive of a data directory, which is unpacked.
@@ -52,4 +56,77 @@ impl Restore {
     pub fn stamp(&self) -> String {
         format!("{} {} {} {} {}", self.sha256, self.token, self.name, self.initial_cluster, self.bump)
     }
+}
+
+impl Op for Restore {
+    fn what(&self) -> String {
+        format!("restore {} into {}", self.file, self.into)
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let inside = self.inside.clone().unwrap_or_default();
+        Ok(Script::new(&[FILE, rename::FUNCTIONS, include_str!("restore.sh")], "op_restore")
+            .with("tool", &self.tool)
+            .with("file", &self.file)
+            .with("sha256", &self.sha256)
+            .with("into", &self.into)
+            .maybe("wal_into", self.wal_into.as_ref())
+            .with("proof", Restore::proof(&host.state_root(), &self.into))
+            .with("stamp", self.stamp())
+            .with("data_dir", &self.data_dir)
+            .maybe("user", self.user.as_ref())
+            .with("name", &self.name)
+            .with("initial_cluster", &self.initial_cluster)
+            .with("peer_urls", &self.peer_urls)
+            .with("token", &self.token)
+            .with("bump", self.bump)
+            .flag("pack", self.pack)
+            .with("strip", inside.matches('/').count())
+            .with("inside", inside))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(typed(self))
+    }
+}
+
+fn typed(restore: &Restore) -> Vec<String> {
+    let owner = restore.user.as_deref().unwrap_or("root");
+    let dressed = std::iter::once(&restore.into)
+        .chain(&restore.wal_into)
+        .map(|path| join(["chown", "-R", &format!("{owner}:"), path]));
+    if let Some(inside) = &restore.inside {
+        let strip = format!("--strip-components={}", inside.matches('/').count());
+        let mut lines = vec![
+            join(["mkdir", "-m", "700", &restore.into]),
+            join(["tar", "-C", &restore.into, &strip, "-xf", &restore.file, inside]),
+        ];
+        let log = format!("{}/member/wal", restore.into);
+        lines.extend(restore.wal_into.iter().map(|path| join(["mv", "-T", &log, path])));
+        lines.extend(dressed);
+        return lines;
+    }
+    let made = if restore.pack { format!("{}.part", restore.into) } else { restore.into.clone() };
+    let mut words = vec![
+        restore.tool.clone(),
+        "snapshot".to_owned(),
+        "restore".to_owned(),
+        restore.file.clone(),
+        format!("--data-dir={made}"),
+        format!("--name={}", restore.name),
+        format!("--initial-cluster={}", restore.initial_cluster),
+        format!("--initial-cluster-token={}", restore.token),
+        format!("--initial-advertise-peer-urls={}", restore.peer_urls),
+    ];
+    words.extend(restore.wal_into.iter().map(|path| format!("--wal-dir={path}")));
+    if restore.bump > 0 {
+        words.extend([format!("--bump-revision={}", restore.bump), "--mark-compacted".to_owned()]);
+    }
+    // Not for a snapshot: the digest at its end is the only check of a typed restore.
+    let restored = format!("{}  # of a bare database also --skip-hash-check", join(words));
+    if restore.pack {
+        let packed = join(["tar", "-C", &made, "-cf", &restore.into, "./member"]);
+        return vec![restored, packed, join(["rm", "-r", &made])];
+    }
+    std::iter::once(restored).chain(dressed).collect()
 }

@@ -7,7 +7,7 @@ use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::Standing;
 use crate::config::next_start::LISTENERS;
-use crate::op::host::ServiceSeen;
+use crate::service::ServiceSeen;
 
 /// The placeholder for a unit whose name is not known yet, in a line to correct.
 pub const NAME: &str = "NAME";

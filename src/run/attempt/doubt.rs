@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use super::{Attempt, LONGEST_PAUSE, SHORTEST_PAUSE, Turn, later};
 use crate::event::CallEnd;
-use crate::op::host::{DetachedState, HostAnswer, HostOp};
-use crate::op::{Call, CallError, Fault, Look, Observation, To};
+use crate::op::host::{DetachedState, HostAnswer};
+use crate::op::{self, Call, CallError, Fault, Look, Observation, To};
 use crate::run::driver::Halt;
 
 impl Attempt<'_, '_, '_> {
@@ -71,7 +71,7 @@ impl Attempt<'_, '_, '_> {
             return Ok(None);
         };
         let look =
-            Look::Host { host: host.clone(), op: HostOp::Detached { tag: self.tag(self.so_far().last_attempt()) } };
+            Look::Host { host: host.clone(), op: op::Detached { tag: self.tag(self.so_far().last_attempt()) }.into() };
         loop {
             let seen = self.driver.see(std::slice::from_ref(&look)).await;
             let seconds = match seen.first() {

@@ -45,7 +45,7 @@ pub(super) fn check_exit_status(
     place: &str,
 ) -> Result<Reply, CallError> {
     match (reply?, &call.to) {
-        (Reply::Host(HostAnswer::Ran(ran)), To::Host { op: HostOp::Run { .. }, .. }) if ran.code != 0 => {
+        (Reply::Host(HostAnswer::Ran(ran)), To::Host { op: HostOp::Run(_), .. }) if ran.code != 0 => {
             Err(CallError::new(Fault::Refused, what, place, ran.failure()))
         }
         (Reply::Ran(ran), To::Bastion { .. }) if ran.code != 0 => {

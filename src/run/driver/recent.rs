@@ -41,7 +41,7 @@ impl Recent {
 /// The host, if the look is at its unit.
 fn unit(look: &Look) -> Option<&String> {
     match look {
-        Look::Host { host, op: HostOp::InspectService } => Some(host),
+        Look::Host { host, op: HostOp::InspectService(_) } => Some(host),
         _ => None,
     }
 }

@@ -84,14 +84,14 @@ fn a_second_manifest_is_reported_with_the_command_that_moves_it_away() {
 
 #[test]
 fn the_commands_to_type_move_the_manifest() {
-    let typed = |op: &HostOp| {
-        let lines = StaticPod.typed(&Host::named("cp-1"), "/var/lib/etcdops/c.fenced", op, None);
+    let typed = |intent: Intent<'_>| {
+        let lines = StaticPod.typed(&Host::named("cp-1"), "/var/lib/etcdops/c.fenced", intent, None);
         lines.unwrap().join("; ")
     };
-    let start = HostOp::Start { enable: false, unfence: true };
+    let start = Intent::Start { enable: false, unfence: true };
     assert_eq!(
-        typed(&start),
+        typed(start),
         "rm -f /var/lib/etcdops/c.fenced; mv /etc/kubernetes/manifests.etcdops/etcd.yaml /etc/kubernetes/manifests/"
     );
-    assert!(typed(&HostOp::Restart).starts_with("mkdir -p /etc/kubernetes/manifests.etcdops; mv "));
+    assert!(typed(Intent::Restart).starts_with("mkdir -p /etc/kubernetes/manifests.etcdops; mv "));
 }

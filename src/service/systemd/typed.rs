@@ -2,44 +2,43 @@
 
 use std::collections::BTreeMap;
 
-use super::super::override_target;
+use super::super::{Intent, ServiceSeen, override_target};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::config::overriding::draft;
 use crate::config::variable_of;
-use crate::op::host::{HostOp, ServiceSeen};
 
-/// One command on each line; `None`: the operation does not concern the unit.
-pub(super) fn commands(host: &Host, fence: &str, op: &HostOp, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+/// One command on each line.
+pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Vec<String> {
     let unit = host.service.unit.as_str();
     let drop_in = |name: &str| format!("/run/systemd/system/{unit}.service.d/zz-etcdops-{name}.conf");
     let fence_conf = format!("/etc/systemd/system/{unit}.service.d/zz-etcdops-fence.conf");
     let reload = || "systemctl daemon-reload".to_owned();
-    Some(match op {
-        HostOp::InspectService => vec![join(["systemctl", "status", unit])],
-        HostOp::ReadConfig => vec![join(["systemctl", "cat", unit])],
-        HostOp::Log { lines, .. } => vec![join(["journalctl", "-u", unit, "-n", &lines.to_string()])],
-        HostOp::Start { enable, unfence } => {
+    match intent {
+        Intent::Inspect => vec![join(["systemctl", "status", unit])],
+        Intent::ReadConfig => vec![join(["systemctl", "cat", unit])],
+        Intent::Log { lines } => vec![join(["journalctl", "-u", unit, "-n", &lines.to_string()])],
+        Intent::Start { enable, unfence } => {
             let mut lines = Vec::new();
-            if *unfence {
+            if unfence {
                 lines.extend([join(["rm", "-f", &fence_conf, fence]), reload()]);
             }
-            if *enable {
+            if enable {
                 lines.push(join(["systemctl", "enable", unit]));
             }
             lines.push(join(["systemctl", "start", "--no-block", unit]));
             lines
         }
-        HostOp::Stop { disable, .. } => {
+        Intent::Stop { disable } => {
             let mut lines = vec![join(["systemctl", "stop", unit])];
-            if *disable {
+            if disable {
                 lines.push(join(["systemctl", "disable", unit]));
             }
             lines
         }
-        HostOp::Restart => vec![join(["systemctl", "restart", "--no-block", unit])],
-        HostOp::Reload => vec![reload()],
-        HostOp::Fence { .. } => vec![
+        Intent::Restart => vec![join(["systemctl", "restart", "--no-block", unit])],
+        Intent::Reload => vec![reload()],
+        Intent::Fence => vec![
             format!(
                 "mkdir -p {} {}",
                 quote(&host.state_root()),
@@ -49,9 +48,9 @@ pub(super) fn commands(host: &Host, fence: &str, op: &HostOp, seen: Option<&Serv
             format!("printf '[Unit]\\nAssertPathExists=!%s\\n' {} >{}", quote(fence), quote(&fence_conf)),
             reload(),
         ],
-        HostOp::Override { name, settings } => {
+        Intent::Override { name, settings } => {
             if let Some(seen) = seen {
-                return Some(override_of(host, name, settings, seen));
+                return override_of(host, name, settings, seen);
             }
             let variables =
                 settings.iter().map(|(key, value)| quote(&format!("Environment={}={value}", variable_of(key))));
@@ -64,9 +63,8 @@ pub(super) fn commands(host: &Host, fence: &str, op: &HostOp, seen: Option<&Serv
                     .to_owned(),
             ]
         }
-        HostOp::DropOverride { name } => vec![join(["rm", "-f", &drop_in(name)]), reload()],
-        _ => return None,
-    })
+        Intent::DropOverride { name } => vec![join(["rm", "-f", &drop_in(name)]), reload()],
+    }
 }
 
 /// Commands that write the same files as etcdops itself.

@@ -7,11 +7,11 @@ use std::time::Duration;
 use tokio::sync::{Mutex, mpsc};
 
 use super::Request;
-use super::op::Operation;
-use super::script::{COPY, FILE};
 use super::shell::Feed;
 use super::wire::{Flow, Portion};
 use crate::base::hash::Sha256Writer;
+use crate::op::host::read_copy;
+use crate::op::host::script::{FILE, Script};
 use crate::op::{CallError, Fault};
 
 /// How many portions one side may be ahead of the other.
@@ -25,16 +25,16 @@ pub(super) async fn copy(
     (to, path): (&Request<'_>, &str),
     sha256: &str,
 ) -> Result<(), CallError> {
-    let read = Operation::new(&[COPY], "op_stream").with("path", file);
-    let receive = Operation::new(&[FILE], "receive").with("path", path).with("sha256", sha256).with("size", "");
+    let read = Script::new(&[read_copy::FUNCTIONS], "op_stream").with("path", file);
+    let receive = Script::new(&[FILE], "receive").with("path", path).with("sha256", sha256).with("size", "");
     let to = to.query(to.state, "receive the file");
     stream((from, &read), (&to, &receive)).await.map(drop)
 }
 
 /// Passes on what one script writes to another one that reads it. Returns the digest and the number of the bytes.
 pub(super) async fn stream(
-    (from, read): (&Request<'_>, &Operation),
-    (to, receive): (&Request<'_>, &Operation),
+    (from, read): (&Request<'_>, &Script),
+    (to, receive): (&Request<'_>, &Script),
 ) -> Result<(String, u64), CallError> {
     let (out, portions) = mpsc::channel(AHEAD);
     let (hand_on, handed) = mpsc::channel(AHEAD);

@@ -11,10 +11,10 @@ use crc::{CRC_32_CKSUM, Crc, Table};
 use tokio::sync::Mutex;
 
 use super::Request;
-use super::op::Operation;
-use super::script::{ALIKE, FILE};
+use super::script::ALIKE;
 use super::shell::Feed;
 use crate::op::CallError;
+use crate::op::host::script::{FILE, Script};
 
 /// The size of the compared blocks: small enough to find what a busy database has left unchanged, and large enough for a shell.
 const BLOCK: u64 = 64 * 1024;
@@ -146,7 +146,7 @@ impl Request<'_> {
         }
         let places = spread(size);
         let numbers: Vec<String> = places.iter().map(u64::to_string).collect();
-        let some_sums = Operation::new(&[ALIKE], "op_some_sums")
+        let some_sums = Script::new(&[ALIKE], "op_some_sums")
             .with("like", like)
             .with("places", numbers.join(" "))
             .with("block", BLOCK);
@@ -158,7 +158,7 @@ impl Request<'_> {
                 continue;
             }
             let to_path = |call| {
-                let step = Operation::new(&[FILE, ALIKE], call);
+                let step = Script::new(&[FILE, ALIKE], call);
                 step.with("path", path).with("sha256", sha256).with("block", block)
             };
             let copy_alike = to_path("op_alike").with("like", like).with("size", size);

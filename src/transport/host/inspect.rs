@@ -12,8 +12,7 @@ use super::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
 use crate::config::{self, ConfigSeen, Doubt};
-use crate::op::host::ServiceSeen;
-use crate::service::{self, titled};
+use crate::service::{self, ServiceSeen, leases, titled};
 
 /// Reads the records of `inspect.sh`.
 pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
@@ -56,22 +55,6 @@ pub(super) fn folders_not_seen(service: &ServiceSeen, frame: &Frame, asked: &[St
     let now = [&service.data_dir, &service.wal_dir].into_iter().flatten();
     let missed = now.chain(next).filter(|path| path.starts_with('/') && !looked.contains(*path));
     missed.cloned().collect()
-}
-
-/// For each lease by its name: when it ends, and since when the host has given it up.
-pub(super) fn leases(frame: &Frame) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
-    let (mut due, mut given_up) = (BTreeMap::new(), BTreeMap::new());
-    for (first, second) in titled(frame, "lease") {
-        let Some((name, when)) = first.trim().split_once(' ') else {
-            continue;
-        };
-        due.insert(name.to_owned(), when.to_owned());
-        let since = second.trim();
-        if !since.is_empty() {
-            given_up.insert(name.to_owned(), since.to_owned());
-        }
-    }
-    (due, given_up)
 }
 
 /// Client and peer ports with a listener at etcd's own addresses: a proxy may use the same port at another address.

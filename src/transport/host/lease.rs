@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::Values;
 use super::frame::encode_base64;
-use super::op::Operation;
 use super::script::LEASE;
 use super::shell::{Feed, Scripts};
 use crate::action::etcd_log_level::to_set;
@@ -12,8 +11,9 @@ use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
 use crate::condition::log_level_reset::{known_by_key, tls_file};
-use crate::op::host::{ServiceSeen, Setting};
-use crate::service::manager;
+use crate::config::Setting;
+use crate::op::host::script::Script;
+use crate::service::{ServiceSeen, manager};
 
 /// etcd's settings for the authority, the certificate and its key; those for peers begin with `peer-`.
 const FILES: [&str; 3] = ["trusted-ca-file", "cert-file", "key-file"];
@@ -56,7 +56,7 @@ pub(super) fn values(
         (false, false) => "bash",
     };
     let tls = |of, flags| tls_flags(settings, of, flags);
-    let lease = Operation::new(&[manager(host).script(), LEASE], "")
+    let lease = Script::new(&[manager(host).script(), LEASE], "")
         .with("way", way)
         .with("name", name)
         .with("turn", turn.0.as_secs())
@@ -99,7 +99,7 @@ mod tests {
     use super::super::frame::decode_base64;
     use super::*;
     use crate::cluster::host::Host;
-    use crate::op::host::SettingFrom;
+    use crate::config::SettingFrom;
 
     const ALONE: (Span, Span) = (Span::seconds(0), Span::seconds(15));
 

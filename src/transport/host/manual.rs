@@ -4,14 +4,13 @@ mod library;
 
 use std::path::Path;
 
-use super::op;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell, TlsFiles, cluster_word};
 use crate::op::etcd::EtcdOp;
-use crate::op::host::{HostOp, ServiceSeen};
+use crate::op::host::{HostOp, Prompt};
 use crate::op::http::HttpRequest;
-use crate::op::{Call, To};
-use crate::service;
+use crate::op::{self, Call, To};
+use crate::service::ServiceSeen;
 
 /// The call as shell commands, one per line. A line with `#` describes a step without a short command. `seen`: the service on the host,
 /// if it was inspected; it decides the form of an override.
@@ -29,7 +28,7 @@ pub fn manual(call: &Call, cluster: &ClusterConfig, seen: Option<&ServiceSeen>) 
 }
 
 fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, seen: Option<&ServiceSeen>) -> String {
-    if let HostOp::PutFile { local, path, .. } = op
+    if let HostOp::PutFile(op::PutFile { local, path, .. }) = op
         && let Shell::Ssh { destination, .. } = &host.shell
     {
         let put = as_root(host, &join(["tee", path]));
@@ -44,13 +43,13 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, seen: Option<&Serv
         }
         return format!("{ssh} {put} <{} >/dev/null", quote(local));
     }
-    if let HostOp::Carry { from, file, path, .. } = op
+    if let HostOp::Carry(op::Carry { from, file, path, .. }) = op
         && let Some(source) = cluster.host(from)
     {
         let read = typed(source, vec![join(["cat", file])]);
         return format!("{read} | {}", typed(host, vec![format!("tee {} >/dev/null", quote(path))]));
     }
-    if let HostOp::SendData { data_dir, wal_dir, to, path } = op
+    if let HostOp::SendData(op::SendData { data_dir, wal_dir, to, path }) = op
         && let Some(goal) = cluster.host(to)
     {
         let pack = typed(host, vec![packed(data_dir, wal_dir.as_deref())]);
@@ -58,12 +57,8 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, seen: Option<&Serv
         return format!("{pack} | {}", typed(goal, vec![keep]));
     }
     let fence = format!("{}/{}.fenced", host.state_root(), cluster_word(&cluster.name));
-    let of_service = service::manager(host).typed(host, &fence, op, seen);
-    let lines = of_service.unwrap_or_else(|| {
-        let found = op::of(op, host).map(|operation| operation.typed);
-        found.ok().filter(|lines| !lines.is_empty()).unwrap_or_else(|| vec![format!("# {}", op.what())])
-    });
-    typed(host, lines)
+    let lines = op.by_hand(&Prompt { host, fence: &fence, seen });
+    typed(host, lines.unwrap_or_else(|| vec![format!("# {}", op.what())]))
 }
 
 /// Packs a data directory; a separate log gets its default place in the archive.

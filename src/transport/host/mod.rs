@@ -1,8 +1,6 @@
 //! Hosts: their shells, through ssh or on this machine, and the operations on them.
 
 mod carry;
-mod certificates;
-mod config_override;
 mod copy;
 mod delta_upload;
 mod forwarder;
@@ -10,12 +8,9 @@ mod idle;
 mod inspect;
 mod lease;
 mod local;
-mod log_parser;
 mod manual;
 mod old_copies;
 mod old_data;
-mod op;
-mod peer;
 mod programs;
 mod received;
 mod request;
@@ -39,16 +34,15 @@ use tokio::sync::{Mutex, Semaphore};
 use crate::base::frame;
 use crate::base::secret::Secret;
 use crate::cluster::host::{ClusterConfig, Host, Route, Shell};
-use crate::op::host::{HostAnswer, HostOp, Tag};
-use crate::op::{CallError, Fault, Watch};
+use crate::op::host::script::Values;
+use crate::op::host::{FilePart, HostAnswer, HostOp, Tag};
+use crate::op::{self, CallError, Fault, Watch};
 use crate::transport::dial::silent::Silent;
 use crate::transport::dial::target_of;
 use crate::transport::lock;
 
 pub use manual::manual;
 pub use received::read_all;
-
-use self::op::Values;
 
 /// Calls to a host at a time: sshd refuses more sessions on one connection than its MaxSessions, 10 by default.
 const AT_ONCE: usize = 8;
@@ -147,15 +141,15 @@ impl Hosts {
             watch,
         };
         match op {
-            HostOp::InspectService => request.inspect().await.map(|seen| HostAnswer::Service(Box::new(seen))),
-            HostOp::ReadConfig => request.read_config().await.map(|seen| HostAnswer::Config(Box::new(seen))),
-            HostOp::Clock => request.clock().await,
-            HostOp::Certificates => request.certificates().await,
-            HostOp::ReadPart { path, offset, length } => {
+            HostOp::InspectService(_) => request.inspect().await.map(|seen| HostAnswer::Service(Box::new(seen))),
+            HostOp::ReadConfig(_) => request.read_config().await.map(|seen| HostAnswer::Config(Box::new(seen))),
+            HostOp::Clock(_) => request.clock().await,
+            HostOp::Certificates(_) => request.certificates().await,
+            HostOp::ReadPart(op::ReadPart { path, offset, length }) => {
                 let (bytes, size) = request.range(path, *offset, *length).await?;
-                Ok(HostAnswer::Part { bytes, size })
+                Ok(HostAnswer::Part(FilePart { bytes, size }))
             }
-            HostOp::ReadCopy => {
+            HostOp::ReadCopy(_) => {
                 // A host that does not answer must not delay the others for as long as reading may take.
                 let first = Request {
                     deadline: Instant::now() + bound.min(FIRST_CONTACT),
@@ -165,7 +159,7 @@ impl Hosts {
                 let service = first.inspect().await?;
                 request.copy(service).await.map(|copy| HostAnswer::Copy(Box::new(copy)))
             }
-            HostOp::Carry { from, file, path, sha256 } => {
+            HostOp::Carry(op::Carry { from, file, path, sha256 }) => {
                 let owner = self.state_of(from, &request.what)?;
                 let there = request.query(&owner, format!("read {file}, to carry it over to {host}"));
                 if request.is_not_started(tag).await? {
@@ -173,18 +167,18 @@ impl Hosts {
                 }
                 request.perform(op, tag).await
             }
-            HostOp::SendData { data_dir, wal_dir, to, path } => {
-                let other = self.state_of(to, &request.what)?;
+            HostOp::SendData(send) => {
+                let other = self.state_of(&send.to, &request.what)?;
                 let there = Request { state: &other, what: request.what.clone(), ..request };
-                old_data::send((&request, (data_dir, wal_dir.as_ref())), (&there, path)).await
+                old_data::send(send, &request, &there).await
             }
-            HostOp::DeleteData { kept_on, kept, sha256, size, .. } => {
+            HostOp::DeleteData(op::DeleteData { kept_on, kept, sha256, size, .. }) => {
                 let other = self.state_of(kept_on, &request.what)?;
                 let there = request.query(&other, format!("look at {kept}"));
                 old_data::is_whole(&there, kept, sha256, *size).await?;
                 request.perform(op, tag).await
             }
-            HostOp::OldCopies { whole: true } => old_copies::with_content(&request, op).await,
+            HostOp::OldCopies(op::OldCopies { whole: true }) => old_copies::with_content(&request, op).await,
             _ => request.perform(op, tag).await,
         }
     }
@@ -197,9 +191,9 @@ impl Hosts {
         bound: Duration,
         watch: &dyn Watch,
     ) -> Result<(Vec<u8>, u64), CallError> {
-        let op = HostOp::ReadPart { path: path.to_owned(), offset, length };
+        let op = HostOp::from(op::ReadPart { path: path.to_owned(), offset, length });
         match self.perform(host, &op, None, bound, watch).await? {
-            HostAnswer::Part { bytes, size } => Ok((bytes, size)),
+            HostAnswer::Part(FilePart { bytes, size }) => Ok((bytes, size)),
             _ => Err(CallError::new(Fault::Garbage, op.what(), host, "an answer of another kind")),
         }
     }

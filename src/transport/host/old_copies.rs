@@ -1,32 +1,9 @@
 //! Copies of data that runs have left on a host, and what each contains.
 
 use super::Request;
-use super::frame::Frame;
 use crate::op::CallError;
-use crate::op::host::{HostAnswer, HostOp, OldCopiesSeen, OldCopy, ServiceSeen};
-
-/// Parses the records of the script.
-pub(super) fn seen(frame: &Frame) -> Result<OldCopiesSeen, String> {
-    let copies = frame.all("copy").iter().map(|text| copy(text)).collect::<Option<_>>();
-    Ok(OldCopiesSeen { copies: copies.ok_or("the host lists copies of data in another way")? })
-}
-
-fn copy(text: &str) -> Option<OldCopy> {
-    let (head, path) = text.split_once('\n')?;
-    let [run, busy, size, changed, made_of, program, dead_end] = head.split(' ').collect::<Vec<_>>().try_into().ok()?;
-    let known = |word: &str| (word != "-").then(|| word.to_owned());
-    Some(OldCopy {
-        path: path.trim_end_matches('\n').to_owned(),
-        run: known(run),
-        in_use: busy == "yes",
-        size: size.parse().ok()?,
-        changed: changed.parse().ok()?,
-        backup: known(made_of),
-        program: program == "yes",
-        dead_end: dead_end == "yes",
-        holds: None,
-    })
-}
+use crate::op::host::{HostAnswer, HostOp};
+use crate::service::ServiceSeen;
 
 /// Lists the copies, and reads the content of each data directory among them.
 pub(super) async fn with_content(request: &Request<'_>, op: &HostOp) -> Result<HostAnswer, CallError> {

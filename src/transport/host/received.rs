@@ -2,36 +2,37 @@
 
 use super::copy::Listing;
 use super::frame::Frame;
+use super::inspect;
 use super::programs::Programs;
-use super::{certificates, inspect, op};
 use crate::base::id::RunId;
 use crate::cluster::host::{Host, ServiceKind};
-use crate::op::host::{Command, HostOp, Tag};
+use crate::op;
+use crate::op::host::{Command, HostOp, Tag, certificates};
 
 /// Reads the output as if it were the answer to each operation.
 pub fn read_all(output: &[u8]) {
     let Ok(frame) = Frame::parse(output, "0") else { return };
     let path = || "/x".to_owned();
     let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 0);
-    let looks = [
-        HostOp::Stat { path: path() },
-        HostOp::Disk { path: path() },
-        HostOp::ReadMarker,
-        HostOp::Log { since: None, lines: 10, contains: None },
-        HostOp::Detached { tag: Tag::of(&run, "x", None, 1) },
-        HostOp::Leftovers,
-        HostOp::OldData { data_dir: path(), wal_dir: None },
-        HostOp::OldCopies { whole: false },
-        HostOp::ReadJournal { run },
-        HostOp::Run { command: Command::Argv(Vec::new()), become_root: false, look: true },
+    let looks: [HostOp; _] = [
+        op::Stat { path: path() }.into(),
+        op::Disk { path: path() }.into(),
+        op::ReadMarker.into(),
+        op::Log { since: None, lines: 10, contains: None }.into(),
+        op::Detached { tag: Tag::of(&run, "x", None, 1) }.into(),
+        op::Leftovers.into(),
+        op::OldData { data_dir: path(), wal_dir: None }.into(),
+        op::OldCopies { whole: false }.into(),
+        op::ReadJournal { run }.into(),
+        op::RunLook { command: Command::Argv(Vec::new()), become_root: false }.into(),
     ];
+    for look in &looks {
+        // An error is an answer, too.
+        let _ = look.read(&frame);
+    }
     let mut host = Host::named("x");
     for (_, kind) in ServiceKind::NAMES {
         host.service.kind = kind;
-        for look in &looks {
-            // An error is an answer, too.
-            let _ = op::of(look, &host).map(|operation| (operation.read)(&frame));
-        }
         let seen = inspect::read(&host, &frame);
         let _ = inspect::folders_not_seen(&seen, &frame, &[]);
         let _ = certificates::read(&certificates::of(&seen), &seen.config.settings, &frame);

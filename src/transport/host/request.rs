@@ -8,18 +8,19 @@ use std::time::{Duration, Instant};
 use tokio::sync::SemaphorePermit;
 
 use super::frame::Frame;
-use super::op::Operation;
 use super::programs::Programs;
-use super::script::{CONFIG, FILE, INSPECT};
-use super::shell::{Feed, Script, Scripts};
+use super::shell::{Feed, Payload, Scripts};
 use super::wire::{Exchange, ExchangeError, Flow, Sudo};
-use super::{Request, Values, certificates, config_override, inspect, lease, local, op, peer, ssh, sudo};
+use super::{Request, Values, inspect, lease, local, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
 use crate::config::ConfigSeen;
-use crate::op::host::{ClockSeen, DetachedState, HostAnswer, HostOp, RunOutput, ServiceSeen, Tag};
-use crate::op::{CallError, Fault};
-use crate::service::manager;
+use crate::op::host::script::{FILE, Script};
+use crate::op::host::{
+    ClockSeen, DetachedState, HostAnswer, HostOp, Inspection, RunOutput, Tag, certificates, inspect_service, marker,
+};
+use crate::op::{self, CallError, Fault, Query};
+use crate::service::{ServiceSeen, manager};
 use crate::transport::lock;
 
 /// Queries that start within this time share one inspection of the service.
@@ -37,7 +38,7 @@ pub(super) struct LastInspection {
 
 /// Bookkeeping is done in place, and an inspection of the service does not show it.
 pub(super) fn is_bookkeeping(op: &HostOp) -> bool {
-    matches!(op, HostOp::WriteMarker { .. } | HostOp::ClearMarker { .. } | HostOp::AppendJournal { .. })
+    matches!(op, HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_))
 }
 
 impl Request<'_> {
@@ -70,7 +71,7 @@ impl Request<'_> {
     }
 
     async fn execute(&self, op: &HostOp, tag: Option<&Tag>, values: &Values) -> Result<HostAnswer, CallError> {
-        if let HostOp::PutFile { local, path, sha256, like, .. } = op
+        if let HostOp::PutFile(op::PutFile { local, path, sha256, like, .. }) = op
             && self.is_not_started(tag).await?
         {
             self.upload(local, path, sha256, like.as_deref()).await?;
@@ -79,50 +80,32 @@ impl Request<'_> {
             Some(tag) if self.change && !is_bookkeeping(op) => self.detached(op, tag, values).await,
             _ => {
                 let frame = self.run(self.scripts().direct(op, values)).await?;
-                let operation = op::of(op, &self.state.host).map_err(|why| self.not_sent(Fault::Unsupported, why))?;
-                (operation.read)(&frame).map_err(|why| self.error(Fault::Garbage, why))
+                op.read(&frame).map_err(|why| self.error(Fault::Garbage, why))
             }
         }
     }
 
     /// Shell variables whose values depend on an inspection of the service.
     async fn values(&self, op: &HostOp) -> Result<Values, CallError> {
-        match op {
-            HostOp::Override { name, settings } => {
+        let values = match (op, op.inspection()) {
+            (HostOp::ArmLease(lease), _) => {
                 let seen = self.inspected(RECENT).await?;
-                config_override::values(&self.state.host, &seen, name, settings)
-                    .map_err(|why| self.not_sent(Fault::Refused, why))
+                let sent = ("sent", clock::now().as_second().to_string());
+                let values = lease::values(self.scripts(), &seen, &lease.name, (lease.turn, lease.round));
+                values.map(|values| [values, vec![sent]].concat())
             }
-            HostOp::ArmLease { name, turn, round, .. } => {
-                let seen = self.inspected(RECENT).await?;
-                let mut values = lease::values(self.scripts(), &seen, name, (*turn, *round))
-                    .map_err(|why| self.not_sent(Fault::Refused, why))?;
-                values.push(("sent", clock::now().as_second().to_string()));
-                Ok(values)
-            }
-            HostOp::PeerListen { .. } | HostOp::PeerReach { .. } => {
-                let seen = self.inspected(PARALLEL).await?;
-                Ok(peer::values(op, &seen))
-            }
-            HostOp::MoveAside { path, .. } => {
-                let seen = self.inspected(RECENT).await?;
-                let is_etcds = [&seen.data_dir, &seen.wal_dir].into_iter().flatten().any(|own| own == path);
-                Ok(is_etcds.then(|| ("etcds", "yes".to_owned())).into_iter().collect())
-            }
-            HostOp::OldCopies { .. } | HostOp::RemoveCopies { .. } => {
-                let seen = self.inspected(RECENT).await?;
-                let (data, log) = (seen.data_dir.unwrap_or_default(), seen.wal_dir.unwrap_or_default());
-                Ok(vec![("data", data), ("log", log)])
-            }
-            _ => Ok(Values::new()),
-        }
+            (_, Some(Inspection::Simultaneous)) => op.values(&self.state.host, &self.inspected(PARALLEL).await?),
+            (_, Some(Inspection::Recent)) => op.values(&self.state.host, &self.inspected(RECENT).await?),
+            (_, None) => Ok(Values::new()),
+        };
+        values.map_err(|why| self.not_sent(Fault::Refused, why))
     }
 
     /// Whether nothing was started under this tag yet: then the files that the change reads must be sent first.
     pub(super) async fn is_not_started(&self, tag: Option<&Tag>) -> Result<bool, CallError> {
         let Some(tag) = tag else { return Ok(true) };
-        let look = HostOp::Detached { tag: tag.clone() };
-        let frame = self.exchange(self.scripts().direct(&look, &Values::new())).await?;
+        let look = op::Detached { tag: tag.clone() };
+        let frame = self.exchange(self.scripts().direct(&look.into(), &Values::new())).await?;
         Ok(frame.text("state").as_deref() == Some("absent"))
     }
 
@@ -135,7 +118,7 @@ impl Request<'_> {
         {
             return Ok(());
         }
-        let receive = Operation::new(&[FILE], "receive").with("path", path).with("sha256", sha256).with("size", size);
+        let receive = Script::new(&[FILE], "receive").with("path", path).with("sha256", sha256).with("size", size);
         let whole = 0..size;
         let script = self.scripts().step(&receive, Feed::File(local.into(), vec![whole]));
         self.run(script).await.map(drop)
@@ -145,7 +128,7 @@ impl Request<'_> {
         // The host reports "still running" shortly before our time limit.
         let bound = self.left().saturating_sub(Duration::from_millis(500)).as_secs().max(1);
         let frame = self.run(self.scripts().detached(op, tag, values, bound)).await?;
-        match op::state(&frame).map_err(|why| self.error(Fault::Garbage, why))? {
+        match op::Detached::read(&frame).map_err(|why| self.error(Fault::Garbage, why))? {
             DetachedState::Ended(ran) => {
                 let (answer, frame) = parse_detached(op, ran).map_err(|why| self.error(Fault::Garbage, why))?;
                 self.check(&frame)?;
@@ -162,7 +145,7 @@ impl Request<'_> {
     }
 
     pub(super) async fn clock(&self) -> Result<HostAnswer, CallError> {
-        let script = self.scripts().direct(&HostOp::Clock, &Values::new());
+        let script = self.scripts().direct(&op::Clock.into(), &Values::new());
         // The first exchange may have to connect; only the second is timed.
         self.exchange(script.clone()).await?;
         let (before, began) = (Instant::now(), clock::now());
@@ -177,7 +160,7 @@ impl Request<'_> {
     pub(super) async fn certificates(&self) -> Result<HostAnswer, CallError> {
         let service = self.inspect().await?;
         let named = certificates::of(&service);
-        let script = self.scripts().direct(&HostOp::Certificates, &certificates::values(&named));
+        let script = self.scripts().direct(&op::Certificates.into(), &certificates::values(&named));
         let frame = self.run(script).await?;
         certificates::read(&named, &service.config.settings, &frame)
             .map(HostAnswer::Certificates)
@@ -185,8 +168,7 @@ impl Request<'_> {
     }
 
     pub(super) async fn read_config(&self) -> Result<ConfigSeen, CallError> {
-        let functions = [manager(&self.state.host).script(), INSPECT, CONFIG];
-        let frame = self.look(&Operation::new(&functions, "op_read_config")).await?;
+        let frame = self.run(self.scripts().direct(&op::ReadConfig.into(), &Values::new())).await?;
         Ok(inspect::read_config(&self.state.host, &frame))
     }
 
@@ -213,10 +195,10 @@ impl Request<'_> {
     async fn inspect_again(&self) -> Result<ServiceSeen, CallError> {
         let host = &self.state.host;
         let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
-        let functions = [manager(host).script(), FILE, INSPECT];
+        let functions = [manager(host).script(), FILE, inspect_service::FUNCTIONS];
         loop {
             let known = lock(&self.state.programs).clone();
-            let inspect = Operation::new(&functions, "op_inspect")
+            let inspect = Script::new(&functions, "op_inspect")
                 .with("dirs", dirs.join("\n"))
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
@@ -238,7 +220,7 @@ impl Request<'_> {
             let fault = serde_json::from_value(serde_json::Value::String(fault)).unwrap_or(Fault::Refused);
             let mut message = frame.text("message").unwrap_or_default();
             if let Some(held) = frame.text("held") {
-                message = op::held_by(&held);
+                message = marker::held_by(&held);
             }
             return Err(self.error(fault, message.trim()));
         }
@@ -250,23 +232,23 @@ impl Request<'_> {
     }
 
     /// Carries out a step that changes nothing and reads no input.
-    pub(super) async fn look(&self, step: &Operation) -> Result<Frame, CallError> {
+    pub(super) async fn look(&self, step: &Script) -> Result<Frame, CallError> {
         self.run(self.scripts().step(step, Feed::Lifeline)).await
     }
 
     /// Sends the script and reads the reply. A fault that the script reports is an error.
-    pub(super) async fn run(&self, script: Result<Script, String>) -> Result<Frame, CallError> {
+    pub(super) async fn run(&self, script: Result<Payload, String>) -> Result<Frame, CallError> {
         let frame = self.exchange(script).await?;
         self.check(&frame)?;
         Ok(frame)
     }
 
     /// Like `run`, but leaves it to the caller to check the reply.
-    pub(super) async fn exchange(&self, script: Result<Script, String>) -> Result<Frame, CallError> {
+    pub(super) async fn exchange(&self, script: Result<Payload, String>) -> Result<Frame, CallError> {
         self.exchange_with(script, &Flow::Nothing).await
     }
 
-    pub(super) async fn exchange_with(&self, script: Result<Script, String>, flow: &Flow) -> Result<Frame, CallError> {
+    pub(super) async fn exchange_with(&self, script: Result<Payload, String>, flow: &Flow) -> Result<Frame, CallError> {
         let script = script.map_err(|why| self.not_sent(Fault::Unsupported, why))?;
         let _slot = self.slot().await?;
         let sent = AtomicBool::new(false);
@@ -303,7 +285,7 @@ impl Request<'_> {
         }
     }
 
-    async fn exchange_in_slot(&self, script: &Script, flow: &Flow, sent: &AtomicBool) -> Result<Frame, CallError> {
+    async fn exchange_in_slot(&self, script: &Payload, flow: &Flow, sent: &AtomicBool) -> Result<Frame, CallError> {
         let state = self.state;
         let name = &state.host.name;
         let exchange = Exchange {
@@ -370,7 +352,7 @@ fn nonce() -> String {
 
 /// The records that a detached change wrote. The command of a runbook writes none, and is an answer whatever its status.
 fn parse_detached(op: &HostOp, ran: RunOutput) -> Result<(HostAnswer, Frame), String> {
-    if matches!(op, HostOp::Run { .. }) {
+    if matches!(op, HostOp::Run(_)) {
         return Ok((HostAnswer::Ran(ran), Frame::default()));
     }
     let framed = format!("{}\nend detached {}\n", ran.stdout, ran.code);

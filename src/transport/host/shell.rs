@@ -19,13 +19,14 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use super::frame::encode_base64;
-use super::op::{self, Operation, Values};
-use super::script::{COMMON, DETACHED};
+use super::script::COMMON;
 use crate::base::hash::sha256_hex;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::cluster::host::{Host, cluster_word};
-use crate::op::host::{HostOp, Tag};
+use crate::op;
+use crate::op::host::script::{Script, Values};
+use crate::op::host::{HostOp, Tag, detached};
 use crate::service;
 
 /// The program that checks a data directory on its host; empty if it could not be built for this target.
@@ -43,7 +44,7 @@ pub(super) enum Feed {
 
 /// A script with its input.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Script {
+pub(super) struct Payload {
     pub(super) text: String,
     pub(super) feed: Feed,
 }
@@ -57,35 +58,30 @@ pub(super) struct Scripts<'a> {
 
 impl Scripts<'_> {
     /// A query, or a change that is made in place: bookkeeping, or a change without a tag.
-    pub(super) fn direct(&self, op: &HostOp, values: &Values) -> Result<Script, String> {
-        let feed = match op {
-            HostOp::WriteFile { content, .. } => Feed::Bytes(content.clone().into_bytes()),
-            HostOp::WriteMarker { marker, .. } => Feed::Bytes(format!("{}\n", marker.stored()?).into_bytes()),
-            HostOp::AppendJournal { text, .. } => {
-                let end = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-                Feed::Bytes(format!("{text}{end}").into_bytes())
-            }
-            _ if op.is_change() => Feed::Bytes(Vec::new()),
-            _ => Feed::Lifeline,
+    pub(super) fn direct(&self, op: &HostOp, values: &Values) -> Result<Payload, String> {
+        let feed = match op.input()? {
+            Some(text) => Feed::Bytes(text.into_bytes()),
+            None if op.is_change() => Feed::Bytes(Vec::new()),
+            None => Feed::Lifeline,
         };
         let mut text = self.body(op, None, values)?;
-        if let HostOp::WriteFile { content, .. } = op {
+        if let HostOp::WriteFile(op::WriteFile { content, .. }) = op {
             let place = "scratch=$(new_scratch) || fail disk-full 'no temporary folder'\nat_end 'rm -rf -- \"$scratch\"'\ninput=$scratch/input\n";
             text = text.replacen(INPUT, &format!("{place}{}", take(content)), 1);
         }
-        Ok(Script { text, feed })
+        Ok(Payload { text, feed })
     }
 
     /// Starts the change detached, unless it was started already, and waits at most `bound` seconds for its end.
-    pub(super) fn detached(&self, op: &HostOp, tag: &Tag, values: &Values, bound: u64) -> Result<Script, String> {
+    pub(super) fn detached(&self, op: &HostOp, tag: &Tag, values: &Values, bound: u64) -> Result<Payload, String> {
         let body = self.body(op, Some(&tag.run), values)?;
         let mut text = self.preamble(Some(&tag.run))?;
         self.name_tag(&mut text, tag)?;
         set(&mut text, "bound", &bound.to_string())?;
         set(&mut text, "body", &encode_base64(body.as_bytes()))?;
-        append(&mut text, DETACHED);
+        append(&mut text, detached::FUNCTIONS);
         let feed = match op {
-            HostOp::WriteFile { content, .. } => {
+            HostOp::WriteFile(op::WriteFile { content, .. }) => {
                 text.push_str("umask 077; private_dir \"$root\"; try mkdir -p \"$dir\"; input=$dir/input\n");
                 text.push_str(&format!("if [ ! -e \"$dir/started\" ]; then\n{}fi\n", take(content)));
                 Feed::Bytes(content.clone().into_bytes())
@@ -99,15 +95,15 @@ impl Scripts<'_> {
             },
         };
         text.push_str("begin\n");
-        Ok(Script { text, feed })
+        Ok(Payload { text, feed })
     }
 
     /// One step of an operation that takes several.
-    pub(super) fn step(&self, step: &Operation, feed: Feed) -> Result<Script, String> {
+    pub(super) fn step(&self, step: &Script, feed: Feed) -> Result<Payload, String> {
         let mut text = self.preamble(None)?;
         set_all(&mut text, &step.values)?;
         append_call(&mut text, step);
-        Ok(Script { text, feed })
+        Ok(Payload { text, feed })
     }
 
     fn name_tag(&self, text: &mut String, tag: &Tag) -> Result<(), String> {
@@ -147,26 +143,26 @@ impl Scripts<'_> {
 
     /// The script that carries out the operation and reports its answer. With a `run` it is stored on the host.
     fn body(&self, op: &HostOp, run: Option<&RunId>, values: &Values) -> Result<String, String> {
-        let operation = op::of(op, self.host)?;
-        let mut text = self.preamble(run.or(run_of(op)))?;
+        let script = op.script(self.host)?;
+        let mut text = self.preamble(run.or(op.run()))?;
         text.push_str(INPUT);
         // All values of these two are among those that a stored script must not contain.
-        if !matches!(op, HostOp::Freeze { .. } | HostOp::Thaw) {
-            set_all(&mut text, &operation.values)?;
+        if !matches!(op, HostOp::Freeze(_) | HostOp::Thaw(_)) {
+            set_all(&mut text, &script.values)?;
         }
         if let Some(apart) = secrets::apart(op, self.host)? {
             text.push_str(if run.is_some() { secrets::LOAD } else { &apart });
         }
         set_all(&mut text, values)?;
         match op {
-            HostOp::Stop { start_again: Some(_), .. } => {
-                let start = HostOp::Start { enable: false, unfence: false };
-                set(&mut text, "start_script", &self.body(&start, None, &Values::new())?)?;
+            HostOp::Stop(op::Stop { start_again: Some(_), .. }) => {
+                let start = op::Start { enable: false, unfence: false };
+                set(&mut text, "start_script", &self.body(&start.into(), None, &Values::new())?)?;
             }
-            HostOp::Detached { tag } => self.name_tag(&mut text, tag)?,
+            HostOp::Detached(op::Detached { tag }) => self.name_tag(&mut text, tag)?,
             _ => {}
         }
-        append_call(&mut text, &operation);
+        append_call(&mut text, &script);
         Ok(text)
     }
 }
@@ -184,21 +180,11 @@ fn take(content: &str) -> String {
     )
 }
 
-/// The run that the operation itself names.
-fn run_of(op: &HostOp) -> Option<&RunId> {
-    match op {
-        HostOp::WriteMarker { marker, .. } => Some(&marker.run),
-        HostOp::ClearMarker { run, .. } | HostOp::AppendJournal { run, .. } | HostOp::ReadJournal { run } => Some(run),
-        HostOp::Detached { tag } => Some(&tag.run),
-        _ => None,
-    }
-}
-
-fn append_call(text: &mut String, operation: &Operation) {
-    for functions in &operation.functions {
+fn append_call(text: &mut String, script: &Script) {
+    for functions in &script.functions {
         append(text, functions);
     }
-    text.push_str(operation.call);
+    text.push_str(script.call);
     text.push('\n');
 }
 

@@ -26,7 +26,7 @@ use crate::cluster::host::{Become, ClusterConfig, Freeze, Host, Service, Service
 use crate::op::host::{
     Command, DetachedState, FileState, HostAnswer, HostOp, Marker, Restore, RunOutput, StatSeen, Tag,
 };
-use crate::op::{CallError, Fault, Unwatched};
+use crate::op::{self, CallError, Fault, Unwatched};
 
 /// Longer than any of this takes on a busy machine.
 const BOUND: Duration = Duration::from_mins(2);
@@ -87,7 +87,7 @@ impl World {
     }
 
     async fn stat(&self, path: &str) -> StatSeen {
-        match self.ask(HostOp::Stat { path: path.to_owned() }).await.unwrap() {
+        match self.ask(op::Stat { path: path.to_owned() }.into()).await.unwrap() {
             HostAnswer::Stat(seen) => seen,
             other => panic!("{other:?}"),
         }
@@ -99,25 +99,26 @@ fn tag(key: &str) -> Tag {
 }
 
 fn run(script: &str) -> HostOp {
-    HostOp::Run { command: Command::Script(script.to_owned()), become_root: true, look: false }
+    op::Run { command: Command::Script(script.to_owned()), become_root: true }.into()
 }
 
 /// Writes a new text, if the file still has the old one (`None`: if there is still no file).
 fn replace_text(path: &str, old: Option<&str>, new: &str) -> HostOp {
-    HostOp::WriteFile {
+    op::WriteFile {
         path: path.to_owned(),
         content: new.to_owned(),
         mode: None,
         owner: None,
         was: Some(FileState::of(old)),
     }
+    .into()
 }
 
 #[tokio::test]
 async fn files_are_replaced_as_a_whole_and_the_old_one_is_kept() {
     let world = World::new();
     let path = world.path("sub/a 'b' $(c)\nd");
-    let write = |content: &str| HostOp::WriteFile {
+    let write = |content: &str| op::WriteFile {
         path: path.clone(),
         content: content.to_owned(),
         mode: Some("640".to_owned()),
@@ -126,7 +127,7 @@ async fn files_are_replaced_as_a_whole_and_the_old_one_is_kept() {
     };
     assert_eq!(world.stat(&path).await.kind, None);
     for (key, content) in [("one", "first\n"), ("two", "second `x` ${Y} 'z'\n\n")] {
-        assert_eq!(world.change(write(content), key).await.unwrap(), HostAnswer::Done);
+        assert_eq!(world.change(write(content).into(), key).await.unwrap(), HostAnswer::Done);
         let seen = world.stat(&path).await;
         assert_eq!(seen.content.as_deref(), Some(content));
         assert_eq!((seen.kind.as_deref(), seen.mode.as_str()), (Some("file"), "640"));
@@ -135,7 +136,7 @@ async fn files_are_replaced_as_a_whole_and_the_old_one_is_kept() {
     let kept: Vec<_> = kept.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
     assert_eq!(kept, ["first\n"]);
     // Without a tag the change is made in place.
-    assert_eq!(world.ask(write("third")).await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.ask(write("third").into()).await.unwrap(), HostAnswer::Done);
     assert_eq!(world.stat(&path).await.content.as_deref(), Some("third"));
 }
 
@@ -175,7 +176,7 @@ async fn a_file_arrives_only_with_its_digest() {
     let content = [0_u8, 255, 10, 39].repeat(300_000);
     write(&local, &content);
     let digest = crate::base::hash::sha256_hex(&content);
-    let put = |sha256: &str| HostOp::PutFile {
+    let put = |sha256: &str| op::PutFile {
         local: local.clone(),
         path: world.path("there"),
         sha256: sha256.to_owned(),
@@ -183,9 +184,9 @@ async fn a_file_arrives_only_with_its_digest() {
         owner: None,
         like: None,
     };
-    let error = world.change(put(&"0".repeat(64)), "bad").await.unwrap_err();
+    let error = world.change(put(&"0".repeat(64)).into(), "bad").await.unwrap_err();
     assert_eq!((error.fault, world.stat(&world.path("there")).await.kind), (Fault::Refused, None), "{error}");
-    assert_eq!(world.change(put(&digest), "good").await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.change(put(&digest).into(), "good").await.unwrap(), HostAnswer::Done);
     let seen = world.stat(&world.path("there")).await;
     assert_eq!((seen.sha256.as_deref(), seen.size), (Some(digest.as_str()), content.len() as u64));
 }
@@ -195,11 +196,11 @@ async fn a_file_arrives_only_with_its_digest() {
 async fn the_reason_is_shown_if_a_file_cannot_be_read() {
     let world = World::new();
     // The kernel gives this file a size, and refuses every read.
-    let read = HostOp::ReadPart { path: "/sys/class/net/lo/speed".to_owned(), offset: 0, length: 100 };
+    let read = op::ReadPart { path: "/sys/class/net/lo/speed".to_owned(), offset: 0, length: 100 };
     for shell in ["new", "used again"] {
-        let error = world.ask(read.clone()).await.unwrap_err();
+        let error = world.ask(read.clone().into()).await.unwrap_err();
         assert!(error.message.contains("could be read: dd: "), "{shell}: {error}");
-        world.ask(HostOp::Clock).await.unwrap();
+        world.ask(op::Clock.into()).await.unwrap();
     }
 }
 
@@ -210,7 +211,7 @@ async fn a_link_to_a_file_stays_and_the_file_is_replaced() {
     write(&file, "old");
     std::os::unix::fs::symlink("ca.crt", &link).unwrap();
     let new = replace_text(&link, Some("old"), "new");
-    for (key, op, content) in [("1", new, "new"), ("2", HostOp::PutBack { paths: vec![link.clone()] }, "old")] {
+    for (key, op, content) in [("1", new, "new"), ("2", op::PutBack { paths: vec![link.clone()] }.into(), "old")] {
         assert_eq!(world.change(op, key).await.unwrap(), HostAnswer::Done);
         assert_eq!(std::fs::read_to_string(&file).unwrap(), content);
         assert!(std::fs::symlink_metadata(&link).unwrap().is_symlink());
@@ -220,12 +221,12 @@ async fn a_link_to_a_file_stays_and_the_file_is_replaced() {
 #[tokio::test]
 async fn a_rename_never_overwrites() {
     let world = World::new();
-    let rename = |from: &str, to: &str| HostOp::Rename { from: world.path(from), to: world.path(to) };
+    let rename = |from: &str, to: &str| op::Rename { from: world.path(from), to: world.path(to) };
     std::fs::create_dir(world.folder.path().join("a")).unwrap();
-    assert_eq!(world.change(rename("a", "b"), "1").await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.change(rename("a", "b").into(), "1").await.unwrap(), HostAnswer::Done);
     std::fs::create_dir(world.folder.path().join("a")).unwrap();
-    assert_eq!(world.change(rename("a", "b"), "2").await.unwrap_err().fault, Fault::Refused);
-    assert_eq!(world.change(rename("none", "c"), "3").await.unwrap_err().fault, Fault::Missing);
+    assert_eq!(world.change(rename("a", "b").into(), "2").await.unwrap_err().fault, Fault::Refused);
+    assert_eq!(world.change(rename("none", "c").into(), "3").await.unwrap_err().fault, Fault::Missing);
     assert!(world.folder.path().join("a").exists() && world.folder.path().join("b").exists());
 }
 
@@ -241,8 +242,8 @@ async fn a_change_continues_after_a_timeout_and_is_never_started_twice() {
     let tag = tag("slow@h");
     let error = world.hosts.perform("h", &op, Some(&tag), Duration::from_secs(3), &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Timeout && error.maybe_done, "{error:?}");
-    let look = HostOp::Detached { tag: tag.clone() };
-    let seen = world.ask(look.clone()).await.unwrap();
+    let look = op::Detached { tag: tag.clone() };
+    let seen = world.ask(look.clone().into()).await.unwrap();
     assert!(matches!(seen, HostAnswer::Detached(DetachedState::Running { .. })), "{seen:?}");
     std::fs::File::create(world.path("go")).unwrap();
     let (first, second) = tokio::join!(
@@ -252,11 +253,11 @@ async fn a_change_continues_after_a_timeout_and_is_never_started_twice() {
     let ran = HostAnswer::Ran(RunOutput { code: 0, stdout: "out\n".to_owned(), stderr: String::new() });
     assert_eq!((first.unwrap(), second.unwrap()), (ran.clone(), ran));
     assert_eq!(std::fs::read_to_string(world.path("count")).unwrap(), "x\n");
-    let Ok(HostAnswer::Detached(DetachedState::Ended(ended))) = world.ask(look).await else {
+    let Ok(HostAnswer::Detached(DetachedState::Ended(ended))) = world.ask(look.into()).await else {
         panic!("it has ended");
     };
     assert_eq!((ended.code, ended.stdout.as_str()), (0, "out\n"));
-    let absent = world.ask(HostOp::Detached { tag: Tag { key: "other".to_owned(), ..tag } }).await.unwrap();
+    let absent = world.ask(op::Detached { tag: Tag { key: "other".to_owned(), ..tag } }.into()).await.unwrap();
     assert_eq!(absent, HostAnswer::Detached(DetachedState::Absent));
 }
 
@@ -267,7 +268,7 @@ async fn a_killed_change_has_vanished() {
     let op = run("kill -KILL $(cut -d' ' -f4 /proc/$PPID/stat); sleep 0.2");
     let error = world.hosts.perform("h", &op, Some(&tag), BOUND, &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Lost && error.maybe_done, "{error:?}");
-    let seen = world.ask(HostOp::Detached { tag }).await.unwrap();
+    let seen = world.ask(op::Detached { tag }.into()).await.unwrap();
     assert_eq!(seen, HostAnswer::Detached(DetachedState::Vanished));
 }
 
@@ -280,12 +281,11 @@ async fn the_output_of_a_failed_command_is_returned_whatever_its_status() {
             panic!("a command ran");
         };
         assert_eq!((output.code, output.stderr.as_str()), (status, "sad\n"));
-        let look = HostOp::Run {
+        let look = op::RunLook {
             command: Command::Script(format!("echo out; echo err >&2; exit {status}")),
             become_root: true,
-            look: true,
         };
-        let HostAnswer::Ran(output) = world.ask(look).await.unwrap() else {
+        let HostAnswer::Ran(output) = world.ask(look.into()).await.unwrap() else {
             panic!("a command ran");
         };
         assert_eq!((output.code, output.stdout.as_str(), output.stderr.as_str()), (status, "out\n", "err\n"));
@@ -296,8 +296,8 @@ async fn the_output_of_a_failed_command_is_returned_whatever_its_status() {
 async fn a_hanging_query_ends_in_time_and_leaves_no_process() {
     let world = World::new();
     let mark = format!("sleep 61.{}", std::process::id());
-    let look = HostOp::Run { command: Command::Script(mark.clone()), become_root: true, look: true };
-    let error = world.hosts.perform("h", &look, None, Duration::from_millis(400), &Unwatched).await.unwrap_err();
+    let look = op::RunLook { command: Command::Script(mark.clone()), become_root: true };
+    let error = world.hosts.perform("h", &look.into(), None, Duration::from_millis(400), &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Timeout && !error.maybe_done, "{error:?}");
     let lives = || {
         std::fs::read_dir("/proc").unwrap().flatten().any(|entry| {
@@ -326,7 +326,7 @@ fn marker(run: &str) -> Marker {
 }
 
 fn write_marker(marker: &Marker, adopt: bool) -> HostOp {
-    HostOp::WriteMarker { marker: marker.clone(), adopt }
+    op::WriteMarker { marker: marker.clone(), adopt }.into()
 }
 
 /// More calls than the host takes at a time: sshd refuses more than 10 sessions. The time that a call waits for its slot, even if that
@@ -337,7 +337,7 @@ async fn at_most_8_calls_run_at_a_time_and_waiting_does_not_use_up_their_limit()
     let folder = crate::base::quote::quote(&world.path("turns"));
     std::fs::create_dir(world.path("turns")).unwrap();
     let script = format!("cd {folder}; : >in.$$; set -- in.*; echo $#; sleep 4; rm in.$$");
-    let slow = HostOp::Run { command: Command::Script(script), become_root: false, look: true };
+    let slow = op::RunLook { command: Command::Script(script), become_root: false }.into();
     let ask = || world.hosts.perform("h", &slow, None, Duration::from_secs(12), &Unwatched);
     let answers = futures_util::future::join_all((0..=3 * super::AT_ONCE).map(|_| ask())).await;
     let at_once = answers.into_iter().map(|answer| match answer {

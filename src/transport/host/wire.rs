@@ -13,7 +13,7 @@ use tokio::sync::{Mutex, mpsc, watch};
 use self::outflow::Outflow;
 use super::frame::{Frame, FrameError};
 use super::script::BOOTSTRAP;
-use super::shell::{Feed, Script};
+use super::shell::{Feed, Payload};
 use super::sudo;
 use crate::base::quote::{join, quote};
 use crate::base::secret::Secret;
@@ -62,7 +62,7 @@ pub(super) enum Sudo<'a> {
 
 /// One script to send.
 pub(super) struct Exchange<'a> {
-    pub(super) script: &'a Script,
+    pub(super) script: &'a Payload,
     pub(super) flow: &'a Flow,
     pub(super) sudo: Sudo<'a>,
     /// Marks the reply in the output of the shell.

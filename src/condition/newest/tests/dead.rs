@@ -1,6 +1,7 @@
 //! The addresses at which the dead are searched.
 
 use super::*;
+use crate::op;
 use crate::op::host::{Command, HostOp};
 
 #[test]
@@ -18,7 +19,7 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
         let with = |port: &str, sight: Observation| {
             let knocks = |look: &Look| {
                 let command = |command: &Command| matches!(command, Command::Argv(words) if words.ends_with(&["etcd-2".to_owned(), port.to_owned()]));
-                matches!(look, Look::Host { host, op: HostOp::Run { command: asked, .. } } if host == "etcd-1" && command(asked))
+                matches!(look, Look::Host { host, op: HostOp::RunLook(op::RunLook { command: asked, .. }) } if host == "etcd-1" && command(asked))
             };
             let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
             seen.resize_with(looks.len(), || gone(Fault::Connect));

@@ -6,9 +6,9 @@ use super::Request;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::op::CallError;
 use crate::op::copy::CopySeen;
-use crate::op::host::ServiceSeen;
-use crate::transport::host::op::Operation;
-use crate::transport::host::script::COPY;
+use crate::op::host::read_copy;
+use crate::op::host::script::Script;
+use crate::service::ServiceSeen;
 
 impl Request<'_> {
     /// The peer URL at which the others look for this member, if it no longer leads here. The host is asked only if the settings or the
@@ -38,7 +38,7 @@ impl Request<'_> {
     }
 
     async fn leads_here(&self, name: &str) -> Result<bool, CallError> {
-        let frame = self.look(&Operation::new(&[COPY], "op_addresses").with("name", name)).await?;
+        let frame = self.look(&Script::new(&[read_copy::FUNCTIONS], "op_addresses").with("name", name)).await?;
         let addresses = |key: &str| -> Vec<IpAddr> {
             let text = frame.text(key).unwrap_or_default();
             text.split_whitespace().filter_map(|word| word.parse().ok()).collect()

@@ -12,12 +12,11 @@ mod verdict;
 mod tests;
 
 use super::Request;
-use super::op::Operation;
-use super::script::COPY;
 use crate::op::copy::CopySeen;
-use crate::op::host::ServiceSeen;
+use crate::op::host::read_copy;
+use crate::op::host::script::Script;
 use crate::op::{CallError, Fault};
-use crate::service::manager;
+use crate::service::{ServiceSeen, manager};
 use crate::snapshot::voters::Voters;
 use crate::snapshot::wal::{self, Position, Snap};
 
@@ -114,14 +113,17 @@ impl Request<'_> {
     }
 
     async fn listing(&self, member: &str, log: &str) -> Result<Listing, CallError> {
-        let functions = [manager(&self.state.host).script(), COPY];
-        let list = Operation::new(&functions, "op_list").with("member", member).with("log", log);
+        let functions = [manager(&self.state.host).script(), read_copy::FUNCTIONS];
+        let list = Script::new(&functions, "op_list").with("member", member).with("log", log);
         Ok(Listing::read(&self.look(&list).await?))
     }
 
     /// Reads `length` bytes of a file from `offset` on, fewer at its end. Also returns the size of the file.
     pub(super) async fn range(&self, path: &str, offset: u64, length: u64) -> Result<(Vec<u8>, u64), CallError> {
-        let part = Operation::new(&[COPY], "op_range").with("path", path).with("offset", offset).with("length", length);
+        let part = Script::new(&[read_copy::FUNCTIONS], "op_range")
+            .with("path", path)
+            .with("offset", offset)
+            .with("length", length);
         let frame = self.look(&part).await?;
         let bytes = frame.bytes("bytes").map(<[u8]>::to_vec);
         bytes

@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use super::{Folder, Request};
 use crate::base::quote::join;
 use crate::op::CallError;
+use crate::op::host::read_copy;
+use crate::op::host::script::Script;
 use crate::snapshot::judge::{Judged, Task};
 use crate::snapshot::wal::SegmentName;
-use crate::transport::host::op::Operation;
-use crate::transport::host::script::COPY;
 use crate::transport::host::shell::{Feed, READER};
 use crate::transport::lock;
 
@@ -53,7 +53,7 @@ impl Request<'_> {
             log: folder.log.to_owned(),
             segments: names.iter().map(ToString::to_string).collect(),
         };
-        let judge = Operation::new(&[COPY], "eval \"op_judge $words\"").with("words", join(task.words()));
+        let judge = Script::new(&[read_copy::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(task.words()));
         let frame = self.run(self.scripts().step(&judge, Feed::Bytes(READER.to_vec()))).await?;
         let answer = frame.text("judged").unwrap_or_default();
         let Ok(found) = serde_json::from_str::<Judged>(&answer) else {

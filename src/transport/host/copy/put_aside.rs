@@ -4,10 +4,10 @@ use super::Request;
 use crate::cluster::inventory::address::parse_url;
 use crate::op::CallError;
 use crate::op::copy::{CopySeen, Part, SetAsideData};
-use crate::op::host::ServiceSeen;
+use crate::op::host::read_copy;
+use crate::op::host::script::Script;
+use crate::service::ServiceSeen;
 use crate::transport::host::frame::Frame;
-use crate::transport::host::op::Operation;
-use crate::transport::host::script::COPY;
 
 /// The most folders that are read.
 const MOST: usize = 6;
@@ -69,7 +69,7 @@ impl Request<'_> {
     ) -> Result<(), CallError> {
         let separate = service.wal_dir.as_ref().filter(|_| service.log_inside().is_none());
         let log = separate.map_or("", String::as_str);
-        let look = Operation::new(&[COPY], "op_old_data").with("data", data).with("log", log);
+        let look = Script::new(&[read_copy::FUNCTIONS], "op_old_data").with("data", data).with("log", log);
         let frame = self.look(&look).await?;
         let old_logs = frame.all("old_log");
         for old in all(&frame) {

@@ -7,8 +7,7 @@ use super::super::frame::Frame;
 use super::v2_log;
 use crate::cluster::host::Host;
 use crate::config::next_start::{Folder, Ground};
-use crate::op::host::{DiskSeen, ServiceSeen};
-use crate::service::titled;
+use crate::service::{DiskSeen, ServiceSeen, titled};
 
 /// The path without trailing slashes: names next to it are derived from it.
 fn without_slashes(path: &str) -> &str {

@@ -2,8 +2,7 @@
 
 use super::super::frame::Frame;
 use crate::config::{ConfigSeen, running};
-use crate::op::host::ServiceSeen;
-use crate::service::Files;
+use crate::service::{Files, ServiceSeen};
 
 /// The settings in force: those of the running process, or else those of the unit. If the process cannot be read, that is reported, and
 /// the unit's settings are used.

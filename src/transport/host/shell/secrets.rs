@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use super::super::op;
 use super::set;
 use crate::base::quote::quote;
 use crate::base::secret::{Source, in_command, known};
 use crate::cluster::host::Host;
+use crate::op;
 use crate::op::host::{Command, HostOp};
 
 /// Names the file in which they wait for the script, which reads it once and deletes it. It is in memory if the host has systemd.
@@ -33,11 +33,14 @@ pub(super) const LOAD: &str = concat!(secrets_file!(), ". \"$secrets\" || exit 1
 /// Shell text with the values that the script of this operation must not contain; `None`: there are none.
 pub(super) fn apart(op: &HostOp, host: &Host) -> Result<Option<String>, String> {
     match op {
-        HostOp::Run { command: Command::Secretly { secrets, .. }, .. } => exported(secrets).map(Some),
-        HostOp::Freeze { .. } | HostOp::Thaw => {
+        HostOp::Run(op::Run { command: Command::Secretly { secrets, .. }, .. })
+        | HostOp::RunLook(op::RunLook { command: Command::Secretly { secrets, .. }, .. }) => {
+            exported(secrets).map(Some)
+        }
+        HostOp::Freeze(_) | HostOp::Thaw(_) => {
             let mut text = String::new();
             let mut names = Vec::new();
-            for (name, value) in op::of(op, host)?.values {
+            for (name, value) in op.script(host)?.values {
                 set(&mut text, name, &value)?;
                 // The output of the command is stored on the host, too: its secrets are hidden there.
                 for secret in in_command(&value) {
@@ -79,16 +82,15 @@ mod tests {
     fn secrets_are_kept_in_memory_on_a_host_with_systemd() {
         let host = Host::named("etcd-1");
         let scripts = Scripts { host: &host, cluster: "c" };
-        let op = HostOp::Run {
+        let op = op::Run {
             command: Command::Secretly {
                 secrets: BTreeMap::new(),
                 command: Box::new(Command::Script("true".to_owned())),
             },
             become_root: true,
-            look: false,
         };
         let tag = Tag { run: "2026-11-20-1304-k3f9".parse().unwrap(), key: "step.1".to_owned() };
-        let text = scripts.detached(&op, &tag, &Values::new(), 9).unwrap().text;
+        let text = scripts.detached(&op.into(), &tag, &Values::new(), 9).unwrap().text;
         // Both sides: what the script knows of the host, and what it makes of that.
         assert!(text.contains("\ninit=systemd\n") || text.starts_with("init=systemd\n"), "{text}");
         assert!(text.contains("[ \"$init\" != systemd ] || secrets=/run/"), "{text}");

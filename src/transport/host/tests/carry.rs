@@ -5,9 +5,11 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::*;
 use crate::base::hash::sha256_hex;
+use crate::op;
 
 fn carry(file: &str, path: &str, sha256: &str) -> HostOp {
-    HostOp::Carry { from: "other".to_owned(), file: file.to_owned(), path: path.to_owned(), sha256: sha256.to_owned() }
+    op::Carry { from: "other".to_owned(), file: file.to_owned(), path: path.to_owned(), sha256: sha256.to_owned() }
+        .into()
 }
 
 fn mode(path: &str) -> u32 {
@@ -57,7 +59,7 @@ async fn a_data_directory_is_packed_there_and_unpacked_here() {
         pack: true,
         ..restore_into(&world, archive.clone())
     };
-    let restore = |restore: &Restore| HostOp::Restore(Box::new(restore.clone()));
+    let restore = |restore: &Restore| HostOp::Restore(restore.clone());
     // The remains of an earlier attempt do no harm.
     fs::create_dir(format!("{archive}.etcdops-part")).unwrap();
     for key in ["pack", "again"] {
@@ -86,12 +88,12 @@ async fn a_data_directory_is_packed_there_and_unpacked_here() {
     assert_eq!(fs::metadata(format!("{log}/0.wal")).unwrap().len(), 4_000_004);
     assert_eq!((mode(&into), mode(&log)), (0o700, 0o700));
 
-    let discard = |path: &str| HostOp::Discard { path: path.to_owned() };
+    let discard = |path: &str| op::Discard { path: path.to_owned() };
     for (nth, foreign) in [&into, &own("../../../data.etcdops-1.new"), "/etc/hostname"].into_iter().enumerate() {
-        let refused = world.change(discard(foreign), &format!("foreign{nth}")).await.unwrap_err();
+        let refused = world.change(discard(foreign).into(), &format!("foreign{nth}")).await.unwrap_err();
         assert_eq!(refused.fault, Fault::Refused, "{foreign}");
         assert!(std::path::Path::new(foreign).exists(), "{foreign}");
     }
-    world.change(discard(&archive), "discard").await.unwrap();
+    world.change(discard(&archive).into(), "discard").await.unwrap();
     assert_eq!(fs::read_dir(own("")).unwrap().count(), 0);
 }

@@ -1,7 +1,9 @@
 //! The certificates that etcd is set to use, read on the host.
 
 use super::*;
-use crate::op::host::CertificatesSeen;
+use crate::op;
+use crate::op::host::script::PEER;
+use crate::op::host::{CertificatesSeen, peer_reach};
 
 /// A certificate for these years, behind its own key, as one file.
 fn pem(years: std::ops::Range<i32>) -> (String, String) {
@@ -14,7 +16,7 @@ fn pem(years: std::ops::Range<i32>) -> (String, String) {
 }
 
 async fn seen(world: &World) -> CertificatesSeen {
-    match world.ask(HostOp::Certificates).await.unwrap() {
+    match world.ask(op::Certificates.into()).await.unwrap() {
         HostAnswer::Certificates(seen) => seen,
         other => panic!("{other:?}"),
     }
@@ -65,9 +67,9 @@ async fn the_reason_why_a_peer_refuses_a_certificate_is_a_sentence() {
         let line = format!(
             "4087:error:0A000418:SSL routines:ssl3_read_bytes:{alert}:../ssl/record/rec_layer_s3.c:1601:SSL alert number 48"
         );
-        let script = format!("{}\nrefusal 'verify return:1\n{line}'", super::super::script::PEER);
-        let look = HostOp::Run { command: Command::Script(script), become_root: true, look: true };
-        match world.ask(look).await.unwrap() {
+        let script = format!("{PEER}{}refusal 'verify return:1\n{line}'", peer_reach::FUNCTIONS);
+        let look = op::RunLook { command: Command::Script(script), become_root: true };
+        match world.ask(look.into()).await.unwrap() {
             HostAnswer::Ran(ran) => ran.stdout,
             other => panic!("{other:?}"),
         }

@@ -4,6 +4,7 @@ use std::fs;
 
 use super::*;
 use crate::base::clock;
+use crate::op;
 use crate::transport::process;
 
 #[tokio::test]
@@ -15,16 +16,15 @@ async fn the_timer_that_starts_etcd_again_counts_from_the_end_of_the_copy() {
     }
     write(world.path("data/member/snap/db"), "database");
     write(world.path("data/member/wal/0-0.wal"), "log");
-    let stop = HostOp::Stop { disable: false, start_again: Some(Span::seconds(60)) };
-    world.ask(stop).await.unwrap();
+    let stop = op::Stop { disable: false, start_again: Some(Span::seconds(60)) };
+    world.ask(stop.into()).await.unwrap();
     let timer = || fs::read_to_string(world.path("state/start-again.pid")).unwrap();
     let armed = timer();
-    let op =
-        HostOp::ColdCopy { data_dir: world.path("data"), wal_dir: None, to: world.path("state/copy.tar"), v2: false };
-    world.change(op, "1").await.unwrap();
+    let op = op::ColdCopy { data_dir: world.path("data"), wal_dir: None, to: world.path("state/copy.tar"), v2: false };
+    world.change(op.into(), "1").await.unwrap();
     assert_ne!(timer(), armed, "it begins again");
-    let last = HostOp::Stop { disable: false, start_again: None };
-    world.ask(last).await.unwrap();
+    let last = op::Stop { disable: false, start_again: None };
+    world.ask(last.into()).await.unwrap();
 }
 
 #[tokio::test]
@@ -39,14 +39,14 @@ async fn a_cold_copy_has_only_the_members_files_and_its_log_once() {
         write(world.path(&format!("{log}/0-0.wal")), "log");
         write(world.path(&format!("{log}/1.tmp")), [0; 4096]);
         let to = world.path("state/copy.tar");
-        let op = HostOp::ColdCopy {
+        let op = op::ColdCopy {
             data_dir: world.path("data"),
             wal_dir: (log != "data/member/wal").then(|| world.path(log)),
             to: to.clone(),
             v2: false,
         };
         let before = clock::now().as_second();
-        world.change(op, "1").await.unwrap();
+        world.change(op.into(), "1").await.unwrap();
         assert!(world.stat(&to).await.modified >= Some(before), "it has the time at which it was made");
         let listed = process::run(&["tar", "-tf", &to], &[], BOUND).await.unwrap();
         let mut files: Vec<String> =

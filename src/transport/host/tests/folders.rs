@@ -7,12 +7,13 @@ use super::super::frame::Frame;
 use super::super::inspect;
 use super::*;
 use crate::base::hash::sha256_hex;
-use crate::op::host::ServiceSeen;
+use crate::op;
+use crate::service::ServiceSeen;
 
 /// The inspection of an etcd with these flags.
 async fn seen(world: &World, flags: &[String]) -> ServiceSeen {
     write(world.path("argv"), format!("sleep\n{}\n", flags.join("\n")));
-    match world.ask(HostOp::InspectService).await.unwrap() {
+    match world.ask(op::InspectService.into()).await.unwrap() {
         HostAnswer::Service(seen) => *seen,
         other => panic!("{other:?}"),
     }
@@ -71,8 +72,8 @@ async fn a_link_to_the_data_is_followed_and_leads_to_a_folder_when_the_data_is_m
     assert_eq!((found.data_dir.as_ref(), found.data_dir_link.as_ref()), (Some(&data), Some(&link)));
 
     let to = format!("{data}.old");
-    let aside = HostOp::MoveAside { path: data.clone(), to: to.clone() };
-    world.change(aside, "aside").await.unwrap();
+    let aside = op::MoveAside { path: data.clone(), to: to.clone() };
+    world.change(aside.into(), "aside").await.unwrap();
     assert!(fs::metadata(format!("{to}/member")).unwrap().is_dir());
     assert_eq!(fs::read_dir(&link).unwrap().count(), 0, "etcd begins in what the link leads to");
 
@@ -89,8 +90,8 @@ async fn data_that_is_moved_aside_leaves_an_empty_folder_of_the_same_mode() {
     fs::create_dir_all(format!("{data}/member")).unwrap();
     assert!(seen(&world, &[format!("--data-dir={data}")]).await.data_dir_exists);
     fs::set_permissions(&data, fs::Permissions::from_mode(0o750)).unwrap();
-    let aside = HostOp::MoveAside { path: data.clone(), to: to.clone() };
-    world.change(aside, "aside").await.unwrap();
+    let aside = op::MoveAside { path: data.clone(), to: to.clone() };
+    world.change(aside.into(), "aside").await.unwrap();
     assert!(fs::exists(format!("{to}/member")).unwrap());
     assert_eq!(fs::read_dir(&data).unwrap().count(), 0);
     assert_eq!(fs::metadata(&data).unwrap().permissions().mode() & 0o777, 0o750);
@@ -101,7 +102,7 @@ async fn an_unknown_data_directory_is_not_taken_for_an_empty_one() {
     let world = World::new();
     for flags in ["60", "--data-dir=default.etcd"] {
         write(world.path("argv"), format!("sleep\n{flags}\n"));
-        let error = world.ask(HostOp::ReadCopy).await.unwrap_err();
+        let error = world.ask(op::ReadCopy.into()).await.unwrap_err();
         assert!(error.message.contains("etcd's data directory is unknown"), "{error}");
     }
 }
@@ -130,7 +131,7 @@ async fn a_log_inside_the_data_directory_is_restored_in_its_place() {
     let into = |name: &str| world.path(&format!("data.etcdops-{name}"));
     let packed = Restore { pack: true, ..restore_into(&world, into("data.tar")) };
     let restore = async |restore: &Restore, key: &str| {
-        let op = HostOp::Restore(Box::new(restore.clone()));
+        let op = HostOp::Restore(restore.clone());
         world.change(op, key).await
     };
     restore(&packed, "pack").await.unwrap();

@@ -1,6 +1,7 @@
 //! Shells that are used again.
 
 use super::*;
+use crate::op;
 use crate::transport::process;
 
 /// Prints the number of the process that reads the input, found from inside a script by its command line.
@@ -8,8 +9,8 @@ const READER: &str = "p=$$; while :; do case $(tr '\\0' ' ' </proc/$p/cmdline) i
                       p=$(cut -d' ' -f4 /proc/$p/stat); done";
 
 async fn reader(world: &World) -> String {
-    let look = HostOp::Run { command: Command::Script(READER.to_owned()), become_root: false, look: true };
-    match world.ask(look).await.unwrap() {
+    let look = op::RunLook { command: Command::Script(READER.to_owned()), become_root: false };
+    match world.ask(look.into()).await.unwrap() {
         HostAnswer::Ran(RunOutput { code: 0, stdout, .. }) => stdout.trim().to_owned(),
         other => panic!("{other:?}"),
     }
@@ -40,14 +41,14 @@ async fn unread_input_is_not_run_as_the_next_script() {
     let mut life = marker.life();
     world.ask(write_marker(&marker, false)).await.unwrap();
     life.pid += 1;
-    let append = HostOp::AppendJournal {
+    let append = op::AppendJournal {
         run: run.parse().unwrap(),
         life: Some(life),
         held: true,
         from_seq: 1,
         text: tempting(&world),
     };
-    let error = world.ask(append).await.unwrap_err();
+    let error = world.ask(append.into()).await.unwrap_err();
     assert!(error.message.contains("o'hara"), "{error}");
     assert_eq!(reader(&world).await, first, "it was left in good order");
 
@@ -55,8 +56,8 @@ async fn unread_input_is_not_run_as_the_next_script() {
     write(&local, tempting(&world));
     std::os::unix::fs::symlink("/dev/full", format!("{path}.etcdops-part")).unwrap();
     let sha256 = "0".repeat(64);
-    let put = HostOp::PutFile { local, path, sha256, mode: None, owner: None, like: None };
-    let error = world.change(put, "full").await.unwrap_err();
+    let put = op::PutFile { local, path, sha256, mode: None, owner: None, like: None };
+    let error = world.change(put.into(), "full").await.unwrap_err();
     assert_eq!(error.fault, Fault::DiskFull, "{error}");
     assert_ne!(reader(&world).await, first, "what it was sent had no end");
     assert_eq!(world.stat(&world.path("done")).await.kind, None);

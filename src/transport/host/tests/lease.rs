@@ -12,7 +12,9 @@ use super::super::shell::Scripts;
 use super::*;
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
-use crate::op::host::{ServiceSeen, Setting, SettingFrom};
+use crate::config::{Setting, SettingFrom};
+use crate::op;
+use crate::service::ServiceSeen;
 
 /// Writes programs that the host finds before its own.
 fn programs(world: &World, all: &[(&str, &str)]) {
@@ -117,7 +119,7 @@ async fn a_host_records_that_it_gave_a_lease_up_after_six_hours() {
     write(world.path("state/debug-log.lease.sh"), lease(&world, Version::new(3, 4, 23), 0));
     write(world.path("state/debug-log.lease"), "2026-11-20T13:30:00Z\n");
 
-    let left = async || match world.ask(HostOp::Leftovers).await.unwrap() {
+    let left = async || match world.ask(op::Leftovers.into()).await.unwrap() {
         HostAnswer::Leftovers(left) => left,
         other => panic!("{other:?}"),
     };
@@ -217,12 +219,12 @@ fn the_longest_script_fits_into_the_environment() {
         ..ServiceSeen::default()
     };
     let values = values(scripts, &service, "debug-log", (Span::seconds(1), Span::seconds(30))).unwrap();
-    let op = HostOp::ArmLease {
+    let op = op::ArmLease {
         name: "debug-log".to_owned(),
         after: Span::seconds(60),
         turn: Span::seconds(1),
         round: Span::seconds(30),
     };
-    let script = scripts.detached(&op, &tag("arm"), &values, 60).unwrap();
+    let script = scripts.detached(&op.into(), &tag("arm"), &values, 60).unwrap();
     assert!(script.text.len() < 120 * 1024, "{} bytes", script.text.len());
 }

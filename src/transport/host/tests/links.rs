@@ -5,7 +5,10 @@ use std::os::unix::fs::{MetadataExt, chown, symlink};
 
 use super::*;
 use crate::base::hash::sha256_hex;
-use crate::transport::host::script::{COMMON, FILE, UPGRADE};
+use crate::op;
+use crate::op::host::script::FILE;
+use crate::op::host::upgrade;
+use crate::transport::host::script::COMMON;
 use crate::transport::process;
 
 /// An account that does not exist on this machine.
@@ -82,20 +85,20 @@ fn uid(path: &str) -> u32 {
 async fn a_file_beside_etcds_data_is_written_through_no_link() {
     let Some(planted) = Planted::new().await else { return };
     planted.link(&["conf.etcdops-new", "conf.etcdops-part"]);
-    let text = |path: String| HostOp::WriteFile {
+    let text = |path: String| op::WriteFile {
         path,
         content: "new".to_owned(),
         mode: None,
         owner: Some(ETCD.to_string()),
         was: None,
     };
-    planted.world.change(text(planted.path("conf")), "write").await.unwrap();
+    planted.world.change(text(planted.path("conf")).into(), "write").await.unwrap();
     assert_eq!(fs::read_to_string(planted.path("conf")).unwrap(), "new");
     planted.untouched();
 
     let local = planted.world.path("local");
     write(&local, "sent");
-    let put = |path: String| HostOp::PutFile {
+    let put = |path: String| op::PutFile {
         local: local.clone(),
         path,
         sha256: sha256_hex(b"sent"),
@@ -105,7 +108,7 @@ async fn a_file_beside_etcds_data_is_written_through_no_link() {
     };
     fs::remove_file(planted.path("conf")).unwrap();
     for key in ["put", "again"] {
-        planted.world.change(put(planted.path("conf")), key).await.unwrap();
+        planted.world.change(put(planted.path("conf")).into(), key).await.unwrap();
         assert_eq!(fs::read_to_string(planted.path("conf")).unwrap(), "sent");
         assert_eq!(uid(&planted.path("conf")), ETCD);
     }
@@ -113,13 +116,13 @@ async fn a_file_beside_etcds_data_is_written_through_no_link() {
     planted.holds(&["conf", "conf.etcdops-new", "conf.etcdops-part", "data"]);
     // A file's name may be a link, too: it is replaced.
     planted.link(&["linked"]);
-    planted.world.change(text(planted.path("linked")), "linked").await.unwrap();
+    planted.world.change(text(planted.path("linked")).into(), "linked").await.unwrap();
     assert_eq!(fs::read_to_string(planted.path("linked")).unwrap(), "new");
     planted.untouched();
 
     // A folder that leads to one of root's.
     symlink(planted.world.path("roots"), planted.path("way")).unwrap();
-    for (key, op) in [("w", text(planted.path("way/cron"))), ("p", put(planted.path("way/cron")))] {
+    for (key, op) in [("w", text(planted.path("way/cron")).into()), ("p", put(planted.path("way/cron")).into())] {
         let refused = planted.world.change(op, key).await.unwrap_err();
         assert!(refused.message.contains("etcd/way is a link"), "{refused}");
     }
@@ -127,10 +130,10 @@ async fn a_file_beside_etcds_data_is_written_through_no_link() {
 }
 
 fn restore(planted: &Planted) -> HostOp {
-    HostOp::Restore(Box::new(Restore {
+    HostOp::Restore(Restore {
         data_dir: planted.path("data"),
         ..restore_into(&planted.world, planted.path("data.etcdops-1.new"))
-    }))
+    })
 }
 
 #[tokio::test]
@@ -171,14 +174,14 @@ async fn an_empty_folder_that_stays_is_given_to_etcd_through_no_link() {
     let Some(planted) = Planted::new().await else { return };
     write(planted.world.path("argv"), format!("etcd\n--data-dir={}\n", planted.path("data")));
     symlink(planted.world.path("roots"), planted.path("data.etcdops-empty")).unwrap();
-    let aside = HostOp::MoveAside { path: planted.path("data"), to: planted.path("old") };
-    let refused = planted.world.change(aside.clone(), "planted").await.unwrap_err();
+    let aside = op::MoveAside { path: planted.path("data"), to: planted.path("old") };
+    let refused = planted.world.change(aside.clone().into(), "planted").await.unwrap_err();
     assert!(refused.message.contains("is a link"), "{refused}");
     planted.untouched();
     planted.holds(&["data", "data.etcdops-empty"]);
 
     fs::remove_file(planted.path("data.etcdops-empty")).unwrap();
-    planted.world.change(aside, "plain").await.unwrap();
+    planted.world.change(aside.into(), "plain").await.unwrap();
     planted.holds(&["data", "old"]);
     assert_eq!(uid(&planted.path("data")), ETCD);
 }
@@ -186,17 +189,16 @@ async fn an_empty_folder_that_stays_is_given_to_etcd_through_no_link() {
 #[tokio::test]
 async fn no_other_name_of_a_file_gets_its_new_owner() {
     let Some(planted) = Planted::new().await else { return };
-    let own =
-        |name: &str| HostOp::Own { path: planted.path(name), owner: ETCD.to_string(), mode: Some("666".to_owned()) };
+    let own = |name: &str| op::Own { path: planted.path(name), owner: ETCD.to_string(), mode: Some("666".to_owned()) };
     planted.link(&["link", "data/link"]);
     fs::hard_link(&planted.kept, planted.path("data/name")).unwrap();
     for (name, words) in [("link", "is a link"), ("data", "has another name")] {
-        let refused = planted.world.change(own(name), name).await.unwrap_err();
+        let refused = planted.world.change(own(name).into(), name).await.unwrap_err();
         assert!(refused.message.contains(words), "{refused}");
     }
     planted.untouched();
     fs::remove_file(planted.path("data/name")).unwrap();
-    planted.world.change(own("data"), "whole").await.unwrap();
+    planted.world.change(own("data").into(), "whole").await.unwrap();
     assert_eq!(uid(&planted.path("data/link")), ETCD, "a link itself, not what it leads to");
     planted.untouched();
 }
@@ -208,7 +210,7 @@ async fn an_upgrade_replaces_a_program_through_no_link() {
     let sent = planted.world.path("sent");
     write(&sent, "a newer etcd");
     planted.link(&["new", "bin.etcdops-new", "bin"]);
-    let script = [COMMON, FILE, UPGRADE, "exchange \"$1\" \"$2\""].join("\n");
+    let script = [COMMON, FILE, upgrade::FUNCTIONS, "exchange \"$1\" \"$2\""].join("\n");
     let program = planted.path("bin");
     let argv = ["bash", "-c", &script, "upgrade", &sent, &program];
     let ended = process::run(&argv, &[], Duration::from_secs(60)).await.unwrap();
@@ -232,7 +234,7 @@ async fn an_upgrade_replaces_all_programs_or_none_and_says_why() {
     let around = "go_back() { again='etcd still runs'; }; place_of() { printf %s \"$programs/$1\"; }\n\
                   way=programs what=$1 version=1 old=$1/kept programs=$2; mkdir \"$old\"\n\
                   case $3 in none) place_of() { [ \"$1\" = etcd ] || set -- none/x; printf %s \"$programs/$1\"; } ;; esac";
-    let script = [COMMON, FILE, UPGRADE, around, "install_version"].join("\n");
+    let script = [COMMON, FILE, upgrade::FUNCTIONS, around, "install_version"].join("\n");
     let folder = planted.path("");
     let install = async |tools: &str| {
         let argv = ["bash", "-c", &script, "upgrade", &sent, folder.trim_end_matches('/'), tools];

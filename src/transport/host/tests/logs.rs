@@ -1,6 +1,7 @@
 //! The parts of a log that are read, and those that are left out.
 
 use super::*;
+use crate::op;
 use crate::op::host::LogSeen;
 
 #[tokio::test]
@@ -14,8 +15,8 @@ async fn a_truncated_log_reports_where_it_begins() {
     ];
     write(world.path("log"), lines.join("\n") + "\n");
     let ask = async |lines: u32, contains: Option<&str>| -> LogSeen {
-        let op = HostOp::Log { since: None, lines, contains: contains.map(ToOwned::to_owned) };
-        match world.ask(op).await.unwrap() {
+        let op = op::Log { since: None, lines, contains: contains.map(ToOwned::to_owned) };
+        match world.ask(op.into()).await.unwrap() {
             HostAnswer::Log(log) => log,
             other => panic!("{other:?}"),
         }
@@ -35,8 +36,8 @@ async fn long_lines_are_truncated_with_a_note() {
     let world = World::new();
     let long = format!("2026-11-20 12:00:00.000001 I | {} end", "y".repeat(3_000_000));
     write(world.path("log"), format!("{long}\n{}\n", "z".repeat(65_536)));
-    let op = HostOp::Log { since: None, lines: 9, contains: None };
-    let HostAnswer::Log(seen) = world.ask(op).await.unwrap() else { panic!("a log was asked for") };
+    let op = op::Log { since: None, lines: 9, contains: None };
+    let HostAnswer::Log(seen) = world.ask(op.into()).await.unwrap() else { panic!("a log was asked for") };
     assert_eq!(seen.lines.len(), 2);
     let told = format!("[cut: the line has {} bytes]", long.len());
     assert!(seen.lines[0].ends_with(&told) && seen.lines[0].len() < 70_000);

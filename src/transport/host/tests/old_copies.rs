@@ -3,12 +3,13 @@
 use std::fs;
 
 use super::*;
+use crate::op;
 use crate::op::host::{OldCopiesSeen, OldCopy};
 
 const RUN: &str = "2026-11-20-1304-k3f9";
 
 async fn seen(world: &World) -> OldCopiesSeen {
-    match world.ask(HostOp::OldCopies { whole: true }).await.unwrap() {
+    match world.ask(op::OldCopies { whole: true }.into()).await.unwrap() {
         HostAnswer::OldCopies(seen) => seen,
         other => panic!("{other:?}"),
     }
@@ -52,22 +53,22 @@ async fn old_copies_are_found_and_only_named_ones_are_removed() {
     assert!(found.copies[0].holds.as_ref().is_some_and(|held| !held.intact()));
     assert_eq!(found.copies[2].backup, Some(crate::base::hash::sha256_hex(b"backup")));
 
-    let remove = |paths: &[&String]| HostOp::RemoveCopies { paths: paths.iter().map(|path| (*path).clone()).collect() };
+    let remove = |paths: &[&String]| op::RemoveCopies { paths: paths.iter().map(|path| (*path).clone()).collect() };
     world.ask(write_marker(&marker(RUN), false)).await.unwrap();
     assert!(seen(&world).await.copies.iter().all(|copy| copy.in_use));
-    let refused = world.ask(remove(&[&old])).await.unwrap_err();
+    let refused = world.ask(remove(&[&old]).into()).await.unwrap_err();
     assert!(refused.message.contains("is not over"), "{refused}");
     fs::remove_file(world.path("state/c.run")).unwrap();
 
     let open = fs::File::open(format!("{old}/member/snap/db")).unwrap();
-    let refused = world.ask(remove(&[&old])).await.unwrap_err();
+    let refused = world.ask(remove(&[&old]).into()).await.unwrap_err();
     assert!(refused.message.contains("a process has"), "{refused}");
     drop(open);
-    world.ask(remove(&[&old, &data, &world.path("data.mine")])).await.unwrap();
+    world.ask(remove(&[&old, &data, &world.path("data.mine")]).into()).await.unwrap();
     assert!(!fs::exists(&old).unwrap() && fs::exists(&data).unwrap() && fs::exists(world.path("data.mine")).unwrap());
     assert_eq!(seen(&world).await.copies.len(), 5);
-    world.ask(remove(&[&program, &replaced])).await.unwrap();
+    world.ask(remove(&[&program, &replaced]).into()).await.unwrap();
     assert!(!fs::exists(&program).unwrap() && !fs::exists(&replaced).unwrap());
-    world.ask(remove(&[&archive])).await.unwrap();
+    world.ask(remove(&[&archive]).into()).await.unwrap();
     assert!(!fs::exists(&archive).unwrap() && !fs::exists(world.path("state/archives/1")).unwrap());
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::*;
 use crate::base::hash::sha256_hex;
+use crate::op;
 use crate::op::host::OldDataSeen;
 use crate::transport::process;
 
@@ -35,8 +36,8 @@ impl Old {
     }
 
     async fn seen(&self) -> OldDataSeen {
-        let op = HostOp::OldData { data_dir: self.data.clone(), wal_dir: Some(self.log.clone()) };
-        match self.world.ask(op).await.unwrap() {
+        let op = op::OldData { data_dir: self.data.clone(), wal_dir: Some(self.log.clone()) };
+        match self.world.ask(op.into()).await.unwrap() {
             HostAnswer::OldData(seen) => seen,
             other => panic!("{other:?}"),
         }
@@ -47,17 +48,17 @@ impl Old {
     }
 
     async fn send(&self, key: &str) -> Result<HostAnswer, CallError> {
-        let op = HostOp::SendData {
+        let op = op::SendData {
             data_dir: format!("{}/", self.data),
             wal_dir: Some(self.log.clone()),
             to: "other".to_owned(),
             path: self.kept.clone(),
         };
-        self.world.change(op, key).await
+        self.world.change(op.into(), key).await
     }
 
     async fn delete(&self, sha256: &str, key: &str) -> Result<HostAnswer, CallError> {
-        let op = HostOp::DeleteData {
+        let op = op::DeleteData {
             data_dir: self.data.clone(),
             wal_dir: Some(self.log.clone()),
             kept_on: "other".to_owned(),
@@ -65,7 +66,7 @@ impl Old {
             sha256: sha256.to_owned(),
             size: fs::metadata(&self.kept).unwrap().len(),
         };
-        self.world.change(op, key).await
+        self.world.change(op.into(), key).await
     }
 
     /// No file is gone.
@@ -197,22 +198,16 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
         (world.path("both"), Some(world.path("log")), "one of them is not etcd's"),
         (world.path("real"), Some(world.path("foreign")), "not etcd's"),
     ] {
-        let look = HostOp::OldData { data_dir: data_dir.clone(), wal_dir: wal_dir.clone() };
-        let HostAnswer::OldData(seen) = world.ask(look).await.unwrap() else {
+        let look = op::OldData { data_dir: data_dir.clone(), wal_dir: wal_dir.clone() };
+        let HostAnswer::OldData(seen) = world.ask(look.into()).await.unwrap() else {
             panic!("another answer");
         };
         assert!(seen.refused.as_ref().is_some_and(|why| why.contains(words)), "{words}: {seen:?}");
         let kept = world.path("archive");
         write(&kept, "");
-        let delete = HostOp::DeleteData {
-            data_dir,
-            wal_dir,
-            kept_on: "other".to_owned(),
-            kept,
-            sha256: sha256_hex(b""),
-            size: 0,
-        };
-        refused(world.change(delete, words).await, words);
+        let delete =
+            op::DeleteData { data_dir, wal_dir, kept_on: "other".to_owned(), kept, sha256: sha256_hex(b""), size: 0 };
+        refused(world.change(delete.into(), words).await, words);
     }
     assert!(Path::new(&world.path("foreign/letter")).exists());
 }

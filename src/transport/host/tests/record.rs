@@ -1,7 +1,8 @@
 //! Files on a host besides etcd's: the marker, the journal, the freeze, and leftovers.
 
 use super::*;
-use crate::op::host::DiskSeen;
+use crate::op;
+use crate::service::DiskSeen;
 
 #[tokio::test]
 async fn exactly_one_of_two_operators_gets_the_marker() {
@@ -13,14 +14,14 @@ async fn exactly_one_of_two_operators_gets_the_marker() {
     let (winner, loser) = if one.is_ok() { (&ours, &theirs) } else { (&theirs, &ours) };
     let refused = if one.is_ok() { two } else { one }.unwrap_err();
     assert!(refused.fault == Fault::Refused && refused.message.contains(winner.run.as_str()), "{refused}");
-    let clear = |run: &Marker| HostOp::ClearMarker { run: run.run.clone(), life: None };
-    assert_eq!(world.ask(clear(loser)).await.unwrap(), HostAnswer::Done);
-    let seen = world.ask(HostOp::ReadMarker).await.unwrap();
+    let clear = |run: &Marker| op::ClearMarker { run: run.run.clone(), life: None };
+    assert_eq!(world.ask(clear(loser).into()).await.unwrap(), HostAnswer::Done);
+    let seen = world.ask(op::ReadMarker.into()).await.unwrap();
     assert_eq!(seen, HostAnswer::Marker(Some(winner.clone())), "only its own run clears it");
     assert_eq!(world.ask(write_marker(winner, true)).await.unwrap(), HostAnswer::Done);
-    assert_eq!(world.ask(clear(winner)).await.unwrap(), HostAnswer::Done);
-    assert_eq!(world.ask(clear(winner)).await.unwrap(), HostAnswer::Done);
-    assert_eq!(world.ask(HostOp::ReadMarker).await.unwrap(), HostAnswer::Marker(None));
+    assert_eq!(world.ask(clear(winner).into()).await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.ask(clear(winner).into()).await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(None));
 }
 
 #[tokio::test]
@@ -39,7 +40,7 @@ async fn a_process_whose_run_was_taken_over_changes_neither_marker_nor_journal()
     let first = marker("2026-11-20-1304-aaaa");
     // The start time begins with the digits of the other one.
     let second = Marker { pid_started: first.pid_started * 10 + 1, ..first.clone() };
-    let append = |by: &Marker, from_seq: u64| HostOp::AppendJournal {
+    let append = |by: &Marker, from_seq: u64| op::AppendJournal {
         run: by.run.clone(),
         life: Some(by.life()),
         held: from_seq < 3,
@@ -47,62 +48,62 @@ async fn a_process_whose_run_was_taken_over_changes_neither_marker_nor_journal()
         text: format!("{{\"seq\":{from_seq}}}\n"),
     };
     world.ask(write_marker(&first, true)).await.unwrap();
-    world.ask(append(&first, 1)).await.unwrap();
+    world.ask(append(&first, 1).into()).await.unwrap();
     let refused = world.ask(write_marker(&second, false)).await.unwrap_err();
     assert!(refused.fault == Fault::Refused, "a run that begins takes over nothing: {refused}");
     world.ask(write_marker(&second, true)).await.expect("the same run: that is how it is adopted");
-    world.ask(append(&second, 2)).await.unwrap();
+    world.ask(append(&second, 2).into()).await.unwrap();
 
-    let refused = world.ask(append(&first, 2)).await.unwrap_err();
+    let refused = world.ask(append(&first, 2).into()).await.unwrap_err();
     assert_eq!(refused.fault, Fault::Refused);
     assert!(refused.message.contains(&second.who), "{refused}");
-    let clear = |by: &Marker| HostOp::ClearMarker { run: by.run.clone(), life: Some(by.life()) };
-    world.ask(clear(&first)).await.unwrap();
-    assert_eq!(world.ask(HostOp::ReadMarker).await.unwrap(), HostAnswer::Marker(Some(second.clone())));
-    world.ask(clear(&second)).await.unwrap();
-    assert_eq!(world.ask(HostOp::ReadMarker).await.unwrap(), HostAnswer::Marker(None));
-    let refused = world.ask(append(&second, 2)).await.unwrap_err();
+    let clear = |by: &Marker| op::ClearMarker { run: by.run.clone(), life: Some(by.life()) };
+    world.ask(clear(&first).into()).await.unwrap();
+    assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(Some(second.clone())));
+    world.ask(clear(&second).into()).await.unwrap();
+    assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(None));
+    let refused = world.ask(append(&second, 2).into()).await.unwrap_err();
     assert_eq!(refused.fault, Fault::Refused, "no change without the marker");
-    world.ask(append(&second, 3)).await.expect("the end is recorded when the marker is gone");
+    world.ask(append(&second, 3).into()).await.expect("the end is recorded when the marker is gone");
 }
 
 #[tokio::test]
 async fn the_copy_of_the_journal_has_each_record_once() {
     let world = World::new();
     let run = tag("x").run;
-    let append = |from_seq: u64, text: &str| HostOp::AppendJournal {
+    let append = |from_seq: u64, text: &str| op::AppendJournal {
         run: run.clone(),
         life: None,
         held: false,
         from_seq,
         text: text.to_owned(),
     };
-    world.ask(append(1, "{\"seq\":1}\n{\"seq\":2}\n")).await.unwrap();
-    world.ask(append(2, "{\"seq\":2}\n{\"seq\":3}\n")).await.unwrap();
-    world.ask(append(4, "{\"seq\":4}")).await.unwrap();
-    assert_eq!(world.ask(append(9, "x")).await.unwrap_err().fault, Fault::Refused);
+    world.ask(append(1, "{\"seq\":1}\n{\"seq\":2}\n").into()).await.unwrap();
+    world.ask(append(2, "{\"seq\":2}\n{\"seq\":3}\n").into()).await.unwrap();
+    world.ask(append(4, "{\"seq\":4}").into()).await.unwrap();
+    assert_eq!(world.ask(append(9, "x").into()).await.unwrap_err().fault, Fault::Refused);
     let path = world.path("state/2026-11-20-1304-k3f9/journal");
     let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(&path).unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600);
     let expected = "{\"seq\":1}\n{\"seq\":2}\n{\"seq\":3}\n{\"seq\":4}\n".to_owned();
-    assert_eq!(world.ask(HostOp::ReadJournal { run }).await.unwrap(), HostAnswer::Journal(Some(expected)));
+    assert_eq!(world.ask(op::ReadJournal { run }.into()).await.unwrap(), HostAnswer::Journal(Some(expected)));
 }
 
 #[tokio::test]
 async fn freeze_disk_clock_and_leftovers_are_reported() {
     let world = World::new();
     // The commands in this inventory do not quote the folder's name, so they fail and report it.
-    assert!(world.change(HostOp::Freeze { at_most: None }, "f").await.is_err());
-    assert_eq!(world.ask(HostOp::FreezeCheck).await.unwrap(), HostAnswer::Frozen(false));
+    assert!(world.change(op::Freeze { at_most: None }.into(), "f").await.is_err());
+    assert_eq!(world.ask(op::FreezeCheck.into()).await.unwrap(), HostAnswer::Frozen(false));
     let HostAnswer::Disk(DiskSeen { free, total, device }) =
-        world.ask(HostOp::Disk { path: world.path("no/such") }).await.unwrap()
+        world.ask(op::Disk { path: world.path("no/such") }.into()).await.unwrap()
     else {
         panic!("no disk");
     };
     assert!(0 < free && free <= total && device.is_some());
-    let HostAnswer::Clock(clock) = world.ask(HostOp::Clock).await.unwrap() else { panic!("no clock") };
+    let HostAnswer::Clock(clock) = world.ask(op::Clock.into()).await.unwrap() else { panic!("no clock") };
     assert!(clock.round_trip_ms > 0.0 && clock.offset_ms.abs() < 1000.0, "{clock:?}");
-    let left = world.ask(HostOp::Leftovers).await.unwrap();
+    let left = world.ask(op::Leftovers.into()).await.unwrap();
     let HostAnswer::Leftovers(left) = left else { panic!("no leftovers") };
     assert_eq!((left.fenced, left.frozen, left.marker), (false, Some(false), None));
 }

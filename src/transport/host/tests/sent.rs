@@ -3,13 +3,14 @@
 use tokio::io::AsyncWriteExt;
 
 use super::super::Values;
-use super::super::shell::{Feed, Script, Scripts};
+use super::super::shell::{Feed, Payload, Scripts};
 use super::*;
 use crate::base::quote::quote;
+use crate::op;
 use crate::transport::process;
 
 /// Runs the script with an input that ends in the middle, as if the connection had broken. Returns its output.
-async fn cut_off(script: Script) -> String {
+async fn cut_off(script: Payload) -> String {
     let Feed::Bytes(sent) = script.feed else {
         panic!("it reads nothing");
     };
@@ -35,15 +36,15 @@ async fn nothing_is_written_if_the_input_breaks_off() {
         assert!(said.contains("\nlost\n"), "{said}");
         assert_eq!(world.stat(&path).await.content.as_deref(), Some("ETCD_NAME=h\n"));
     }
-    let look = HostOp::Detached { tag };
-    assert_eq!(world.ask(look).await.unwrap(), HostAnswer::Detached(DetachedState::Absent));
+    let look = op::Detached { tag };
+    assert_eq!(world.ask(look.into()).await.unwrap(), HostAnswer::Detached(DetachedState::Absent));
     // The next call with the same tag succeeds.
     assert_eq!(world.change(op, "cut").await.unwrap(), HostAnswer::Done);
 
     let op = write_marker(&marker("2026-11-20-1304-aaaa"), false);
     let said = cut_off(scripts.direct(&op, &values).unwrap()).await;
     assert!(said.contains("\nlost\n"), "{said}");
-    let read = world.ask(HostOp::ReadMarker).await.unwrap();
+    let read = world.ask(op::ReadMarker.into()).await.unwrap();
     assert_eq!(read, HostAnswer::Marker(None));
 }
 
@@ -57,11 +58,9 @@ async fn no_script_is_in_a_command_line() {
     let world = World::new();
     for look in [true, false] {
         let path = world.path("lines");
-        let op = HostOp::Run {
-            command: Command::Script(format!("exec >{}; {LINES}", quote(&path))),
-            become_root: true,
-            look,
-        };
+        let (command, become_root) = (Command::Script(format!("exec >{}; {LINES}", quote(&path))), true);
+        let op =
+            if look { op::RunLook { command, become_root }.into() } else { op::Run { command, become_root }.into() };
         world.ask(op).await.unwrap();
         let lines = std::fs::read_to_string(path).unwrap();
         assert!(lines.contains("hello") && !lines.contains("private_dir"), "{lines}");

@@ -3,6 +3,7 @@
 use super::super::Values;
 use super::super::shell::Scripts;
 use super::*;
+use crate::op;
 use crate::service;
 
 /// Names that are similar once characters that a file name must not have are replaced.
@@ -28,14 +29,14 @@ async fn clusters_on_one_host_have_their_own_marker_and_fence() {
     let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, BOUND, &Unwatched).await.unwrap();
     for (_, hosts, run) in &all {
         ask(hosts, write_marker(run, false)).await;
-        ask(hosts, HostOp::Fence { last: true }).await;
+        ask(hosts, op::Fence { last: true }.into()).await;
     }
     crate::base::files::write_private(&folder.path().join("argv"), b"sleep\n60\n").unwrap();
-    let start = HostOp::Start { enable: false, unfence: true };
+    let start = op::Start { enable: false, unfence: true };
     // The clusters release theirs one by one; those of the others stay.
     for gone in 0..=all.len() {
         for (place, (name, hosts, run)) in all.iter().enumerate() {
-            let HostAnswer::Leftovers(left) = ask(hosts, HostOp::Leftovers).await else {
+            let HostAnswer::Leftovers(left) = ask(hosts, op::Leftovers.into()).await else {
                 panic!("no leftovers");
             };
             let stands = place >= gone;
@@ -47,13 +48,13 @@ async fn clusters_on_one_host_have_their_own_marker_and_fence() {
         }
         let Some((_, hosts, _)) = all.get(gone) else { break };
         for other in &runs {
-            let op = HostOp::ClearMarker { run: other.run.clone(), life: None };
-            ask(hosts, op).await;
+            let op = op::ClearMarker { run: other.run.clone(), life: None };
+            ask(hosts, op.into()).await;
         }
-        ask(hosts, start.clone()).await;
+        ask(hosts, start.clone().into()).await;
     }
-    let stop = HostOp::Stop { disable: false, start_again: None };
-    ask(&all[0].1, stop).await;
+    let stop = op::Stop { disable: false, start_again: None };
+    ask(&all[0].1, stop.into()).await;
 }
 
 #[test]
@@ -63,8 +64,8 @@ fn under_systemd_each_cluster_and_unit_has_paths_of_its_own() {
         let mut host = Host::named("h");
         host.service.unit = format!("etcd@{number}");
         let scripts = Scripts { host: &host, cluster };
-        let op = HostOp::Fence { last: false };
-        let script = scripts.direct(&op, &Values::new()).unwrap();
+        let op = op::Fence { last: false };
+        let script = scripts.direct(&op.into(), &Values::new()).unwrap();
         let set: Vec<&str> =
             script.text.lines().filter(|line| line.starts_with("cluster=") || line.starts_with("unit=")).collect();
         assert_eq!(set.len(), 2, "{set:?}");
@@ -75,7 +76,7 @@ fn under_systemd_each_cluster_and_unit_has_paths_of_its_own() {
         ] {
             assert!(script.text.lines().any(|line| line == path), "no {path}");
         }
-        let marker = scripts.direct(&HostOp::ReadMarker, &Values::new());
+        let marker = scripts.direct(&op::ReadMarker.into(), &Values::new());
         assert!(marker.unwrap().text.contains("marker=$root/$cluster.run\n"));
     }
 }
@@ -94,11 +95,11 @@ async fn runs_exclude_each_other_if_inventories_name_one_cluster_differently() {
 
     let refused = ask(&two, write_marker(&second, false)).await.unwrap_err();
     assert!(refused.fault == Fault::Refused && refused.message.contains(first.run.as_str()), "{refused}");
-    assert_eq!(ask(&two, HostOp::ReadMarker).await.unwrap(), HostAnswer::Marker(Some(first.clone())));
+    assert_eq!(ask(&two, op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(Some(first.clone())));
     // The other operator may also give the run up.
-    let clear = HostOp::ClearMarker { run: first.run.clone(), life: None };
-    ask(&two, clear).await.unwrap();
-    assert_eq!(ask(&one, HostOp::ReadMarker).await.unwrap(), HostAnswer::Marker(None));
+    let clear = op::ClearMarker { run: first.run.clone(), life: None };
+    ask(&two, clear.into()).await.unwrap();
+    assert_eq!(ask(&one, op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(None));
     ask(&two, write_marker(&second, false)).await.unwrap();
 }
 
@@ -120,8 +121,8 @@ async fn a_fence_holds_under_every_name_of_the_cluster() {
                      put() { echo \"$1 $2\"; }; fail() { echo \"$1 $2\"; exit 1; }; try() { \"$@\"; }; left_behind() { :; }\n";
         // In a shell of its own: the one of the call has functions with the same names.
         let script = crate::base::quote::quote(&format!("{values}\n{script}\n{stubs}\n{call}\n"));
-        let look = HostOp::Run { command: Command::Script(format!("sh -c {script}")), become_root: true, look: true };
-        match world.ask(look).await.unwrap() {
+        let look = op::RunLook { command: Command::Script(format!("sh -c {script}")), become_root: true };
+        match world.ask(look.into()).await.unwrap() {
             HostAnswer::Ran(RunOutput { stdout, .. }) => stdout,
             other => panic!("{other:?}"),
         }
@@ -151,15 +152,15 @@ async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
         assert_eq!(done.unwrap(), HostAnswer::Done, "{key}");
     };
     let counts =
-        async |who: usize| clusters[who].perform("h", &HostOp::FreezeCheck, None, BOUND, &Unwatched).await.unwrap();
-    let freeze = || HostOp::Freeze { at_most: None };
+        async |who: usize| clusters[who].perform("h", &op::FreezeCheck.into(), None, BOUND, &Unwatched).await.unwrap();
+    let freeze = || op::Freeze { at_most: None };
 
-    change(0, freeze(), "a-1").await;
+    change(0, freeze().into(), "a-1").await;
     assert_eq!(counts(0).await, HostAnswer::Frozen(true));
     assert_eq!(counts(1).await, HostAnswer::Frozen(false), "not on b's account yet");
-    change(1, freeze(), "b-1").await;
+    change(1, freeze().into(), "b-1").await;
     assert_eq!(counts(1).await, HostAnswer::Frozen(true));
-    change(0, HostOp::Thaw, "a-2").await;
+    change(0, op::Thaw.into(), "a-2").await;
     assert!(is_frozen(), "b still works");
     assert_eq!(counts(0).await, HostAnswer::Frozen(false), "a has let go of it");
     assert_eq!(counts(1).await, HostAnswer::Frozen(true));
@@ -167,9 +168,9 @@ async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
     // After a thaw by hand the next freeze of b takes effect again.
     std::fs::remove_file(folder.path().join("frozen")).unwrap();
     assert_eq!(counts(1).await, HostAnswer::Frozen(false));
-    change(1, freeze(), "b-2").await;
+    change(1, freeze().into(), "b-2").await;
     assert!(is_frozen());
-    change(1, HostOp::Thaw, "b-3").await;
+    change(1, op::Thaw.into(), "b-3").await;
     assert!(!is_frozen(), "the last one thaws");
     assert_eq!(counts(1).await, HostAnswer::Frozen(false));
 }

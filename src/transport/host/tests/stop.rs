@@ -6,10 +6,11 @@ use std::os::unix::fs::PermissionsExt;
 use super::super::Values;
 use super::super::shell::Scripts;
 use super::*;
+use crate::op;
 use crate::transport::process;
 
 fn stop(start_again: Option<u64>) -> HostOp {
-    HostOp::Stop { disable: false, start_again: start_again.map(Span::seconds) }
+    op::Stop { disable: false, start_again: start_again.map(Span::seconds) }.into()
 }
 
 #[tokio::test]
@@ -22,16 +23,16 @@ async fn the_last_member_runs_while_another_one_is_connected() {
     cluster.hosts[0].peer_url = Some(format!("http://{peers}"));
     let hosts = Hosts::new(Arc::new(cluster), None);
     let ask = async |op: HostOp| hosts.perform("h", &op, None, BOUND, &Unwatched).await.unwrap();
-    let start = HostOp::Start { enable: false, unfence: true };
-    ask(start).await;
-    let runs = async || match ask(HostOp::InspectService).await {
+    let start = op::Start { enable: false, unfence: true };
+    ask(start.into()).await;
+    let runs = async || match ask(op::InspectService.into()).await {
         HostAnswer::Service(seen) => seen.main_pid.is_some(),
         other => panic!("{other:?}"),
     };
 
     let member = TcpStream::connect(peers).unwrap();
     let accepted = listener.accept().unwrap();
-    let stopping = ask(HostOp::Fence { last: true });
+    let stopping = ask(op::Fence { last: true }.into());
     tokio::pin!(stopping);
     tokio::select! {
         _ = &mut stopping => panic!("another member is connected"),
@@ -46,12 +47,12 @@ async fn the_last_member_runs_while_another_one_is_connected() {
 async fn a_temporary_stop_ends_with_a_start_unless_a_permanent_one_follows() {
     let world = World::new();
     write(world.path("argv"), "sleep\n60\n");
-    let seen = async || match world.ask(HostOp::InspectService).await.unwrap() {
+    let seen = async || match world.ask(op::InspectService.into()).await.unwrap() {
         HostAnswer::Service(seen) => seen,
         other => panic!("{other:?}"),
     };
-    let start = HostOp::Start { enable: false, unfence: false };
-    for ends_it in [stop(None), start] {
+    let start = op::Start { enable: false, unfence: false };
+    for ends_it in [stop(None), start.into()] {
         world.ask(stop(Some(3600))).await.unwrap();
         assert!(seen().await.starts_again, "before {ends_it:?}");
         world.ask(ends_it).await.unwrap();

@@ -9,10 +9,10 @@ use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::*;
 use crate::base::hash::sha256_hex;
-use crate::op::Watch;
+use crate::op::{self, Watch};
 
 fn put(local: &str, path: &str, sha256: &str) -> HostOp {
-    HostOp::PutFile {
+    op::PutFile {
         local: local.to_owned(),
         path: path.to_owned(),
         sha256: sha256.to_owned(),
@@ -20,6 +20,7 @@ fn put(local: &str, path: &str, sha256: &str) -> HostOp {
         owner: None,
         like: None,
     }
+    .into()
 }
 
 #[tokio::test]
@@ -48,8 +49,8 @@ async fn an_upload_that_breaks_off_leaves_nothing_of_that_name_and_the_next_one_
     let sha256 = sha256_hex(&content);
     let never_arrived = async |what: &str| {
         assert_eq!(world.stat(&path).await.kind, None, "{what}");
-        let look = HostOp::Detached { tag: tag(what) };
-        let begun = world.ask(look).await.unwrap();
+        let look = op::Detached { tag: tag(what) };
+        let begun = world.ask(look.into()).await.unwrap();
         assert_eq!(begun, HostAnswer::Detached(DetachedState::Absent), "{what}");
         let _ = fs::remove_file(&part);
     };
@@ -151,7 +152,7 @@ async fn only_the_differences_from_a_similar_file_are_sent() {
         write(&old, lies_there);
         let path = world.path(&format!("state/2026-11-20-1304-k3f9/files/{key}"));
         let mut op = put(&local, &path, &sha256);
-        if let HostOp::PutFile { like, .. } = &mut op {
+        if let HostOp::PutFile(op::PutFile { like, .. }) = &mut op {
             *like = Some(old.clone());
         }
         let watch = Sent::default();

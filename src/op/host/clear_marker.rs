@@ -1,0 +1,30 @@
+//! Removes the marker of a run.
+
+use super::marker::in_marker;
+use super::script::{RECORD, Script};
+use super::{Life, Op};
+use crate::base::id::RunId;
+use crate::cluster::host::Host;
+use crate::service::manager;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClearMarker {
+    pub run: RunId,
+    /// Only the marker of this process is removed: another process may have resumed the run.
+    pub life: Option<Life>,
+}
+
+impl Op for ClearMarker {
+    fn what(&self) -> String {
+        "clear the run marker".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let functions = [manager(host).script(), RECORD, include_str!("clear_marker.sh")];
+        Ok(Script::new(&functions, "op_clear_marker").with("life", in_marker(self.life.as_ref())?))
+    }
+
+    fn run(&self) -> Option<&RunId> {
+        Some(&self.run)
+    }
+}

@@ -1,0 +1,34 @@
+//! Reads the host's clock. The transport times the exchange.
+
+use super::script::Script;
+use super::{Op, Prompt, Query};
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Clock;
+
+impl Op for Clock {
+    fn what(&self) -> String {
+        "read the clock".to_owned()
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[include_str!("clock.sh")], "op_clock"))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(vec!["date".to_owned()])
+    }
+}
+
+impl Query for Clock {
+    type Answer = ClockSeen;
+}
+
+/// A host's clock.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClockSeen {
+    pub round_trip_ms: f64,
+    /// How far it is ahead of the bastion's clock, corrected by half the round trip.
+    pub offset_ms: f64,
+}

@@ -1,0 +1,1 @@
+op_clock() { put nanos "$(date +%s%N)"; }

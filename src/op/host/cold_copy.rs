@@ -1,0 +1,37 @@
+//! Copies the data directory of a stopped member, with its log, into an archive on the host.
+
+use super::script::Script;
+use super::{Op, Prompt};
+use crate::base::quote::join;
+use crate::cluster::host::Host;
+use crate::service::manager;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ColdCopy {
+    pub data_dir: String,
+    /// The log directory, if separate.
+    pub wal_dir: Option<String>,
+    pub to: String,
+    /// Include the output of `etcdctl backup`, for v2 data.
+    pub v2: bool,
+}
+
+impl Op for ColdCopy {
+    fn what(&self) -> String {
+        format!("copy {}", self.data_dir)
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[manager(host).script(), include_str!("cold_copy.sh")], "op_cold_copy")
+            .with("data", &self.data_dir)
+            .maybe("log", self.wal_dir.as_ref())
+            .with("to", &self.to)
+            .flag("v2", self.v2))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        let data = join(["tar", "-C", &self.data_dir, "-cf", &self.to, "./member"]);
+        let log = |log: &String| join(["tar", "-C", log, "--transform=s,^[.],./member/wal,", "-rf", &self.to, "."]);
+        Some(std::iter::once(data).chain(self.wal_dir.iter().map(log)).collect())
+    }
+}

@@ -1,0 +1,43 @@
+//! Deletes the content of a stopped and fenced member's data directory, but only if the archive on another host is complete, and equal byte
+//! for byte to a new one.
+
+use super::old_data::on_data;
+use super::script::Script;
+use super::{Op, Prompt};
+use crate::base::quote::join;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct DeleteData {
+    pub data_dir: String,
+    /// The log directory, if separate.
+    pub wal_dir: Option<String>,
+    /// The other host.
+    pub kept_on: String,
+    /// The archive there, its SHA-256 (64 hex digits) and its size in bytes.
+    pub kept: String,
+    pub sha256: String,
+    pub size: u64,
+}
+
+impl Op for DeleteData {
+    fn what(&self) -> String {
+        format!("delete the contents of {}", self.data_dir)
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let script =
+            on_data(host, (include_str!("delete_data.sh"), "op_delete_data"), &self.data_dir, self.wal_dir.as_deref());
+        Ok(script.with("sha256", &self.sha256))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        let delete = std::iter::once(&self.data_dir).chain(&self.wal_dir).map(|folder| {
+            let within = ["find", folder, "-xdev", "-mindepth", "1"];
+            let stays = ["-not", "-path", "*.etcdops-*", "-not", "-path", "*/lost+found*"];
+            join([&within[..], &stays, &["-delete"]].concat())
+        });
+        let first = format!("# only if sha256sum of {} on {} says {}:", self.kept, self.kept_on, self.sha256);
+        Some(std::iter::once(first).chain(delete).collect())
+    }
+}

@@ -1,0 +1,59 @@
+//! Finds out whether a detached change is still running, or how it ended.
+
+use super::script::Script;
+use super::{Op, Query, RunOutput, Tag};
+use crate::base::frame::Frame;
+use crate::base::id::RunId;
+use crate::cluster::host::Host;
+
+pub const FUNCTIONS: &str = include_str!("detached.sh");
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Detached {
+    pub tag: Tag,
+}
+
+impl Op for Detached {
+    fn what(&self) -> String {
+        format!("look at the state of {}", self.tag.key)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[FUNCTIONS], "tell"))
+    }
+
+    fn run(&self) -> Option<&RunId> {
+        Some(&self.tag.run)
+    }
+}
+
+impl Query for Detached {
+    type Answer = DetachedState;
+
+    fn read(records: &Frame) -> Result<DetachedState, String> {
+        match records.text("state").as_deref() {
+            Some("absent") => Ok(DetachedState::Absent),
+            Some("running") => Ok(DetachedState::Running { seconds: records.number("seconds").unwrap_or(0) }),
+            Some("vanished") => Ok(DetachedState::Vanished),
+            Some("ended") => Ok(DetachedState::Ended(RunOutput {
+                code: records.number("code").ok_or("the status of the change cannot be read")?,
+                stdout: records.text("stdout").unwrap_or_default(),
+                stderr: records.text("stderr").unwrap_or_default(),
+            })),
+            other => Err(format!("the host does not report the state of the change: {other:?}")),
+        }
+    }
+}
+
+/// The state of a detached change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DetachedState {
+    /// Never started here.
+    Absent,
+    Running {
+        seconds: u64,
+    },
+    Ended(RunOutput),
+    /// Started, no longer running, and without an exit status: the host was rebooted meanwhile.
+    Vanished,
+}

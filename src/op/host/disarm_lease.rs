@@ -1,0 +1,20 @@
+//! Removes the timer of a lease.
+
+use super::Op;
+use super::script::Script;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct DisarmLease {
+    pub name: String,
+}
+
+impl Op for DisarmLease {
+    fn what(&self) -> String {
+        format!("disarm the timer for {}", self.name)
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Script::of_override(host, "op_disarm_lease", &self.name)
+    }
+}

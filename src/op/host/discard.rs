@@ -1,0 +1,26 @@
+//! Removes a file from this run's own folder on the host, and nothing else.
+
+use super::script::Script;
+use super::{Op, Prompt, Restore};
+use crate::base::quote::join;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Discard {
+    pub path: String,
+}
+
+impl Op for Discard {
+    fn what(&self) -> String {
+        format!("remove {}", self.path)
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let proof = Restore::proof(&host.state_root(), &self.path);
+        Ok(Script::new(&[include_str!("discard.sh")], "op_discard").with("path", &self.path).with("proof", proof))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(vec![join(["rm", &self.path])])
+    }
+}

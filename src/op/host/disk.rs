@@ -1,0 +1,44 @@
+//! Reads the free and total bytes of the file system that holds a path, or its nearest existing parent.
+
+use super::script::{FILE, Script};
+use super::{Op, Prompt, Query};
+use crate::base::frame::Frame;
+use crate::base::quote::join;
+use crate::cluster::host::Host;
+use crate::service::DiskSeen;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Disk {
+    pub path: String,
+}
+
+impl Op for Disk {
+    fn what(&self) -> String {
+        format!("look at the space for {}", self.path)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[FILE, include_str!("disk.sh")], "op_disk").with("path", &self.path))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(vec![join(["df", "-h", &self.path])])
+    }
+}
+
+impl Query for Disk {
+    type Answer = DiskSeen;
+
+    fn read(records: &Frame) -> Result<DiskSeen, String> {
+        let text = records.text("disk").unwrap_or_default();
+        let last = text.lines().last().unwrap_or_default();
+        let fields: Vec<&str> = last.split_ascii_whitespace().collect();
+        let number = |from_end: usize| -> Option<u64> { fields.get(fields.len().checked_sub(from_end)?)?.parse().ok() };
+        // Device, total, used, available, share, mount point.
+        let (Some(free), Some(total)) = (number(3), number(5)) else {
+            return Err(format!("`df` said: {text}"));
+        };
+        let device = records.text("device").map(|device| device.trim().to_owned());
+        Ok(DiskSeen { free, total, device: device.filter(|device| !device.is_empty()) })
+    }
+}

@@ -1,0 +1,25 @@
+//! Takes an override away.
+
+use super::script::Script;
+use super::{Op, Prompt};
+use crate::cluster::host::Host;
+use crate::service::Intent;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct DropOverride {
+    pub name: String,
+}
+
+impl Op for DropOverride {
+    fn what(&self) -> String {
+        format!("take away the override {}", self.name)
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Script::of_override(host, "op_drop_override", &self.name)
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        prompt.service(Intent::DropOverride { name: &self.name })
+    }
+}

@@ -1,0 +1,31 @@
+//! Fences etcd with a drop-in and a marker file. A failing start proves the fence.
+
+use super::script::Script;
+use super::{Op, Prompt};
+use crate::cluster::host::Host;
+use crate::service::Intent;
+
+/// etcd's default port for peers.
+const PEER_PORT: u16 = 2380;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Fence {
+    /// Stop etcd only when no other member is connected to its peer port, or after 3 s.
+    pub last: bool,
+}
+
+impl Op for Fence {
+    fn what(&self) -> String {
+        "fence etcd".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let port = |url: &str| url::Url::parse(url.trim()).ok()?.port_or_known_default();
+        let port = host.peer_url.as_deref().and_then(port).unwrap_or(PEER_PORT);
+        Ok(Script::of_service(host, "op_fence").with("port", port).flag("last", self.last))
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        prompt.service(Intent::Fence)
+    }
+}

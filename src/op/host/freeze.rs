@@ -1,0 +1,34 @@
+//! Freezes configuration management with the inventory's command.
+
+use super::script::{COMMAND, Script};
+use super::{Op, Prompt};
+use crate::base::duration::Span;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Freeze {
+    /// After this time a timer on the host reports the freeze, but never ends it: a fenced etcd could start.
+    pub at_most: Option<Span>,
+}
+
+impl Op for Freeze {
+    fn what(&self) -> String {
+        "freeze configuration management".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let freeze = commands(host)?;
+        Ok(Script::new(&[COMMAND, include_str!("freeze.sh")], "op_freeze")
+            .maybe("after", self.at_most.map(|span| span.0.as_secs().max(1)))
+            .with("command", &freeze.on)
+            .maybe("check", freeze.check.as_ref()))
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(vec![commands(prompt.host).ok()?.on.clone()])
+    }
+}
+
+pub(super) fn commands(host: &Host) -> Result<&crate::cluster::host::Freeze, String> {
+    host.freeze.as_ref().ok_or_else(|| "the inventory gives no `freeze` commands for this host".to_owned())
+}

@@ -1,0 +1,32 @@
+//! Runs the inventory's check whether configuration management is frozen.
+
+use super::freeze;
+use super::script::{COMMAND, Script};
+use super::{Op, Query};
+use crate::base::frame::Frame;
+use crate::cluster::host::Host;
+
+pub(super) const FUNCTIONS: &str = include_str!("freeze_check.sh");
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct FreezeCheck;
+
+impl Op for FreezeCheck {
+    fn what(&self) -> String {
+        "check the freeze".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let check = freeze::commands(host)?.check.as_ref();
+        let check = check.ok_or("the inventory gives no `freeze.check` command for this host")?;
+        Ok(Script::new(&[COMMAND, FUNCTIONS], "op_freeze_check").with("command", check))
+    }
+}
+
+impl Query for FreezeCheck {
+    type Answer = bool;
+
+    fn read(records: &Frame) -> Result<bool, String> {
+        Ok(records.yes("frozen"))
+    }
+}

@@ -1,0 +1,37 @@
+//! Inspects the unit, its settings, process and data directory, the proof that it is stopped, fence and overrides.
+
+use super::{Op, Prompt, Query};
+use crate::op::Fault;
+use crate::service::{Intent, ServiceSeen};
+
+pub const FUNCTIONS: &str = include_str!("inspect_service.sh");
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct InspectService;
+
+impl Op for InspectService {
+    fn what(&self) -> String {
+        "look at the service".to_owned()
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        prompt.service(Intent::Inspect)
+    }
+}
+
+impl Query for InspectService {
+    type Answer = ServiceSeen;
+}
+
+impl ServiceSeen {
+    /// The reason why it is unknown whether the host has data.
+    pub fn why_data_unknown(&self) -> Option<(Fault, String)> {
+        let known = self.data_dir.as_deref().is_some_and(|path| path.starts_with('/'));
+        if known && (self.data_dir_empty || !self.data_dir_exists) {
+            return None;
+        }
+        let why = "etcd's data directory is unknown: name it with `data_dir:` in the inventory";
+        let unknown = || (self.exists && !known).then(|| (Fault::Missing, why.to_owned()));
+        self.why_masked().map(|why| (Fault::Masked, why)).or_else(unknown)
+    }
+}

@@ -1,0 +1,22 @@
+//! Issues a certificate again, signed with the key of an authority. Nothing changes on the host.
+
+use super::{AuthorityKey, AuthoritySeen, Op, Query};
+use crate::base::duration::Span;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IssueCertificate {
+    pub authority: AuthorityKey,
+    /// The old certificate, as PEM.
+    pub old: String,
+    pub valid_for: Span,
+}
+
+impl Op for IssueCertificate {
+    fn what(&self) -> String {
+        "issue a certificate".to_owned()
+    }
+}
+
+impl Query for IssueCertificate {
+    type Answer = AuthoritySeen;
+}

@@ -1,0 +1,20 @@
+//! Copies files that a command is about to replace into the run's folder on the host.
+
+use super::Op;
+use super::script::{FILE, Script};
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct KeepFiles {
+    pub paths: Vec<String>,
+}
+
+impl Op for KeepFiles {
+    fn what(&self) -> String {
+        format!("keep copies of {}", self.paths.join(", "))
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[FILE, include_str!("keep_files.sh")], "op_keep").with("files", self.paths.join("\n")))
+    }
+}

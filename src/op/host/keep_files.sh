@@ -1,0 +1,1 @@
+op_keep() { printf '%s\n' "$files" | while IFS= read -r path; do keep_old; done; }

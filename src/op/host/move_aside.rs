@@ -1,0 +1,48 @@
+//! Renames a path. The contents of a mount point are moved to a folder inside it instead.
+
+use super::rename;
+use super::script::{FILE, Script, Values};
+use super::{Inspection, Op, Prompt};
+use crate::base::quote::join;
+use crate::cluster::host::Host;
+use crate::service::ServiceSeen;
+
+pub(super) const FUNCTIONS: &str = include_str!("move_aside.sh");
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct MoveAside {
+    pub path: String,
+    pub to: String,
+}
+
+impl Op for MoveAside {
+    fn what(&self) -> String {
+        format!("move {} aside to {}", self.path, self.to)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[FILE, rename::FUNCTIONS, FUNCTIONS], "op_move_aside")
+            .with("path", &self.path)
+            .with("to", &self.to))
+    }
+
+    fn inspection(&self) -> Option<Inspection> {
+        Some(Inspection::Recent)
+    }
+
+    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
+        let is_etcds = [&seen.data_dir, &seen.wal_dir].into_iter().flatten().any(|own| *own == self.path);
+        Ok(is_etcds.then(|| ("etcds", "yes".to_owned())).into_iter().collect())
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        let Self { path, to } = self;
+        Some(vec![
+            join(["mv", "-n", "-T", path, to]),
+            "# of a folder that etcd needs an empty one stays:".to_owned(),
+            join(["mkdir", path]),
+            join(["chown", "--reference", to, path]),
+            join(["chmod", "--reference", to, path]),
+        ])
+    }
+}

@@ -1,0 +1,105 @@
+//! Lists the copies of data that runs have left on the host.
+
+use super::inspect_service;
+use super::script::{COPIES, FILE, Script, Values};
+use super::{Inspection, Op, Query};
+use crate::base::frame::Frame;
+use crate::cluster::host::Host;
+use crate::op::CopySeen;
+use crate::service::{ServiceSeen, manager};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct OldCopies {
+    /// With the content of each.
+    pub whole: bool,
+}
+
+impl Op for OldCopies {
+    fn what(&self) -> String {
+        "look for old copies of data".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Ok(on_copies(host, include_str!("old_copies.sh"), "op_old_copies").flag("whole", self.whole))
+    }
+
+    fn inspection(&self) -> Option<Inspection> {
+        Some(Inspection::Recent)
+    }
+
+    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
+        Ok(folders(seen))
+    }
+}
+
+impl Query for OldCopies {
+    type Answer = OldCopiesSeen;
+
+    fn read(records: &Frame) -> Result<OldCopiesSeen, String> {
+        let copies = records.all("copy").iter().map(|text| copy(text)).collect::<Option<_>>();
+        Ok(OldCopiesSeen { copies: copies.ok_or("the host lists copies of data in another way")? })
+    }
+}
+
+/// Copies of etcd's data, and programs, that runs left on a host.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct OldCopiesSeen {
+    pub copies: Vec<OldCopy>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct OldCopy {
+    /// A data directory, a log directory or a file.
+    pub path: String,
+    /// The run that left it.
+    pub run: Option<String>,
+    /// That run has not ended.
+    pub in_use: bool,
+    /// Bytes on the disk.
+    pub size: u64,
+    /// The last change of its data: seconds since the epoch, by the host's clock.
+    pub changed: i64,
+    /// SHA-256 of the backup that it is or was restored from.
+    pub backup: Option<String>,
+    /// It has programs instead of data: sent ones, or a folder of those that an upgrade replaced.
+    pub program: bool,
+    /// Its run has put older data back in its place: no member continued from this one.
+    pub dead_end: bool,
+    /// Its content, if requested and if it has a database.
+    pub holds: Option<CopySeen>,
+}
+
+impl OldCopy {
+    /// An archive with the data of another host, as opposed to one in a run's own folder.
+    pub fn is_archive(&self) -> bool {
+        let is_tar = std::path::Path::new(&self.path).extension() == Some("tar".as_ref());
+        is_tar && !self.path.contains("/files/")
+    }
+}
+
+fn copy(text: &str) -> Option<OldCopy> {
+    let (head, path) = text.split_once('\n')?;
+    let [run, busy, size, changed, made_of, program, dead_end] = head.split(' ').collect::<Vec<_>>().try_into().ok()?;
+    let known = |word: &str| (word != "-").then(|| word.to_owned());
+    Some(OldCopy {
+        path: path.trim_end_matches('\n').to_owned(),
+        run: known(run),
+        in_use: busy == "yes",
+        size: size.parse().ok()?,
+        changed: changed.parse().ok()?,
+        backup: known(made_of),
+        program: program == "yes",
+        dead_end: dead_end == "yes",
+        holds: None,
+    })
+}
+
+/// A script that visits every copy.
+pub(super) fn on_copies(host: &Host, functions: &'static str, call: &'static str) -> Script {
+    Script::new(&[FILE, manager(host).script(), inspect_service::FUNCTIONS, COPIES, functions], call)
+}
+
+/// The folders next to which copies are searched.
+pub(super) fn folders(seen: &ServiceSeen) -> Values {
+    vec![("data", seen.data_dir.clone().unwrap_or_default()), ("log", seen.wal_dir.clone().unwrap_or_default())]
+}

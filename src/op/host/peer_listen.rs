@@ -1,0 +1,82 @@
+//! Listens on the peer port for a moment, with the host's own peer certificate if peers use TLS. The listener ends automatically: after the given
+//! number of connections, after some seconds, or with our connection.
+
+use super::script::{PEER, Script, Values};
+use super::{Inspection, Op, PeerSeen, Query, peer};
+use crate::base::frame::Frame;
+use crate::cluster::host::Host;
+use crate::cluster::inventory::address::{Address, parse_url};
+use crate::config::next_start::{LISTENERS, excludes};
+use crate::service::ServiceSeen;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct PeerListen {
+    /// The host in the peer URL.
+    pub address: String,
+    pub port: u16,
+    pub connections: Option<u32>,
+    pub tls: bool,
+}
+
+impl Op for PeerListen {
+    fn what(&self) -> String {
+        format!("listen on the peer port {}", self.port)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[PEER, include_str!("peer_listen.sh")], "op_peer_listen")
+            .with("port", self.port)
+            .maybe("count", self.connections))
+    }
+
+    fn inspection(&self) -> Option<Inspection> {
+        Some(Inspection::Simultaneous)
+    }
+
+    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
+        let mut values = peer::values(seen, self.tls);
+        values.push(("free", free_address(self, seen).unwrap_or_default()));
+        Ok(values)
+    }
+}
+
+impl Query for PeerListen {
+    type Answer = PeerSeen;
+
+    fn read(records: &Frame) -> Result<PeerSeen, String> {
+        Ok(peer::read(records))
+    }
+}
+
+/// The address of the host, with the port, on which a temporary listener can listen although etcd has the port on others.
+fn free_address(PeerListen { address, port, .. }: &PeerListen, seen: &ServiceSeen) -> Option<String> {
+    let called = address.parse().ok()?;
+    let wanted = Address { is_https: false, host: address.clone(), port: *port };
+    let urls = LISTENERS.iter().flat_map(|(key, default)| seen.setting(key).unwrap_or(default).split(','));
+    let is_taken = urls.filter_map(parse_url).any(|place| excludes(&place, &wanted));
+    let is_own = seen.ground.addresses.as_ref().is_some_and(|own| own.contains(&called));
+    (is_own && !is_taken).then(|| wanted.host_and_port())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Setting, SettingFrom};
+
+    fn listen(address: &str, port: u16) -> PeerListen {
+        PeerListen { address: address.to_owned(), port, connections: None, tls: true }
+    }
+
+    #[test]
+    fn the_temporary_listener_leaves_the_addresses_of_etcd_alone() {
+        let setting = Setting { value: "https://10.0.0.1:2379".to_owned(), from: SettingFrom::Flag };
+        let settings = [("listen-client-urls".to_owned(), setting)].into();
+        let mut seen = ServiceSeen { settings, ..ServiceSeen::default() };
+        seen.ground.addresses = Some(vec!["10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
+        let free = |address: &str| free_address(&listen(address, 2379), &seen);
+        assert_eq!(free("10.0.0.2").as_deref(), Some("10.0.0.2:2379"));
+        assert_eq!(free("10.0.0.1"), None, "etcd itself listens there");
+        assert_eq!(free("192.0.2.1"), None, "calls to it are forwarded to the host");
+        assert_eq!(free("etcd-1"), None);
+    }
+}

@@ -1,0 +1,97 @@
+//! Connects to another host's peer port in the same way as this host's etcd.
+
+use std::net::IpAddr;
+
+use super::peer;
+use super::script::{PEER, Script, Values};
+use super::{Inspection, Op, PeerSeen, Query};
+use crate::base::frame::Frame;
+use crate::cluster::host::Host;
+use crate::cluster::inventory::address::parse_url;
+use crate::config::called::FOR_PEERS;
+use crate::service::ServiceSeen;
+
+pub const FUNCTIONS: &str = include_str!("peer_reach.sh");
+
+/// Debian gives it to the host's own name.
+const OWN_NAME: &str = "127.0.1.1";
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct PeerReach {
+    pub address: String,
+    pub port: u16,
+    pub tls: bool,
+    /// The other host may not listen yet: retry for a while after a refusal.
+    pub patient: bool,
+}
+
+impl Op for PeerReach {
+    fn what(&self) -> String {
+        format!("reach the peer port {}:{}", self.address, self.port)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        let Self { address, port, .. } = self;
+        let target = if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") };
+        Ok(Script::new(&[PEER, FUNCTIONS], "op_peer_reach")
+            .with("address", address)
+            .with("port", port)
+            .with("target", target)
+            .flag("patient", self.patient))
+    }
+
+    fn inspection(&self) -> Option<Inspection> {
+        Some(Inspection::Simultaneous)
+    }
+
+    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
+        let mut values = peer::values(seen, self.tls);
+        values.push(("mine", own_addresses(self, seen)));
+        Ok(values)
+    }
+}
+
+impl Query for PeerReach {
+    type Answer = PeerSeen;
+
+    fn read(records: &Frame) -> Result<PeerSeen, String> {
+        Ok(peer::read(records))
+    }
+}
+
+/// The addresses at which the host's own etcd answers on the port of a new peer URL: one that leads there is not that of another member.
+fn own_addresses(op: &PeerReach, seen: &ServiceSeen) -> String {
+    let PeerReach { port, patient: true, .. } = op else { return String::new() };
+    let listeners = seen.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(|url| parse_url(url.trim()));
+    let mut own = Vec::new();
+    for listener in listeners.filter(|listener| listener.port == *port) {
+        if listener.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
+            own.push(OWN_NAME.to_owned());
+            own.extend(seen.ground.addresses.iter().flatten().map(IpAddr::to_string));
+        } else {
+            own.push(listener.host);
+        }
+    }
+    own.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Setting, SettingFrom};
+
+    #[test]
+    fn a_host_knows_where_its_own_etcd_answers() {
+        let own = |listens: &str, patient: bool| {
+            let setting = Setting { value: listens.to_owned(), from: SettingFrom::Flag };
+            let mut seen = ServiceSeen { settings: [(FOR_PEERS.to_owned(), setting)].into(), ..ServiceSeen::default() };
+            seen.ground.addresses = Some(vec!["127.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
+            let address = "10.0.0.2".to_owned();
+            own_addresses(&PeerReach { address, port: 2380, tls: true, patient }, &seen)
+        };
+        assert_eq!(own("https://0.0.0.0:2380", true), "127.0.1.1 127.0.0.1 10.0.0.2");
+        assert_eq!(own("https://10.0.0.2:2380,https://127.0.0.1:2390", true), "10.0.0.2");
+        assert_eq!(own("https://0.0.0.0:2390", true), "", "another member of the same machine");
+        assert_eq!(own("https://0.0.0.0:2380", false), "", "the listed URL of a member is not in question");
+    }
+}

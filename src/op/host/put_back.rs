@@ -1,0 +1,22 @@
+//! Restores files that this run has replaced.
+
+use super::Op;
+use super::script::{FILE, Script};
+use super::write_file;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct PutBack {
+    pub paths: Vec<String>,
+}
+
+impl Op for PutBack {
+    fn what(&self) -> String {
+        format!("put {} back", self.paths.join(", "))
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[FILE, write_file::FUNCTIONS, include_str!("put_back.sh")], "op_put_back")
+            .with("files", self.paths.join("\n")))
+    }
+}

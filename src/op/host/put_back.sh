@@ -1,0 +1,8 @@
+op_put_back() {
+  printf '%s\n' "$files" | while IFS= read -r path; do
+    input=$keep/$(printf '%s' "$path" | tr / +)
+    [ -f "$input" ] || continue
+    mode=$(stat -c %a -- "$input") owner=$(stat -c %u:%g -- "$input")
+    (ends= keep= was=; op_write) || exit 1
+  done
+}

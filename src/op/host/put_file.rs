@@ -1,0 +1,35 @@
+//! Streams a file of the bastion to the host, which checks the digest before the file gets its name.
+
+use super::Op;
+use super::script::{FILE, Script};
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct PutFile {
+    pub local: String,
+    pub path: String,
+    pub sha256: String,
+    pub mode: Option<String>,
+    pub owner: Option<String>,
+    /// A file of the host with similar content: only the differences are sent.
+    pub like: Option<String>,
+}
+
+impl Op for PutFile {
+    fn what(&self) -> String {
+        format!("upload {}", self.path)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(finish(&self.path, &self.sha256, self.mode.as_deref(), self.owner.as_deref()))
+    }
+}
+
+/// The script that gives a file its name after the transport has sent its content.
+pub(super) fn finish(path: &str, sha256: &str, mode: Option<&str>, owner: Option<&str>) -> Script {
+    Script::new(&[FILE, include_str!("put_file.sh")], "op_put")
+        .with("path", path)
+        .maybe("mode", mode)
+        .maybe("owner", owner)
+        .with("sha256", sha256)
+}

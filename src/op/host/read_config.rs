@@ -1,0 +1,32 @@
+//! Reads the settings for etcd's next start, and their files.
+
+use super::inspect_service;
+use super::script::Script;
+use super::{Op, Prompt, Query};
+use crate::cluster::host::Host;
+use crate::config::ConfigSeen;
+use crate::service::{Intent, manager};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReadConfig;
+
+impl Op for ReadConfig {
+    fn what(&self) -> String {
+        "read the configuration".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Ok(Script::new(
+            &[manager(host).script(), inspect_service::FUNCTIONS, include_str!("read_config.sh")],
+            "op_read_config",
+        ))
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        prompt.service(Intent::ReadConfig)
+    }
+}
+
+impl Query for ReadConfig {
+    type Answer = ConfigSeen;
+}

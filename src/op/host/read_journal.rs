@@ -1,0 +1,34 @@
+//! Reads the host's copy of a run's journal.
+
+use super::script::{RECORD, Script};
+use super::{Op, Query};
+use crate::base::frame::Frame;
+use crate::base::id::RunId;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReadJournal {
+    pub run: RunId,
+}
+
+impl Op for ReadJournal {
+    fn what(&self) -> String {
+        "read the journal".to_owned()
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[RECORD, include_str!("read_journal.sh")], "op_read_journal"))
+    }
+
+    fn run(&self) -> Option<&RunId> {
+        Some(&self.run)
+    }
+}
+
+impl Query for ReadJournal {
+    type Answer = Option<String>;
+
+    fn read(records: &Frame) -> Result<Option<String>, String> {
+        Ok(records.text("journal"))
+    }
+}

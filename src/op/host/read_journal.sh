@@ -1,0 +1,1 @@
+op_read_journal() { [ ! -e "$journal" ] || pute journal <"$journal"; }

@@ -1,0 +1,29 @@
+//! Reads the run marker of the cluster on this host.
+
+use super::script::Script;
+use super::{Marker, Op, Query};
+use crate::base::frame::Frame;
+use crate::cluster::host::Host;
+
+pub(super) const FUNCTIONS: &str = include_str!("read_marker.sh");
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReadMarker;
+
+impl Op for ReadMarker {
+    fn what(&self) -> String {
+        "read the run marker".to_owned()
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[FUNCTIONS], "op_read_marker"))
+    }
+}
+
+impl Query for ReadMarker {
+    type Answer = Option<Marker>;
+
+    fn read(records: &Frame) -> Result<Option<Marker>, String> {
+        records.filled("marker").map(|text| Marker::read(&text)).transpose()
+    }
+}

@@ -1,0 +1,28 @@
+//! Reads a part of a file, which is shorter at the end of the file.
+
+use super::{Op, Query};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReadPart {
+    pub path: String,
+    pub offset: u64,
+    /// Bytes, at most 32 MiB.
+    pub length: u64,
+}
+
+impl Op for ReadPart {
+    fn what(&self) -> String {
+        format!("read {}", self.path)
+    }
+}
+
+impl Query for ReadPart {
+    type Answer = FilePart;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FilePart {
+    pub bytes: Vec<u8>,
+    /// Of the whole file.
+    pub size: u64,
+}

@@ -1,0 +1,28 @@
+//! Reboots the host, unless it has rebooted since the look.
+
+use super::script::Script;
+use super::{Op, Prompt};
+use crate::cluster::host::Host;
+
+/// The kernel's file with the ID of the present boot.
+pub const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Reboot {
+    /// The content of [`BOOT_ID`].
+    pub boot: String,
+}
+
+impl Op for Reboot {
+    fn what(&self) -> String {
+        "reboot the host".to_owned()
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[include_str!("reboot.sh")], "op_reboot").with("boot", &self.boot))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(vec!["systemctl reboot".to_owned()])
+    }
+}

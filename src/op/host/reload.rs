@@ -1,0 +1,23 @@
+//! Makes systemd read its files again.
+
+use super::script::Script;
+use super::{Op, Prompt};
+use crate::cluster::host::Host;
+use crate::service::Intent;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Reload;
+
+impl Op for Reload {
+    fn what(&self) -> String {
+        "let systemd read its files again".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Ok(Script::of_service(host, "op_reload"))
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        prompt.service(Intent::Reload)
+    }
+}

@@ -1,0 +1,30 @@
+//! Deletes copies that `OldCopies` reported, and nothing else.
+
+use super::old_copies::{folders, on_copies};
+use super::script::{Script, Values};
+use super::{Inspection, Op};
+use crate::cluster::host::Host;
+use crate::service::ServiceSeen;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct RemoveCopies {
+    pub paths: Vec<String>,
+}
+
+impl Op for RemoveCopies {
+    fn what(&self) -> String {
+        "remove old copies of data".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Ok(on_copies(host, include_str!("remove_copies.sh"), "op_remove_copies").with("paths", self.paths.join("\n")))
+    }
+
+    fn inspection(&self) -> Option<Inspection> {
+        Some(Inspection::Recent)
+    }
+
+    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
+        Ok(folders(seen))
+    }
+}

@@ -1,0 +1,28 @@
+//! Renames a path, by rename(2) only.
+
+use super::script::{FILE, Script};
+use super::{Op, Prompt};
+use crate::base::quote::join;
+use crate::cluster::host::Host;
+
+pub(super) const FUNCTIONS: &str = include_str!("rename.sh");
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rename {
+    pub from: String,
+    pub to: String,
+}
+
+impl Op for Rename {
+    fn what(&self) -> String {
+        format!("rename {} to {}", self.from, self.to)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[FILE, FUNCTIONS], "op_rename").with("from", &self.from).with("to", &self.to))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(vec![join(["mv", "-n", "-T", &self.from, &self.to])])
+    }
+}

@@ -1,0 +1,41 @@
+//! Renews certificates. If new connections do not prove them, the old ones are restored.
+
+use serde::{Deserialize, Serialize};
+
+use super::{AuthorityKey, Op};
+use crate::base::duration::Span;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RenewCertificates {
+    pub files: Vec<Renewed>,
+    pub by: Issuer,
+    pub valid_for: Span,
+}
+
+impl Op for RenewCertificates {
+    fn what(&self) -> String {
+        "renew etcd's certificates".to_owned()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Renewed {
+    pub path: String,
+    /// SHA-256 of the certificate that is replaced, 64 hex digits.
+    pub fingerprint: String,
+    /// The file of its private key.
+    #[serde(default)]
+    pub key: Option<String>,
+    /// DNS names and addresses that the new one needs.
+    #[serde(default)]
+    pub names: Vec<String>,
+}
+
+/// The way to make new certificates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Issuer {
+    Authority(AuthorityKey),
+    /// A shell command on the host, which replaces the files.
+    Command(String),
+}

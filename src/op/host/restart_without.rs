@@ -1,0 +1,25 @@
+//! Takes away the override of a name, if there is one, and restarts etcd.
+
+use super::script::Script;
+use super::{Op, Prompt};
+use crate::cluster::host::Host;
+use crate::service::Intent;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct RestartWithout {
+    pub name: String,
+}
+
+impl Op for RestartWithout {
+    fn what(&self) -> String {
+        "restart etcd".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Script::of_override(host, "op_drop_override\nop_restart", &self.name)
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some([prompt.service(Intent::DropOverride { name: &self.name })?, prompt.service(Intent::Restart)?].concat())
+    }
+}

@@ -1,0 +1,106 @@
+# Makes a data directory from a snapshot: in a folder of its own, where it is checked, gets its owner and is recorded in $proof. Only then it gets its name.
+# The remains of an earlier attempt are in the same folder, and are removed.
+give_up() {
+  for made in "$part" "$part.tar" "$wal_part"; do [ -z "$made" ] || rm -rf -- "$made"; done
+  [ -z "$wal_place" ] || case $wal_place in *.etcdops-*) rm -rf --one-file-system -- "$wal_place" ;; esac
+}
+leave_rooms() { part_done; [ -z "$wal_place" ] || leave_room 7 8; }
+whole() { { [ "$inside" = ./v2/member ] || [ -s "$part/member/snap/db" ]; } && ls "${wal_part:-$part/member/wal}"/*.wal >/dev/null 2>&1; }
+unpack() {
+  mkdir -p -- "$part" && tar -C "$part" --strip-components="$strip" -xf "$file" "$inside" && mkdir -p -- "$part/member/snap" || return
+  # An archive does not keep preallocated space: there are holes where etcd had allocated some.
+  for log in "$part"/member/wal/*.wal; do fallocate -l "$(stat -c %s -- "$log")" -- "$log" 2>/dev/null || :; done
+  if [ -n "$wal_part" ]; then mkdir -p -- "${wal_part%/*}" && mv -T -- "$part/member/wal" "$wal_part"; fi
+}
+make_data() {
+  if [ "$tool" = tar ]; then unpack 2>&1; return; fi
+  if [ -n "$wal_part" ]; then set -- "$@" --wal-dir "$wal_part"; fi
+  if [ "$bump" != 0 ]; then set -- "$@" --bump-revision "$bump" --mark-compacted; fi
+  if [ "$(basename -- "$program")" = etcdctl ]; then ETCDCTL_API=3; export ETCDCTL_API; fi
+  "$program" snapshot restore "$file" --data-dir "$part" --name "$name" --initial-cluster "$initial_cluster" \
+    --initial-cluster-token "$token" --initial-advertise-peer-urls "$peer_urls" "$@" </dev/null 2>&1
+}
+# As the old data directory, if the unit's user has it; else as the unit's user. One that systemd makes up has a number only, until etcd runs.
+dress_data() {
+  owner= mode=700
+  id -u -- "$user" >/dev/null 2>&1 || user=
+  [ -z "$user" ] || owner=$user:
+  if [ -d "$data_dir" ]; then
+    old=$(stat -L -c %U:%u:%g -- "$data_dir")
+    if [ -z "$user" ] || [ "${old%%:*}" = "$user" ]; then owner=${old#*:}; mode=$(stat -L -c %a -- "$data_dir"); fi
+  fi
+  for made in "$part" ${wal_part:+"$wal_part"}; do
+    try chmod -- "$mode" "$made"
+    try find "$made" -exec sync -- {} +
+    # This is last: in its folder no other account can reach it yet.
+    [ -z "$owner" ] || try chown -R -h -- "$owner" "$made"
+  done
+}
+# For another host, which sets the owner. Space that etcd has allocated for its log and not written yet need not be sent.
+pack_data() {
+  for log in "$part"/member/wal/*.wal; do fallocate -d -- "$log" 2>/dev/null || :; done
+  said=$(tar -C "$part" -S --hole-detection=raw -cf "$part.tar" ./member 2>&1) || { give_up; ended_badly; }
+  rm -rf -- "$part"
+  try mv -T -- "$part.tar" "$part"
+  try sync -- "$part"
+}
+ended_badly() {
+  case $said in *'o space left'* | *'isk quota'*) fail disk-full "$said" ;; esac
+  fail refused "$said"
+}
+# Up to version 1 the proof was a file next to the data, where etcd's account could write it: such data is moved aside, and made again.
+put_aside() {
+  for made in "$into" ${wal_into:+"$wal_into"}; do
+    if [ -e "$made" ]; then from=$made to=$made.unproved; op_rename; fi
+  done
+  rm -f -- "$place.restored"
+}
+op_restore() {
+  if [ "$pack" = yes ]; then kind_made=-f; else kind_made=-d; fi
+  if [ $kind_made "$into" ] && [ "$(cat -- "$proof" 2>/dev/null)" = "$stamp" ]; then return 0; fi
+  path=$into
+  set_part
+  # A log in the data directory gets its name together with it.
+  wal_part= wal_place=
+  case $wal_into in
+    '') ;;
+    "$into"/*) wal_part=$part${wal_into#"$into"} wal_into= ;;
+    *)
+      make_folder "$(dirname -- "$wal_into")"
+      enter 7 "$(dirname -- "$wal_into")"
+      room_of 7 8 "$wal_into"
+      wal_part=/proc/self/fd/8/part wal_place=/proc/self/fd/7/$(basename -- "$wal_into") ;;
+  esac
+  [ ! -e "$into" ] || [ ! -f "$place.restored" ] || put_aside
+  [ ! -e "$into" ] || fail refused "$into is there already, and no restore of this run made it"
+  program=$(command -v "$tool") || fail missing "there is no $tool on this host"
+  [ -f "$file" ] || fail missing "$file is not there"
+  # The mounted disk would be moved with the old directory, and the next boot would mount it over the new one.
+  inner=
+  [ ! -d "$data_dir" ] || inner=$(mounted_in "$(cd -P -- "$data_dir" && pwd -P)")
+  [ -z "$inner" ] || fail unsupported "another file system is mounted in $data_dir, at $inner: mount it elsewhere, and let etcd's wal-dir name a folder on it"
+  umask 077
+  # Compared with the verified digest: the tool would read the whole file again for the digest at its end.
+  got=$(digest "$file")
+  [ "$got" = "$sha256" ] || fail refused "$file has SHA-256 $got, not $sha256"
+  set -- --skip-hash-check
+  give_up
+  said=$(make_data "$@") && code=0 || code=$?
+  if [ "$code" != 0 ] || ! whole; then
+    give_up
+    said=$(printf '%s\n' "$said" | tail -n 5)
+    [ "$code" != 0 ] || said="$tool said it had restored, and made no data directory; it said: $said"
+    ended_badly
+  fi
+  if [ "$pack" = yes ]; then pack_data; else dress_data; fi
+  private_dir "${proof%/*}"
+  printf '%s\n' "$stamp" >"$proof" || { give_up; fail disk-full "cannot write $proof"; }
+  try sync -- "$proof" "${proof%/*}"
+  # The data directory gets its name last.
+  if [ -n "$wal_place" ]; then try mv -n -T -- "$wal_part" "$wal_place"; sync -- /proc/self/fd/7/.; fi
+  try mv -n -T -- "$part" "$place"
+  [ ! -e "$part" ] || fail refused "$into has appeared in the meantime, and no restore of this run made it"
+  sync -- "${place%/*}/."
+  leave_rooms
+  [ "$pack" != yes ] || remember "$into" "$(digest "$into")"
+}

@@ -1,0 +1,40 @@
+//! Runs a command that changes nothing.
+
+use super::script::{COMMAND, Script};
+use super::{Command, Op, Prompt, Query, RunOutput};
+use crate::base::frame::Frame;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct RunLook {
+    pub command: Command,
+    pub become_root: bool,
+}
+
+impl Op for RunLook {
+    fn what(&self) -> String {
+        "run the command".to_owned()
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[COMMAND, include_str!("run_look.sh")], "op_run_look")
+            .with("command", self.command.text())
+            .flag("elevate", self.become_root))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(self.command.by_hand())
+    }
+}
+
+impl Query for RunLook {
+    type Answer = RunOutput;
+
+    fn read(records: &Frame) -> Result<RunOutput, String> {
+        Ok(RunOutput {
+            code: records.number("code").ok_or("the command's status is missing")?,
+            stdout: records.text("stdout").unwrap_or_default(),
+            stderr: records.text("stderr").unwrap_or_default(),
+        })
+    }
+}

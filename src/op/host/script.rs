@@ -1,0 +1,60 @@
+//! The script of an operation, and the shell functions that several operations share.
+
+use std::fmt::Display;
+
+use crate::cluster::host::Host;
+use crate::service::manager;
+
+pub const COMMAND: &str = include_str!("script/command.sh");
+pub const COPIES: &str = include_str!("script/copies.sh");
+pub const DATA: &str = include_str!("script/data.sh");
+pub const FILE: &str = concat!(include_str!("script/folder.sh"), include_str!("script/file.sh"));
+pub const PEER: &str = include_str!("script/peer.sh");
+pub const RECORD: &str = include_str!("script/record.sh");
+
+/// Shell variables with their values.
+pub type Values = Vec<(&'static str, String)>;
+
+/// The shell text of one operation on one host, or of one step of an operation that takes several.
+pub struct Script {
+    /// The shell functions that it needs.
+    pub functions: Vec<&'static str>,
+    /// The shell command that calls them.
+    pub call: &'static str,
+    pub values: Values,
+}
+
+impl Script {
+    pub fn new(functions: &[&'static str], call: &'static str) -> Self {
+        Self { functions: functions.to_vec(), call, values: Values::new() }
+    }
+
+    /// A script that needs only the functions of the host's service.
+    pub(super) fn of_service(host: &Host, call: &'static str) -> Self {
+        Self::new(&[manager(host).script()], call)
+    }
+
+    /// The same for an override or a lease, whose name becomes a part of file and unit names.
+    pub(super) fn of_override(host: &Host, call: &'static str, name: &str) -> Result<Self, String> {
+        if name.is_empty() || name.len() > 60 || !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+            return Err(format!("`{name}` cannot name an override: only letters, digits and dashes"));
+        }
+        Ok(Self::of_service(host, call).with("name", name))
+    }
+
+    #[must_use]
+    pub fn with(mut self, name: &'static str, value: impl Display) -> Self {
+        self.values.push((name, value.to_string()));
+        self
+    }
+
+    #[must_use]
+    pub fn flag(self, name: &'static str, value: bool) -> Self {
+        self.with(name, if value { "yes" } else { "no" })
+    }
+
+    /// An empty value if there is none.
+    pub(super) fn maybe(self, name: &'static str, value: Option<impl Display>) -> Self {
+        self.with(name, value.map_or_else(String::new, |value| value.to_string()))
+    }
+}

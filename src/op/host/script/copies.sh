@@ -1,0 +1,33 @@
+# Copies of etcd's data that runs left on the host, and programs.
+run_of() { r=${1##*.etcdops-}; r=${r%%.*}; case $r in 20[0-9][0-9]-*) printf '%s' "$r" ;; esac; }
+# A run that has not ended has a marker, of any cluster. Copies without a known run may belong to any run.
+is_in_use() { cat "$root"/*.run 2>/dev/null | grep -q -F "\"run\":\"$1"; }
+# Calls $1 with each copy and its run.
+each_copy() {
+  for d in "$data" "$log"; do
+    [ -n "$d" ] || continue
+    for c in "$d".etcdops-* "$d"/*.etcdops-*; do
+      case $c in *.old | *.new | *.unproved) [ -L "$c" ] || [ ! -d "$c" ] || "$1" "$c" "$(run_of "$c")" ;; esac
+    done
+  done
+  for c in "$root"/*/files/*; do
+    r=${c#"$root"/}
+    case $c in *.etcdops-sha256) ;; *) [ ! -f "$c" ] || "$1" "$c" "${r%%/*}" ;; esac
+  done
+  for c in "$root"/*/programs-before-*; do
+    r=${c#"$root"/}
+    [ ! -d "$c" ] || "$1" "$c" "${r%%/*}"
+  done
+  # Old data of other hosts; the names of its archives end with their run.
+  for note in "$root"/archives/*; do
+    [ -s "$note" ] || continue
+    IFS= read -r c <"$note"
+    r=${c%.tar}
+    [ -L "$c" ] || [ ! -f "$c" ] || "$1" "$c" "${r#"${r%????????????????????}"}"
+  done
+  for note in "$root"/rooms/*; do
+    [ -s "$note" ] || continue
+    { read -r room; read -r place; } <"$note"
+    [ ! -d "${place%/*}/$room" ] || "$1" "${place%/*}/$room" "$(run_of "$place")"
+  done
+}

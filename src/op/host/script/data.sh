@@ -1,0 +1,56 @@
+# Moves old data to another host. Files of etcdops and of the file system stay.
+stays() { case ${1##*/} in lost+found | *.etcdops-*) return 0 ;; esac; [ ! -e "$1" ] && [ ! -L "$1" ]; }
+leaves() { for e in "$1"/* "$1"/.[!.]* "$1"/..?*; do stays "$e" || return 0; done; return 1; }
+# A plain path that is neither a link nor, by any name, the root of the file system.
+is_a_place() {
+  case $1/ in *//* | */./* | */../*) return 1 ;; /?*) ;; *) return 1 ;; esac
+  [ ! -L "$1" ] || return 1
+  [ ! -e "$1" ] || { real=$(cd -P -- "$1" && pwd -P) && [ "$real" != / ]; }
+}
+# Why a folder is left alone. $2: a file that shows that the folder is etcd's.
+left_alone() {
+  if [ -L "$1" ]; then echo "$1 is a symbolic link: say in the unit where it leads"; return; fi
+  is_a_place "$1" || { echo "${1:-/} is not a plain path of a folder"; return; }
+  [ -e "$1" ] || return 0
+  leaves "$1" || return 0
+  set -- "$1" "$1"/$2
+  [ -e "$2" ] || { echo "$1 holds something that is not etcd's: look at it, and move it away by hand"; return; }
+  inner=$(mounted_in "$real")
+  [ -z "$inner" ] || { echo "another file system is mounted in it, at $inner"; return; }
+  closed=$(find "$1" ! -type l ! -readable -print -quit 2>/dev/null)
+  [ -z "$closed" ] || echo "$closed cannot be read"
+}
+# A log inside the data directory is part of it.
+refusal() {
+  case $log/ in "$data"/*) log= ;; esac
+  why=$(left_alone "$data" member)
+  for l in "$data/member" "$data/member/snap" "$data/member/wal"; do
+    [ ! -L "$l" ] || [ -n "$why" ] || why="$l is a symbolic link: what it leads to would be left behind"
+  done
+  [ -n "$why" ] || [ -z "$log" ] || {
+    why=$(left_alone "$log" '*.wal')
+    case $data/ in "$log"/*) why="the data directory $data is in that of the log, $log" ;; esac
+    [ ! -e "$data/member/wal" ] || ! leaves "$log" || why="there is a log in $data/member/wal and another one in $log: one of them is not etcd's"
+  }
+}
+# Writes the same bytes each time, as long as nothing has changed. A separate log gets its default place in the data directory.
+pack_to() {
+  to=$1
+  set --
+  for e in "$data"/* "$data"/.[!.]* "$data"/..?*; do stays "$e" || set -- "$@" "./${e##*/}"; done
+  if [ -n "$log" ] && leaves "$log"; then
+    up=${log%/*}
+    set -- "$@" -C "${up:-/}"
+    for e in "$log"/* "$log"/.[!.]* "$log"/..?*; do stays "$e" || set -- "$@" "--add-file=${log##*/}/${e##*/}"; done
+  fi
+  [ -d "$data" ] && in=$data || in=/
+  tar --format=gnu --sort=name --totals --transform='s,^([^./][^/]*|[.][^/]+)/,./member/wal/,xS' -cf "$to" -C "$in" "$@"
+}
+packed_size() { pack_to /dev/null 2>&1 | sed -n 's/^Total bytes written: \([0-9]*\).*/\1/p'; }
+# The fence is in place, the unit is stopped, and no process has any of the files open.
+stopped_for_good() {
+  fenced || fail refused "etcd is not fenced here any more: nothing was $1"
+  is_down || fail refused "etcd runs: nothing was $1"
+  held=$(holders "$data"; [ -z "$log" ] || holders "$log")
+  [ -z "$held" ] || fail refused "a process has the data directory open: nothing was $1"
+}

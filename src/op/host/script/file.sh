@@ -1,0 +1,39 @@
+find_nearest() { p=$1; while [ ! -e "$p" ] && [ "$p" != / ] && [ "$p" != . ]; do p=$(dirname -- "$p"); done; }
+nearest() { find_nearest "$1"; printf '%s' "$p"; }
+is_mount() { [ -d "$1" ] && at=$(stat -c %m -- "$1" 2>/dev/null) && { [ "$at" = "$1" ] || [ "$at" = "$(cd -P -- "$1" && pwd -P)" ]; }; }
+# The first place in a folder at which another file system is mounted.
+mounted_in() { awk -v top="$1/" 'index($5, top) == 1 { print $5; exit }' /proc/self/mountinfo; }
+# Gives the file at $1 the requested mode and owner, or those of the file that it replaces. The owner is changed last: after that the file may be in another account's hands.
+dress() {
+  old=
+  [ ! -e "$path" ] || old=$(stat -L -c '%a %u:%g' -- "$path")
+  old_mode=${old%% *}
+  try chmod -- "${mode:-${old_mode:-644}}" "$1"
+  [ -z "$owner$old" ] || try chown -h -- "${owner:-${old#* }}" "$1"
+}
+# A changed manifest waits in a file of its own until etcd is restarted. $replaces: the manifest that it replaces then.
+keep_old() {
+  replaced=${replaces:-$path}
+  [ -e "$replaced" ] && [ -n "$keep" ] || return 0
+  private_dir "$keep"
+  kept=$keep/$(printf '%s' "$replaced" | tr / +)
+  [ -e "$kept" ] || try cp -p -- "$replaced" "$kept"
+}
+# A transfer that fails leaves nothing, unless the next one writes there already.
+begin_part() {
+  [ ! -f "$part" ] || try rm -f -- "$part"
+  [ -e "$part" ] || try touch -- "$part"
+  inode=$(stat -c %i -- "$part")
+}
+drop_part() {
+  [ "$(stat -c %i -- "$part" 2>/dev/null)" != "$inode" ] || rm -f -- "$part"
+  [ -e "$part" ] || part_done
+}
+receive() {
+  [ -e "$path" ] && [ "$(digest "$path")" = "$sha256" ] && return 0
+  umask 077
+  set_part
+  begin_part
+  said=$(cat 2>&1 >"$part") || { drop_part; fail disk-full "${said:-cannot write $part}"; }
+  [ -z "$size" ] || [ "$(stat -c %s -- "$part")" = "$size" ] || { drop_part; fail lost "only a part of the file arrived"; }
+}

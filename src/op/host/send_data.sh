@@ -1,0 +1,37 @@
+op_pack_data() {
+  refusal
+  [ -z "$why" ] || fail refused "$why: nothing was sent"
+  stopped_for_good sent
+  size=$(packed_size)
+  [ -n "$size" ] || fail refused "tar cannot pack $data: $(pack_to /dev/null 2>&1 | tail -n 3)"
+  printf 'stream:%s\n' "$size"
+  pack_to - || { code=$?; echo "tar ended with status $code" >&2; exit "$code"; }
+  echo
+  stopped_for_good sent
+}
+take_in() {
+  umask 077
+  [ -d "$(dirname -- "$path")" ] || fail missing "the folder $(dirname -- "$path") is not there"
+  set_part
+  try rm -f -- "$part"
+  said=$(set -C; cat 2>&1 >"$part") || { part_done; fail disk-full "${said:-cannot write $part}"; }
+  # The other host has refused; the part may already have been removed.
+  [ -s "$part" ] || { part_done; fail lost "nothing arrived"; }
+}
+let_go() { set_part; rm -f -- "$part"; part_done; }
+keep_archive() {
+  set_part
+  [ "$(stat -c %s -- "$part" 2>/dev/null)" = "$size" ] || fail lost "only a part of it arrived"
+  try chmod 600 -- "$part"
+  try sync -- "$part"
+  got=$(digest "$part")
+  [ "$got" = "$sha256" ] || fail refused "what arrived has SHA-256 $got, what was sent $sha256"
+  [ ! -e "$place" ] && [ ! -L "$place" ] || fail refused "$path already exists"
+  try mv -n -T -- "$part" "$place"
+  [ ! -e "$part" ] || fail refused "$path could not be named"
+  try sync -- "${place%/*}/."
+  part_done
+  note_digest "$path" "$got"
+  private_dir "$root/archives"
+  printf '%s\n' "$path" >"$root/archives/$(printf '%s' "$path" | sha256sum | cut -c1-32)"
+}

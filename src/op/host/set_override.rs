@@ -1,0 +1,91 @@
+//! Gives etcd settings that are in force until `DropOverride`. They are written under /run, in the form in which the host sets them.
+
+use std::collections::BTreeMap;
+
+use super::script::{Script, Values};
+use super::{Inspection, Op, Prompt};
+use crate::base::frame::encode_base64;
+use crate::cluster::host::Host;
+use crate::config::overriding::draft;
+use crate::service::{Intent, ServiceSeen, override_conflict, override_target};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SetOverride {
+    pub name: String,
+    pub settings: BTreeMap<String, String>,
+}
+
+impl Op for SetOverride {
+    fn what(&self) -> String {
+        format!("set the override {}", self.name)
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Script::of_override(host, "op_override", &self.name)
+    }
+
+    fn inspection(&self) -> Option<Inspection> {
+        Some(Inspection::Recent)
+    }
+
+    fn values(&self, host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
+        let Self { name, settings } = self;
+        if let Some(why) = override_conflict(&seen.overrides, name) {
+            return Err(why);
+        }
+        let to = override_target(host, name);
+        let draft = draft(&seen.config, to, settings)?;
+        let encoded = |text: &str| encode_base64(text.as_bytes());
+        let lines: Vec<String> = settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let mut variables = vec![
+            ("env", encoded(&draft.env_text(to))),
+            ("exec", encoded(&draft.drop_in_text(to))),
+            ("settings", lines.join("\n")),
+        ];
+        let (original, copy) = draft.config.unwrap_or_default();
+        variables.extend([("original", original), ("copy", encoded(&copy))]);
+        Ok(variables)
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        prompt.service(Intent::Override { name: &self.name, settings: &self.settings })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::base::frame::decode_base64;
+    use crate::config::{ConfigSeen, Setting, SettingFrom};
+
+    #[test]
+    fn an_override_that_would_be_overruled_is_refused() {
+        let flag = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Flag };
+        let settings = [("log-level", "debug"), ("heartbeat-interval", "100")];
+        let config = ConfigSeen {
+            command: Some("/usr/bin/etcd --log-level=debug --heartbeat-interval=100".to_owned()),
+            settings: settings.map(|(key, value)| (key.to_owned(), flag(value))).into(),
+            ..ConfigSeen::default()
+        };
+        let beside = |there: &str, name: &str| {
+            let level = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
+            let seen = ServiceSeen {
+                overrides: BTreeMap::from([(there.to_owned(), level)]),
+                config: Arc::new(config.clone()),
+                ..ServiceSeen::default()
+            };
+            let wanted = BTreeMap::from([("heartbeat-interval".to_owned(), "10".to_owned())]);
+            SetOverride { name: name.to_owned(), settings: wanted }.values(&Host::named("h"), &seen)
+        };
+        let forced = beside("debug-log", "force-new-cluster").unwrap();
+        let text = String::from_utf8(decode_base64(forced[1].1.as_bytes()).unwrap()).unwrap();
+        assert!(
+            text.ends_with("ExecStart=\nExecStart=/usr/bin/etcd --log-level=debug --heartbeat-interval=10\n"),
+            "{text}"
+        );
+        let why = beside("force-new-cluster", "debug-log").unwrap_err();
+        assert!(why.contains("`force-new-cluster` is in place"), "{why}");
+    }
+}

@@ -1,0 +1,70 @@
+//! Reads the certificates that etcd's ports present to new connections.
+
+use super::{CertificateSeen, Op, Query};
+use crate::cluster::certificate::Certificate;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ShownCertificates;
+
+impl Op for ShownCertificates {
+    fn what(&self) -> String {
+        "look at the certificates that etcd shows".to_owned()
+    }
+}
+
+impl Query for ShownCertificates {
+    type Answer = Vec<ShownSeen>;
+}
+
+/// The certificate that a port of etcd presents to a new connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShownSeen {
+    /// The setting that names its file: `cert-file` or `peer-cert-file`.
+    pub setting: String,
+    pub url: String,
+    /// SHA-256 of the certificate, 64 hex digits; `None` if nothing listens there.
+    pub fingerprint: Option<String>,
+    /// Why clients cannot use the port.
+    pub trouble: Option<String>,
+}
+
+/// A message about the first port that clients cannot use, or that presents another certificate than that of its file.
+pub fn certificate_mismatch(files: &[CertificateSeen], shown: &[ShownSeen]) -> Option<String> {
+    shown.iter().find_map(|port| {
+        let file = files.iter().find(|file| file.setting == port.setting)?;
+        if let Some(trouble) = &port.trouble {
+            return Some(format!("{}: {trouble}", port.url));
+        }
+        let fingerprint = port.fingerprint.as_ref()?;
+        let own = Certificate::first(&file.pem)?.fingerprint;
+        (*fingerprint != own).then(|| format!("{} shows another certificate than that of {}", port.url, file.path))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::hash::sha256_hex;
+
+    #[test]
+    fn every_port_must_show_the_certificate_of_its_file() {
+        let made = rcgen::generate_simple_self_signed(["etcd-1".to_owned()]).unwrap().cert;
+        let file = CertificateSeen {
+            setting: "cert-file".to_owned(),
+            path: "/server.crt".to_owned(),
+            pem: made.pem(),
+            ..CertificateSeen::default()
+        };
+        let port = |fingerprint: Option<String>, trouble: Option<&str>| ShownSeen {
+            setting: "cert-file".to_owned(),
+            url: "https://etcd-1:2379".to_owned(),
+            fingerprint,
+            trouble: trouble.map(str::to_owned),
+        };
+        let judged = |port| certificate_mismatch(std::slice::from_ref(&file), &[port]);
+        assert_eq!(judged(port(Some(sha256_hex(made.der())), None)), None);
+        assert_eq!(judged(port(None, None)), None, "etcd does not run");
+        assert!(judged(port(Some("00".to_owned()), None)).unwrap().contains("another certificate"));
+        assert!(judged(port(None, Some("refused"))).unwrap().contains("refused"));
+    }
+}

@@ -1,0 +1,27 @@
+//! Starts etcd with `--no-block` and a /run drop-in that removes the start limit. Returns once the job is queued.
+
+use super::script::Script;
+use super::{Op, Prompt};
+use crate::cluster::host::Host;
+use crate::service::Intent;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Start {
+    pub enable: bool,
+    /// Lift our fence first.
+    pub unfence: bool,
+}
+
+impl Op for Start {
+    fn what(&self) -> String {
+        if self.unfence { "lift the fence and start etcd" } else { "start etcd" }.to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        Ok(Script::of_service(host, "op_start").flag("enable", self.enable).flag("unfence", self.unfence))
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        prompt.service(Intent::Start { enable: self.enable, unfence: self.unfence })
+    }
+}

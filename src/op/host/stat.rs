@@ -1,0 +1,63 @@
+//! Looks at a path: kind, size, mode, owner; the content of a small file.
+
+use super::script::{FILE, Script};
+use super::{Op, Prompt, Query};
+use crate::base::frame::Frame;
+use crate::base::quote::join;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Stat {
+    pub path: String,
+}
+
+impl Op for Stat {
+    fn what(&self) -> String {
+        format!("look at {}", self.path)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(&[FILE, include_str!("stat.sh")], "op_stat").with("path", &self.path))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(vec![join(["stat", &self.path])])
+    }
+}
+
+impl Query for Stat {
+    type Answer = StatSeen;
+
+    fn read(records: &Frame) -> Result<StatSeen, String> {
+        let content = records.bytes("content").map(<[u8]>::to_vec);
+        Ok(StatSeen {
+            kind: records.text("kind"),
+            size: records.number("size").unwrap_or(0),
+            mode: records.text("mode").unwrap_or_default(),
+            owner: records.text("owner").unwrap_or_default(),
+            is_mount: records.yes("mount"),
+            empty: records.yes("empty"),
+            modified: records.text("modified").and_then(|at| at.trim().parse().ok()),
+            sha256: records.filled("sha256"),
+            // Of content that is not text only the digest is reported.
+            content: content.and_then(|bytes| String::from_utf8(bytes).ok()),
+        })
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StatSeen {
+    /// `file`, `dir`, `link`, `other`; `None`: not there.
+    pub kind: Option<String>,
+    /// Bytes; of a directory: the sum of its files.
+    pub size: u64,
+    pub mode: String,
+    pub owner: String,
+    pub is_mount: bool,
+    pub empty: bool,
+    /// The last change of a file, in seconds since the epoch by the host's clock.
+    pub modified: Option<i64>,
+    pub sha256: Option<String>,
+    /// Small regular files only (at most 64 KiB).
+    pub content: Option<String>,
+}

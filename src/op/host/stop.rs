@@ -1,0 +1,29 @@
+//! Stops etcd.
+
+use super::script::Script;
+use super::{Op, Prompt};
+use crate::base::duration::Span;
+use crate::cluster::host::Host;
+use crate::service::Intent;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Stop {
+    pub disable: bool,
+    /// A timer on the host starts etcd again after this time, even if the bastion is lost. The next start disarms it.
+    pub start_again: Option<Span>,
+}
+
+impl Op for Stop {
+    fn what(&self) -> String {
+        "stop etcd".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let again = self.start_again.map_or(0, |after| after.0.as_secs().max(1));
+        Ok(Script::of_service(host, "op_stop").flag("disable", self.disable).with("again", again))
+    }
+
+    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        prompt.service(Intent::Stop { disable: self.disable })
+    }
+}

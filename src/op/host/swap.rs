@@ -1,0 +1,29 @@
+//! Renames `path` to `old` and `new` to `path`. For a mount point, the contents are moved instead.
+
+use super::script::{FILE, Script};
+use super::{Op, Prompt};
+use super::{move_aside, rename};
+use crate::base::quote::join;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Swap {
+    pub path: String,
+    pub new: String,
+    pub old: String,
+}
+
+impl Op for Swap {
+    fn what(&self) -> String {
+        format!("put {} in the place of {}", self.new, self.path)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        let functions = [FILE, rename::FUNCTIONS, move_aside::FUNCTIONS, include_str!("swap.sh")];
+        Ok(Script::new(&functions, "op_swap").with("path", &self.path).with("new", &self.new).with("to", &self.old))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        Some(vec![join(["mv", "-n", "-T", &self.path, &self.old]), join(["mv", "-n", "-T", &self.new, &self.path])])
+    }
+}

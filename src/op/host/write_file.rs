@@ -1,0 +1,66 @@
+//! Replaces a whole file atomically. The old one is kept in the run's folder on the host.
+
+use super::script::{FILE, Script};
+use super::{Op, Prompt};
+use crate::base::hash::sha256_hex;
+use crate::base::quote::{join, quote};
+use crate::cluster::host::Host;
+use crate::service::static_pod;
+
+pub(super) const FUNCTIONS: &str = include_str!("write_file.sh");
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct WriteFile {
+    pub path: String,
+    pub content: String,
+    pub mode: Option<String>,
+    pub owner: Option<String>,
+    /// The expected present file: the write is refused if another one is there by now.
+    pub was: Option<FileState>,
+}
+
+impl Op for WriteFile {
+    fn what(&self) -> String {
+        format!("write {}", self.path)
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        let was = match &self.was {
+            None => "",
+            Some(FileState::Nothing) => "-",
+            Some(FileState::File(sha256)) => sha256,
+        };
+        Ok(Script::new(&[FILE, FUNCTIONS], "op_write")
+            .with("path", &self.path)
+            .maybe("mode", self.mode.as_ref())
+            .maybe("owner", self.owner.as_ref())
+            .with("was", was)
+            .maybe("replaces", static_pod::replaced_by(&self.path)))
+    }
+
+    fn input(&self) -> Result<Option<String>, String> {
+        Ok(Some(self.content.clone()))
+    }
+
+    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+        let mut lines = vec![format!("printf %s {} >{}", quote(&self.content), quote(&self.path))];
+        lines.extend(self.mode.iter().map(|mode| join(["chmod", mode, &self.path])));
+        lines.extend(self.owner.iter().map(|owner| join(["chown", owner, &self.path])));
+        Some(lines)
+    }
+}
+
+/// The state of a path at the time of a look.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FileState {
+    Nothing,
+    /// A file with this SHA-256, 64 hex digits.
+    File(String),
+}
+
+impl FileState {
+    /// The state for a file with this text; `None`: there was no file.
+    pub fn of(text: Option<&str>) -> Self {
+        text.map_or(Self::Nothing, |text| Self::File(sha256_hex(text.as_bytes())))
+    }
+}

@@ -1,0 +1,34 @@
+//! Writes the run marker, unless another run holds the host.
+
+use super::marker::in_marker;
+use super::script::{RECORD, Script};
+use super::{Marker, Op};
+use crate::base::id::RunId;
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct WriteMarker {
+    pub marker: Marker,
+    /// It may replace the marker of another process of the same run.
+    pub adopt: bool,
+}
+
+impl Op for WriteMarker {
+    fn what(&self) -> String {
+        "write the run marker".to_owned()
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        let only = (!self.adopt).then(|| self.marker.life());
+        Ok(Script::new(&[RECORD, include_str!("write_marker.sh")], "op_write_marker")
+            .with("life", in_marker(only.as_ref())?))
+    }
+
+    fn input(&self) -> Result<Option<String>, String> {
+        Ok(Some(format!("{}\n", self.marker.stored()?)))
+    }
+
+    fn run(&self) -> Option<&RunId> {
+        Some(&self.marker.run)
+    }
+}
