@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Action, Probe, Risk, Site, membership, not_yet, observation};
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::op::{Call, EtcdAnswer, EtcdOp, Observation, Reply, To};
+use crate::op::{Call, EtcdAnswer, EtcdOp, Observations, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -78,8 +78,8 @@ impl Action for AlarmDisarm {
             .then(|| "etcd no longer refuses requests although members may hold different data".to_owned())
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let members = self.members(observation::cluster(seen)?)?;
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let members = self.members(seen.cluster()?)?;
         let has = |alarms: &Vec<String>| alarms.iter().any(|alarm| alarm == self.alarm.name());
         if let Some(first) = members.iter().find(|seen| seen.alarms.as_ref().is_some_and(has)) {
             return not_yet(format!("{} has raised {}", first.endpoint, self.alarm.name()));
@@ -91,8 +91,8 @@ impl Action for AlarmDisarm {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let observed = observation::cluster(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let observed = seen.cluster().ok()?;
         // Without a given member, the alarms of all members are disarmed, because a restored backup contains alarms of removed members.
         let member = match &self.member {
             None => None,
@@ -123,7 +123,8 @@ impl Action for AlarmDisarm {
 mod tests {
     use super::*;
     use crate::action::Undone;
-    use crate::action::membership::tests::site_of;
+    use crate::action::membership::tests::{WithAnswers, site_of};
+    use crate::op::Observation;
 
     fn no_members() -> Observation {
         Observation::Cluster(Box::default())
@@ -134,9 +135,9 @@ mod tests {
         for member in [None, Some("etcd-1".to_owned())] {
             let disarm = AlarmDisarm { alarm: Alarm::Nospace, member };
             site_of(|site| {
-                let probe = disarm.probe(site, None, &[no_members()]);
+                let probe = disarm.probed(site, None, &[no_members()]);
                 assert!(matches!(probe, Err(Undone::Unknown(_))), "{probe:?}");
-                assert_eq!(disarm.call(site, &[no_members()]), None);
+                assert_eq!(disarm.called(site, &[no_members()]), None);
             });
         }
     }

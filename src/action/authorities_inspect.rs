@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::certificates_inspect::is_trusted;
 use super::{Action, Kind, Probe, Risk, SAYS, Site, conflict, unknown};
 use crate::cluster::certificate::{Certificate, all, is_issued_by, pem};
-use crate::op::host::{CertificateSeen, CertificatesSeen};
-use crate::op::{self, Look, Observation};
+use crate::op::host::CertificateSeen;
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -116,15 +116,10 @@ impl Action for AuthoritiesInspect {
         "look at the certificate authorities that etcd trusts".to_owned()
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let look = |host: &str| Look::on_host(host, op::Certificates);
-        self.hosts(site).into_iter().map(look).collect()
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let mut files = Vec::new();
-        for observation in seen {
-            files.push(&observation.read::<CertificatesSeen>()?.files);
+        for (_, certificates) in seen.ask_each(self.hosts(site), &op::Certificates) {
+            files.push(&certificates?.files);
         }
         let Some(own) = files.first() else {
             return unknown("no certificates were looked at");
@@ -183,9 +178,10 @@ impl Action for AuthoritiesInspect {
 mod tests {
     use super::*;
     use crate::action::Undone;
-    use crate::action::membership::tests::site_of;
+    use crate::action::membership::tests::{WithAnswers, site_of};
     use crate::cluster::host::Host;
-    use crate::op::host::HostAnswer;
+    use crate::op::Observation;
+    use crate::op::host::{CertificatesSeen, HostAnswer};
 
     struct Authority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);
 
@@ -225,7 +221,7 @@ mod tests {
             let mut cluster = site.cluster.clone();
             cluster.hosts = (1..=hosts.len()).map(|number| Host::named(&format!("etcd-{number}"))).collect();
             let there = Site { cluster: &cluster, host: cluster.hosts.first(), ..*site };
-            found = Some(action.probe(&there, None, &seen));
+            found = Some(action.probed(&there, None, &seen));
         });
         found.unwrap()
     }

@@ -8,7 +8,7 @@ use super::{Action, Probe, SAYS, Site, not_yet, observation};
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::FileState;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -19,9 +19,15 @@ pub struct AuthoritiesTrust {
 
 impl AuthoritiesTrust {
     /// The first file that has other content, and its present state.
-    fn next_file<'s>(&'s self, seen: &[Observation]) -> Result<Option<(&'s Bundle, FileState)>, String> {
-        for (place, bundle) in self.files.iter().enumerate() {
-            let there = observation::stat(seen, place)?;
+    fn next_file<'s>(
+        &'s self,
+        site: &Site<'_>,
+        seen: &Observations,
+    ) -> Result<Option<(&'s Bundle, FileState)>, String> {
+        let present: Vec<_> =
+            self.files.iter().map(|bundle| (bundle, seen.stat(site.host_name(), &bundle.path))).collect();
+        for (bundle, there) in present {
+            let there = there?;
             let wanted = sha256_hex(bundle.content.as_bytes());
             if there.sha256.as_ref() != Some(&wanted) {
                 let was = there.sha256.clone().map_or(FileState::Nothing, FileState::File);
@@ -41,20 +47,15 @@ impl Action for AuthoritiesTrust {
         format!("trusted authorities: {}", each.collect::<Vec<_>>().join("; "))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let files = self.files.iter();
-        files.map(|bundle| Look::stat(site.host_name(), &bundle.path)).collect()
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        match self.next_file(seen)? {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        match self.next_file(site, seen)? {
             Some((bundle, _)) => not_yet(format!("{} has other content", bundle.path)),
             None => Ok(json!({ SAYS: "in force from the next start on" })),
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let (bundle, was) = self.next_file(seen).ok()??;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let (bundle, was) = self.next_file(site, seen).ok()??;
         let op = op::WriteFile {
             path: bundle.path.clone(),
             content: bundle.content.clone(),

@@ -7,7 +7,7 @@ use super::backup_take::name;
 use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::size::bytes;
 use crate::cluster::version::Version;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -30,18 +30,14 @@ impl Action for BackupCopy {
         format!("copy the data directory, with its log, to {}", archive(site))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name()), Look::stat(site.host_name(), &archive(site))]
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let path = archive(site);
-        let stat = observation::stat(seen, 0)?;
+        let (service, stat) = (seen.service(site.host_name()), seen.stat(site.host_name(), &path)?);
         if stat.kind.as_deref() == Some("file") {
             let says = format!("{} in {path}", bytes(stat.size));
             return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SAYS: says }));
         }
-        let service = observation::service(seen)?;
+        let service = service?;
         if !service.proved_stopped() {
             return conflict("etcd runs: a copy of it would be torn");
         }
@@ -51,8 +47,8 @@ impl Action for BackupCopy {
         not_yet("not copied yet")
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let service = observation::service(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
         let data_dir = service.data_dir.clone()?;
         Some(copy(site, data_dir, service.wal_dir.clone(), copies_v2_data(service)))
     }

@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
-use super::{Action, Deferred, Kind, Probe, Site, conflict, not_yet, observation};
+use super::{Action, Deferred, Kind, Probe, Site, conflict, not_yet};
 use crate::op::library::Fetch;
-use crate::op::{Call, CallError, LibraryOp, Look, Observation, To};
+use crate::op::{Call, CallError, LibraryOp, Observations, To};
 use crate::snapshot::{Form, Source};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -31,34 +31,26 @@ impl Action for BackupFetch {
         }
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![
-            Look::stat(site.host_name(), self.path.known_text()),
-            Look::backup(&name(site)),
-            Look::service(site.host_name()),
-            Look::Cluster,
-        ]
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        if let Some(kept) = observation::backup(seen)? {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (stat, service) = (seen.stat(site.host_name(), self.path.known_text()), seen.service(site.host_name()));
+        if let Some(kept) = seen.backup(&name(site))? {
             return Ok(output(kept));
         }
         // A reboot of the host may have started etcd again.
-        let runs = || observation::service(seen).is_ok_and(|service| !service.proved_stopped());
+        let runs = || service.is_ok_and(|service| !service.proved_stopped());
         if self.database_of.is_some() && runs() {
             return conflict("etcd runs: a copy of its database would be torn");
         }
-        match observation::stat(seen, 0)?.kind.as_deref() {
+        match stat?.kind.as_deref() {
             Some("file") => not_yet("not fetched yet"),
             _ => conflict(format!("{} is not there on {}", self.path.known_text(), site.host_name())),
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let stat = observation::stat(seen, 0).ok()?;
-        let version = observation::service(seen).ok().and_then(|service| service.version);
-        let observed = observation::cluster(seen).ok();
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let observed = seen.cluster().ok();
+        let stat = seen.stat(site.host_name(), self.path.known_text()).ok()?;
+        let version = seen.service(site.host_name()).ok().and_then(|service| service.version);
         let member = observed.and_then(|observed| observed.on_host(site.host_name()));
         let own = self.database_of.as_ref().and_then(|id| id.parse().ok());
         let fetch = Fetch {

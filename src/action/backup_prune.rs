@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, SAYS, Site, not_yet, observation};
+use super::{Action, Kind, Probe, SAYS, Site, not_yet};
 use crate::base::id::RunId;
 use crate::cluster::host::Keep;
-use crate::op::{Call, LibraryOp, Look, Observation, To};
+use crate::op::{Call, LibraryOp, Observations, To};
 use crate::snapshot::{Shelf, retention};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,12 +20,8 @@ impl Action for BackupPrune {
         format!("remove backups that the rules no longer keep ({})", rules(&site.cluster.backups.keep))
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        vec![Look::Library(LibraryOp::List)]
-    }
-
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let found = observation::first::<Shelf>(seen)?;
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let found = seen.library()?;
         let expired = expired(site, seen);
         if !expired.is_empty() {
             return not_yet(format!("{} are kept by no rule", expired.len()));
@@ -35,18 +31,18 @@ impl Action for BackupPrune {
         Ok(json!({ "kept": kept, SAYS: format!("{kept} kept, {removed} removed") }))
     }
 
-    fn before(&self, site: &Site<'_>, seen: &[Observation]) -> Value {
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
         json!(expired(site, seen).len())
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let names = expired(site, seen);
         Some(site.call(To::Library(LibraryOp::Remove { names })))
     }
 }
 
-fn expired(site: &Site<'_>, seen: &[Observation]) -> Vec<String> {
-    let shelf = observation::first::<Shelf>(seen);
+fn expired(site: &Site<'_>, seen: &Observations) -> Vec<String> {
+    let shelf = seen.library();
     shelf.map_or_else(|_| Vec::new(), |shelf| expired_in(shelf, site.run, &site.cluster.backups.keep))
 }
 

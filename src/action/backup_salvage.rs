@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
-use super::{Action, Kind, Probe, Site, conflict, not_yet, observation};
+use super::{Action, Kind, Probe, Site, conflict, not_yet};
 use crate::op::library::{Damaged, Salvage};
-use crate::op::{Call, CallError, LibraryOp, Look, Observation, To};
+use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
 use crate::service::ServiceSeen;
 use crate::snapshot::Source;
 
@@ -25,9 +25,9 @@ pub const OUTPUT: &[(&str, Kind)] =
     &[("name", Kind::Text), ("path", Kind::Text), ("revision", Kind::Number), ("keys", Kind::Number)];
 
 /// The service on each of the hosts.
-fn services<'s>(hosts: &'s [String], seen: &'s [Observation]) -> Result<Vec<(&'s str, &'s ServiceSeen)>, String> {
-    let services = hosts.iter().zip(seen.iter().skip(1));
-    services.map(|(host, observation)| Ok((host.as_str(), observation.read::<ServiceSeen>()?))).collect()
+fn services<'s>(hosts: &'s [String], seen: &'s Observations) -> Result<Vec<(&'s str, &'s ServiceSeen)>, String> {
+    let services = seen.ask_each(hosts, &op::InspectService).into_iter();
+    services.map(|(host, service)| Ok((host, service?))).collect()
 }
 
 impl Action for BackupSalvage {
@@ -35,22 +35,18 @@ impl Action for BackupSalvage {
         format!("copy the damaged data of {} and make a backup of all that can be read", self.from.join(", "))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let services = self.from.iter().map(|host| Look::service(host));
-        std::iter::once(Look::backup(&name(site))).chain(services).collect()
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        if let Some(kept) = observation::backup(seen)? {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (kept, services) = (seen.backup(&name(site)), services(&self.from, seen));
+        if let Some(kept) = kept? {
             return Ok(output(kept));
         }
-        match services(&self.from, seen)?.iter().find(|(_, service)| !service.proved_stopped()) {
+        match services?.iter().find(|(_, service)| !service.proved_stopped()) {
             Some((host, _)) => conflict(format!("etcd runs on {host}: its data would change while it is read")),
             None => not_yet("not read yet"),
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let services = services(&self.from, seen).ok()?;
         let from = services.iter().filter_map(|(host, service)| {
             Some(Damaged {

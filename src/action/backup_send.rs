@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, SAYS, Site, not_yet, observation};
+use super::{Action, Kind, Probe, SAYS, Site, not_yet};
 use crate::base::counted::counted;
-use crate::op::{Call, LibraryOp, Look, Observation, To};
+use crate::op::{Call, LibraryOp, Look, Observations, To};
 use crate::snapshot::off_site::Sent;
 use crate::snapshot::{Shelf, StoredBackup};
 
@@ -23,13 +23,10 @@ impl Action for BackupSend {
         )
     }
 
-    /// This machine's own record of the copies, which is written when they are complete.
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        vec![Look::Library(LibraryOp::Sent), Look::Library(LibraryOp::List)]
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let (record, library) = (observation::first::<Sent>(seen)?, observation::first::<Shelf>(seen)?);
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        // This machine's own record of the copies, which is written when they are complete.
+        let (record, library) = (seen.read::<Sent>(&Look::Library(LibraryOp::Sent)), seen.library());
+        let (record, library) = (record?, library?);
         if let Some(place) = places(site).find(|place| !is_current(record, place, library)) {
             return not_yet(format!("{place} lacks the newest backup"));
         }
@@ -39,7 +36,7 @@ impl Action for BackupSend {
         Ok(json!({ "copies": places(site).map(count).sum::<u64>(), SAYS: words.join(", ") }))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         Some(site.call(To::Library(LibraryOp::Send)))
     }
 }

@@ -10,7 +10,7 @@ use crate::base::files::safe_name;
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::op::library::Take;
-use crate::op::{Call, CallError, Fault, LibraryOp, Look, Observation, To};
+use crate::op::{Call, CallError, Fault, LibraryOp, Observations, To};
 use crate::snapshot::StoredBackup;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -56,15 +56,12 @@ impl Action for BackupTake {
         "take a snapshot from a healthy member into the library".to_owned()
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::backup(&name(site)), Look::Cluster]
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        if let Some(kept) = observation::backup(seen)? {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (kept, observed) = (seen.backup(&name(site)), seen.cluster());
+        if let Some(kept) = kept? {
             return Ok(output(kept));
         }
-        let observed = observation::cluster(seen)?;
+        let observed = observed?;
         if candidates(observed).is_empty() {
             let each: Vec<String> = observed.members.iter().map(observation::name).collect();
             return unknown(format!("no healthy member can be asked for a snapshot: {}", each.join(", ")));
@@ -72,8 +69,8 @@ impl Action for BackupTake {
         not_yet(format!("backup {} is not there", name(site)))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let observed = observation::cluster(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let observed = seen.cluster().ok()?;
         let candidates = candidates(observed);
         // Each attempt uses another member.
         let member = candidates.get(site.attempts as usize % candidates.len().max(1))?;
@@ -92,8 +89,8 @@ impl Action for BackupTake {
     }
 
     /// A cold copy needs no quorum.
-    fn instead(&self, seen: &[Observation]) -> Option<String> {
-        let members = &observation::cluster(seen).ok()?.members;
+    fn instead(&self, seen: &Observations) -> Option<String> {
+        let members = &seen.cluster().ok()?.members;
         let mut there = members.iter().filter(|seen| seen.standing != Standing::Unreachable);
         let host = there.find_map(|seen| seen.host.as_deref()).unwrap_or("HOST");
         Some(format!("copy the data of one member: etcdops backup --offline {host}"))
@@ -127,7 +124,8 @@ fn candidates(observed: &Observed) -> Vec<&MemberSeen> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::{member, seen};
+    use crate::action::membership::tests::{answering, member, seen};
+    use crate::op::Look;
 
     /// A wrong password was once tried ten times, for half a minute.
     #[test]
@@ -144,7 +142,7 @@ mod tests {
         lonely.standing = Standing::Unhealthy;
         let mut gone = member(1, "etcd-1", false);
         gone.standing = Standing::Unreachable;
-        let hint = |members| BackupTake {}.instead(&seen(members)).unwrap();
+        let hint = |members| BackupTake {}.instead(&answering(vec![Look::Cluster], &seen(members))).unwrap();
         assert!(hint(vec![gone.clone(), lonely]).ends_with("etcdops backup --offline etcd-2"));
         assert!(hint(vec![gone]).ends_with("etcdops backup --offline HOST"));
     }

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_take::output;
-use super::{Action, Deferred, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
+use super::{Action, Deferred, Kind, Probe, SAYS, Site, conflict, not_yet};
 use crate::base::duration::Span;
-use crate::op::{Call, LibraryOp, Look, Observation, To};
+use crate::op::{Call, LibraryOp, Observations, To};
 use crate::snapshot::Proof;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -28,13 +28,9 @@ impl Action for BackupVerify {
         format!("verify {}{how}", self.backup.named("backup"))
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        vec![Look::backup(self.backup.known_text())]
-    }
-
     /// Any verification by this run counts, also the one when the backup was taken.
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let Some(kept) = observation::backup(seen)? else {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let Some(kept) = seen.backup(self.backup.known_text())? else {
             return conflict(format!("there is no backup {}", self.backup.known_text()));
         };
         let manifest = &kept.manifest;
@@ -55,7 +51,7 @@ impl Action for BackupVerify {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         Some(site.call(To::Library(LibraryOp::Verify {
             name: self.backup.known_text().to_owned(),
             boot: self.boot,
@@ -65,7 +61,7 @@ impl Action for BackupVerify {
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         let named = Self { backup: Deferred::Known(self.backup.to_string()), ..self.clone() };
-        named.call(site, &[]).into_iter().collect()
+        named.call(site, &Observations::default()).into_iter().collect()
     }
 
     fn patience(&self) -> Span {

@@ -4,13 +4,13 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, SAYS, Site, observation};
+use super::{Action, Kind, Probe, Risk, SAYS, Site};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
-use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, CertificatesSeen, Renewed};
-use crate::op::{self, Look, Observation};
+use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Renewed};
+use crate::op::{self, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -43,9 +43,11 @@ impl CertificatesInspect {
     }
 
     /// The files to renew, each once, and remarks about the others.
-    fn due(&self, site: &Site<'_>, seen: &[Observation]) -> Result<(Vec<Renewed>, Vec<String>), String> {
-        let (found, service) = (observation::first::<CertificatesSeen>(seen)?, observation::service(seen)?);
-        let (authority, host) = (self.authority(seen)?, site.host_name());
+    fn due(&self, site: &Site<'_>, seen: &Observations) -> Result<(Vec<Renewed>, Vec<String>), String> {
+        let host = site.host_name();
+        let (found, service, authority) =
+            (seen.ask(host, op::Certificates), seen.service(host), self.authority(site, seen));
+        let (found, service, authority) = (found?, service?, authority?);
         let (mut due, mut left): (Vec<Renewed>, Vec<String>) = Default::default();
         let own = |file: &&CertificateSeen| !is_trusted(file) && !file.setting.ends_with("auto-tls");
         for file in found.files.iter().filter(own) {
@@ -100,13 +102,12 @@ impl CertificatesInspect {
     }
 
     /// The authority that will issue the certificates; `None`: none is needed.
-    fn authority<'s>(&self, seen: &'s [Observation]) -> Result<Option<&'s AuthoritySeen>, String> {
-        let found = observation::first::<CertificatesSeen>(seen)?;
-        if self.by_command || !found.files.iter().any(|file| file.setting.ends_with("cert-file")) {
-            return Ok(None);
-        }
-        let found = observation::first::<AuthoritySeen>(seen);
-        found.map(Some).map_err(|why| {
+    fn authority<'s>(&self, site: &Site<'_>, seen: &'s Observations) -> Result<Option<&'s AuthoritySeen>, String> {
+        let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
+        let authority = (!self.by_command).then(|| seen.ask(site.host_name(), op::FindAuthority(key)));
+        let found = seen.ask(site.host_name(), op::Certificates)?;
+        let uses_any = found.files.iter().any(|file| file.setting.ends_with("cert-file"));
+        authority.filter(|_| uses_any).transpose().map_err(|why| {
             format!("{why}; name it with --ca-key FILE or --ca-key HOST:FILE, or what renews the certificates with --command")
         })
     }
@@ -135,24 +136,14 @@ impl Action for CertificatesInspect {
         "look at etcd's certificates".to_owned()
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let host = site.host_name();
-        let mut looks = vec![Look::on_host(host, op::Certificates), Look::service(host)];
-        if !self.by_command {
-            let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
-            looks.push(Look::on_host(host, op::FindAuthority(key)));
-        }
-        looks
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (due, left) = self.due(site, seen)?;
-        let found = observation::first::<CertificatesSeen>(seen)?;
+        let found = seen.ask(site.host_name(), op::Certificates)?;
         let made = found.files.iter().filter(|file| file.setting.ends_with("auto-tls"));
         let mut made = made.filter(|file| self.is_due(file, found.now));
         // When etcd starts, it creates the certificates that are missing in this folder.
         let made = made.find_map(|file| Some(file.path.strip_suffix("/cert.pem")?.rsplit_once('/')?.0));
-        let authority = self.authority(seen).ok().flatten().filter(|_| !due.is_empty());
+        let authority = self.authority(site, seen).ok().flatten().filter(|_| !due.is_empty());
         let key = authority.map(|authority| &authority.key);
         let short = authority.and_then(|authority| self.cut_short(authority, found.now));
         let says = if due.is_empty() && made.is_none() && left.is_empty() {

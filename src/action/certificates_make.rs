@@ -8,8 +8,7 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
-use crate::op::host::CertificatesSeen;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -43,12 +42,8 @@ impl Action for CertificatesMake {
         )
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::on_host(site.host_name(), op::Certificates)]
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let found = observation::first::<CertificatesSeen>(seen)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let found = seen.ask(site.host_name(), op::Certificates)?;
         let authorities = all(&self.ca);
         let file = found.files.iter().find(|file| file.path == op::MakeCertificates::CERTIFICATE);
         let file = file.filter(|file| authorities.iter().any(|authority| is_issued_by(&file.pem, authority)));
@@ -64,7 +59,7 @@ impl Action for CertificatesMake {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         let making = op::MakeCertificates {
             ca_key: self.ca_key.clone(),
             ca: self.ca.clone(),

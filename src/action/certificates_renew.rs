@@ -7,8 +7,8 @@ use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::Certificate;
-use crate::op::host::{AuthorityKey, CertificatesSeen, Issuer, Renewed, ShownSeen, certificate_mismatch};
-use crate::op::{self, Call, Look, Observation};
+use crate::op::host::{AuthorityKey, Issuer, Renewed, certificate_mismatch};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -52,12 +52,10 @@ impl Action for CertificatesRenew {
         }
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::on_host(site.host_name(), op::Certificates), Look::on_host(site.host_name(), op::ShownCertificates)]
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let found = observation::first::<CertificatesSeen>(seen)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (found, shown) =
+            (seen.ask(site.host_name(), op::Certificates), seen.ask(site.host_name(), op::ShownCertificates));
+        let found = found?;
         let mut until = None;
         for renewed in &self.files {
             let file = found.files.iter().find(|file| file.path == renewed.path);
@@ -69,14 +67,14 @@ impl Action for CertificatesRenew {
             }
             until = Some(until.map_or(now.not_after, |until: jiff::Timestamp| until.min(now.not_after)));
         }
-        if let Some(why) = certificate_mismatch(&found.files, observation::first::<Vec<ShownSeen>>(seen)?) {
+        if let Some(why) = certificate_mismatch(&found.files, shown?) {
             return not_yet(why);
         }
         let until = until.map(rfc3339).unwrap_or_default();
         Ok(json!({ "until": until, SAYS: format!("new connections see it; valid until {until}") }))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         let by = match &self.command {
             Some(command) => Issuer::Command(command.clone()),
             None => Issuer::Authority(AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() }),

@@ -4,11 +4,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Named, Probe, ReleaseWhen, Site, not_yet, observation};
+use super::{Action, Named, Probe, ReleaseWhen, Site, not_yet};
 use crate::base::duration::Span;
 use crate::cluster::host::Clients;
-use crate::op::host::RunOutput;
-use crate::op::{Call, Look, Observation, Reply, To};
+use crate::op::{Call, Observations, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -45,14 +44,14 @@ impl Wanted {
         }
     }
 
-    fn probe(self, site: &Site<'_>, seen: &[Observation]) -> Probe {
+    fn probe(self, site: &Site<'_>, seen: &Observations) -> Probe {
         let Some(clients) = &site.cluster.clients else {
             return Ok(json!({}));
         };
-        if clients.check.is_none() {
+        let Some(check) = &clients.check else {
             return not_yet("the inventory names no command that checks whether the clients are stopped");
-        }
-        let stopped = observation::first::<RunOutput>(seen)?.code == 0;
+        };
+        let stopped = seen.bastion(check.clone(), false)?.code == 0;
         match (self, stopped) {
             (Self::Stopped, true) | (Self::Started, false) => Ok(json!({})),
             (Self::Stopped, false) => not_yet("the check says that clients are not stopped"),
@@ -65,11 +64,6 @@ impl Wanted {
         let to = To::Bastion { command: self.command(clients).to_owned(), change: true };
         Some(Call { to, timeout: site.timeout.max(Span::seconds(300)) })
     }
-}
-
-fn looks(site: &Site<'_>) -> Vec<Look> {
-    let check = site.cluster.clients.as_ref().and_then(|clients| clients.check.clone());
-    check.map(|command| Look::Bastion { command, patient: false }).into_iter().collect()
 }
 
 macro_rules! clients {
@@ -86,15 +80,11 @@ macro_rules! clients {
                 )
             }
 
-            fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-                looks(site)
-            }
-
-            fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+            fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
                 $wanted.probe(site, seen)
             }
 
-            fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+            fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
                 $wanted.call(site)
             }
 

@@ -4,10 +4,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Probe, Site, conflict, membership, not_yet, observation, unknown};
+use super::{Action, Probe, Site, conflict, membership, not_yet, unknown};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::cluster::version::Version;
-use crate::op::{Call, CallError, EtcdOp, Observation, To};
+use crate::op::{Call, CallError, EtcdOp, Observations, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -27,11 +27,11 @@ impl Action for ClusterDowngrade {
         format!("have etcd bring its data into the form of {}, which ends what only newer versions can do", self.to)
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Ok(to) = self.to.parse::<Version>() else {
             return conflict(format!("`{}` is not a version of etcd", self.to));
         };
-        let observed = observation::cluster(seen)?;
+        let observed = seen.cluster()?;
         let is_requested = observed.downgrade_to.is_some_and(|now| now.series() == to.series());
         let mut versions = observed.members.iter().filter_map(|member| member.version).peekable();
         // etcd ends the downgrade when all members run the older version.
@@ -42,8 +42,8 @@ impl Action for ClusterDowngrade {
         not_yet("not asked for yet")
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let observed = observation::cluster(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let observed = seen.cluster().ok()?;
         let through = observed.members.iter().find(|member| member.standing == Standing::Healthy)?;
         Some(site.call(To::Etcd { endpoint: through.endpoint.clone(), op: self.op() }))
     }
@@ -78,8 +78,8 @@ impl Action for CancelDowngrade {
         "cancel the downgrade, so that the members can agree on the newer version again".to_owned()
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let observed = observation::cluster(seen)?;
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let observed = seen.cluster()?;
         match (observed.downgrade_to, reporting(observed)) {
             (Some(to), _) => not_yet(format!("a downgrade to {}.{} is under way", to.major, to.minor)),
             (None, Some(_)) => Ok(json!({})),
@@ -87,8 +87,8 @@ impl Action for CancelDowngrade {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let through = reporting(observation::cluster(seen).ok()?)?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let through = reporting(seen.cluster().ok()?)?;
         Some(site.call(To::Etcd { endpoint: through.endpoint.clone(), op: EtcdOp::CancelDowngrade }))
     }
 

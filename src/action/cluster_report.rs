@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Action, Kind, Probe, Risk, SAYS, Site, observation};
 use crate::base::counted::counted;
 use crate::cluster::observed::Observed;
-use crate::op::{Look, Observation, StoreSeen, StoresSeen};
+use crate::op::{Observations, StoreSeen};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -64,14 +64,9 @@ impl Action for ClusterReport {
         "say what the cluster comes to: members, hash, revision, keys".to_owned()
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        vec![Look::Cluster, Look::Hashes { revision: 0 }]
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let observed = observation::cluster(seen)?;
-        let stores = observation::first::<StoresSeen>(seen);
-        Ok(report(observed, stores.map_or(&[], Vec::as_slice)))
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (observed, stores) = (seen.cluster(), seen.stores(0));
+        Ok(report(observed?, stores.map_or(&[], Vec::as_slice)))
     }
 }
 

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::{Action, Named, Probe, ReleaseWhen, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::cluster::host::Freeze;
-use crate::op::host::{Command, DetachedState, HostAnswer, RunOutput};
-use crate::op::{self, Call, Look, Observation};
+use crate::op::host::Command;
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -36,16 +36,6 @@ fn described(site: &Site<'_>, verb: &str, more: &str) -> String {
     format!("{verb} configuration management{more}")
 }
 
-fn looks(site: &Site<'_>, busy: Option<String>) -> Vec<Look> {
-    let check = commands(site).and_then(|freeze| freeze.check.as_ref());
-    let check = check.map(|_| Look::on_host(site.host_name(), op::FreezeCheck));
-    let busy = busy.map(|command| {
-        Look::on_host(site.host_name(), op::RunLook { command: Command::Script(command), become_root: true })
-    });
-    let last = commands(site).and_then(|_| site.last_call());
-    check.into_iter().chain(busy).chain(last).collect()
-}
-
 /// The state of configuration management on the host.
 struct State {
     /// `None`: no command reports it.
@@ -58,28 +48,28 @@ struct State {
     error: Option<String>,
 }
 
-fn read(seen: &[Observation]) -> State {
-    let mut found = State { frozen: None, succeeded: false, busy: false, error: None };
-    for observation in seen {
-        match observation {
-            Observation::Host(HostAnswer::Frozen(frozen)) => found.frozen = Some(*frozen),
-            Observation::Host(HostAnswer::Ran(RunOutput { code, .. })) => found.busy = *code == 0,
-            Observation::Host(HostAnswer::Detached(DetachedState::Ended(RunOutput { code: 0, .. }))) => {
-                found.succeeded = true;
-            }
-            Observation::Blind(error) => found.error = Some(error.to_string()),
-            _ => {}
-        }
+/// `waits`: whether a run of the agent matters.
+fn read(site: &Site<'_>, seen: &Observations, waits: bool) -> State {
+    let (host, freeze) = (site.host_name(), commands(site));
+    let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| seen.ask(host, op::FreezeCheck));
+    let busy = freeze.filter(|_| waits).and_then(Freeze::busy_command);
+    let busy = busy.map(|busy| seen.ask(host, op::RunLook { command: Command::Script(busy), become_root: true }));
+    let last = freeze.and_then(|_| observation::last_call(site, seen));
+    let error = last.and_then(Result::err).or(busy.and_then(Result::err)).or(frozen.and_then(Result::err));
+    State {
+        frozen: frozen.and_then(Result::ok).copied(),
+        succeeded: last.is_some() && observation::last_call_succeeded(site, seen),
+        busy: matches!(busy, Some(Ok(ran)) if ran.code == 0),
+        error: error.map(ToString::to_string),
     }
-    found
 }
 
 /// `wanted`: whether the host is to be frozen.
-fn probe(site: &Site<'_>, seen: &[Observation], wanted: bool) -> Probe {
+fn probe(site: &Site<'_>, seen: &Observations, wanted: bool) -> Probe {
     if commands(site).is_none() {
         return Ok(json!({ "frozen": false }));
     }
-    let found = read(seen);
+    let found = read(site, seen, wanted);
     let at_end = match (found.frozen, found.error) {
         (Some(frozen), _) if frozen == wanted => Some(frozen),
         // Another tool has frozen the host before this run: the freeze stays.
@@ -110,17 +100,13 @@ impl Action for ConfigFreeze {
             .then_some("configuration management is left alone: the inventory has no `freeze` commands for it")
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        looks(site, commands(site).and_then(Freeze::busy_command))
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         probe(site, seen, true)
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         // If the host is frozen already, the step only waits for the end of the agent's run.
-        let now = read(seen);
+        let now = read(site, seen, true);
         let frozen = now.frozen.unwrap_or(now.succeeded);
         (!frozen).then(|| observation::on_host(site, op::Freeze { at_most: self.at_most }))
     }
@@ -152,15 +138,11 @@ impl Action for ConfigThaw {
         described(site, "thaw", ", unless it was frozen before")
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        looks(site, None)
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         probe(site, seen, false)
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         Some(observation::on_host(site, op::Thaw))
     }
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::etcd_defragment::{largest, rewrite_timeout};
 use super::{Action, Probe, Site, membership, not_yet, observation};
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observation, Reply, To};
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -28,13 +28,13 @@ impl Action for EtcdCompact {
         }
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         not_yet(format!("the cluster is at revision {}", revision(seen)?))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let revision = revision(seen).ok()?.saturating_sub(self.keep).max(1);
-        let observed = observation::cluster(seen).ok()?;
+        let observed = seen.cluster().ok()?;
         let mut call = membership::through_leader(site, seen, EtcdOp::Compact { revision })?;
         if let (Some(member), To::Etcd { endpoint, .. }) = (&self.member, &mut call.to) {
             endpoint.clone_from(&observation::member(observed, member).ok()??.endpoint);
@@ -63,15 +63,16 @@ impl Action for EtcdCompact {
     }
 }
 
-fn revision(seen: &[Observation]) -> Result<u64, String> {
-    observation::cluster(seen)?.highest_revision().ok_or_else(|| "no member reports its revision".to_owned())
+fn revision(seen: &Observations) -> Result<u64, String> {
+    seen.cluster()?.highest_revision().ok_or_else(|| "no member reports its revision".to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::{member, observed, site_of};
+    use crate::action::membership::tests::{WithAnswers, member, observed, site_of};
     use crate::cluster::observed::MemberSeen;
+    use crate::op::Observation;
 
     fn at_revision_300(number: u64) -> MemberSeen {
         MemberSeen { revision: Some(300), ..member(number, &format!("etcd-{number}"), false) }
@@ -83,7 +84,7 @@ mod tests {
         site_of(|site| {
             let asked = |member: &str, keep| {
                 let action = EtcdCompact { member: Some(member.to_owned()), keep };
-                match action.call(site, &seen).unwrap().to {
+                match action.called(site, &seen).unwrap().to {
                     To::Etcd { endpoint, op: EtcdOp::Compact { revision } } => (endpoint, revision),
                     other => panic!("{other:?}"),
                 }

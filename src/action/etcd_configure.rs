@@ -15,7 +15,7 @@ use crate::config::ConfigSeen;
 use crate::config::next_start::SharedPort;
 use crate::config::writer::{self, Edit, Refused};
 use crate::op::host::{Command, FileState};
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 use crate::service;
 use crate::service::NO_UNIT;
 
@@ -114,12 +114,8 @@ impl Action for EtcdConfigure {
         }
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::config(site.host_name())]
-    }
-
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let config = observation::first::<ConfigSeen>(seen)?;
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let config = seen.ask(site.host_name(), op::ReadConfig)?;
         if !config.exists {
             return conflict(NO_UNIT);
         }
@@ -141,16 +137,16 @@ impl Action for EtcdConfigure {
     }
 
     /// The output for the time when the edits are made: then they can no longer be seen.
-    fn before(&self, site: &Site<'_>, seen: &[Observation]) -> Value {
-        let config = observation::first::<ConfigSeen>(seen);
-        let edits = config.and_then(|config| self.edits(site, config)).unwrap_or_default();
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
+        let config = seen.ask(site.host_name(), op::ReadConfig).ok();
+        let edits = config.and_then(|config| self.edits(site, config).ok()).unwrap_or_default();
         let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
         let diff: Vec<String> = edits.iter().flat_map(Edit::diff).collect();
         json!({ "files": paths, "diff": diff.join("\n"), SAYS: summary(&edits) })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let config = observation::first::<ConfigSeen>(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let config = seen.ask(site.host_name(), op::ReadConfig).ok()?;
         if config.stale {
             return Some(observation::on_host(site, op::Reload));
         }

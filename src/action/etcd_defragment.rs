@@ -11,7 +11,8 @@ use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed};
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Look, Observation, Reply, To};
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
+use crate::service::ServiceSeen;
 
 pub const OUTPUT: &[(&str, Kind)] = &[(SAYS, Kind::Text)];
 
@@ -36,13 +37,10 @@ impl Action for EtcdDefragment {
         format!("defragment the database of {}; this member answers no client meanwhile", self.member)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let host = self.host.as_deref().filter(|_| site.attempts > 0);
-        std::iter::once(Look::Cluster).chain(host.map(Look::service)).collect()
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let member = self.seen(seen)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        // `left_behind` reads the service if the call has failed.
+        let (member, _asked) = (self.seen(seen), self.service(site, seen));
+        let member = member?;
         match member.free_percent() {
             Some(free) if free < self.min_gain => Ok(json!({ SAYS: format!("skipped: {free}% of it is free") })),
             Some(free) => not_yet(format!("{free}% of {} is free", bytes(member.db_size.unwrap_or_default()))),
@@ -50,7 +48,7 @@ impl Action for EtcdDefragment {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let member = self.seen(seen).ok()?;
         Some(Call {
             to: To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::Defragment },
@@ -83,11 +81,11 @@ impl Action for EtcdDefragment {
     }
 
     /// etcd does not remove its new database if that does not fit on the disk.
-    fn left_behind(&self, _site: &Site<'_>, error: &CallError, seen: &[Observation]) -> Option<String> {
+    fn left_behind(&self, site: &Site<'_>, error: &CallError, seen: &Observations) -> Option<String> {
         if error.maybe_done {
             return None;
         }
-        let found = observation::service(seen).map(|service| service.defrag_left.clone()).unwrap_or_default();
+        let found = self.service(site, seen).map(|service| service.defrag_left.clone()).unwrap_or_default();
         if !found.is_empty() {
             return Some(remove_left(self.host.as_deref().unwrap_or(&self.member), &found));
         }
@@ -105,15 +103,19 @@ impl Action for EtcdDefragment {
 }
 
 impl EtcdDefragment {
+    /// The service on the member's host, once a call was made.
+    fn service<'a>(&self, site: &Site<'_>, seen: &'a Observations) -> Option<&'a ServiceSeen> {
+        seen.service(self.host.as_deref().filter(|_| site.attempts > 0)?).ok()
+    }
+
     /// The member's host, or else its address.
-    fn place(&self, seen: &[Observation]) -> String {
+    fn place(&self, seen: &Observations) -> String {
         let host = || self.seen(seen).ok().map(|found| found.host.clone().unwrap_or_else(|| found.endpoint.clone()));
         self.host.clone().or_else(host).unwrap_or_else(|| self.member.clone())
     }
 
-    fn seen<'a>(&self, seen: &'a [Observation]) -> Result<&'a MemberSeen, String> {
-        let found =
-            observation::member(observation::cluster(seen)?, &self.member).map_err(|twice| twice.to_string())?;
+    fn seen<'a>(&self, seen: &'a Observations) -> Result<&'a MemberSeen, String> {
+        let found = observation::member(seen.cluster()?, &self.member).map_err(|twice| twice.to_string())?;
         let found = found.ok_or_else(|| format!("there is no member `{}`", self.member))?;
         match &found.cause {
             Some(cause) if found.db_size.is_none() => Err(cause.message.clone()),
@@ -148,10 +150,10 @@ pub(super) fn rewrite_timeout(site: &Site<'_>, database: u64) -> Span {
 mod tests {
     use super::*;
     use crate::action::Undone;
-    use crate::action::membership::tests::site_of;
+    use crate::action::membership::tests::{WithAnswers, answering, site_of};
     use crate::cluster::member::{Id, Member};
-    use crate::op::Fault;
     use crate::op::host::HostAnswer;
+    use crate::op::{Fault, Look, Observation};
     use crate::service::ServiceSeen;
 
     /// Skips members that would gain less than this percentage.
@@ -179,7 +181,7 @@ mod tests {
     #[test]
     fn a_member_with_little_to_gain_is_skipped() {
         site_of(|site| {
-            let probe = |size, in_use| action(10).probe(site, None, &[seen(size, in_use)]);
+            let probe = |size, in_use| action(10).probed(site, None, &[seen(size, in_use)]);
             assert!(probe(1000, Some(950)).is_ok());
             assert!(matches!(probe(1000, Some(900)), Err(Undone::NotYet(_))));
             assert!(matches!(probe(1000, None), Err(Undone::NotYet(_))), "etcd 3.3 does not report it");
@@ -189,7 +191,7 @@ mod tests {
     #[test]
     fn a_large_database_gets_more_time() {
         site_of(|site| {
-            let call = action(0).call(site, &[seen(8 << 30, Some(1))]).unwrap();
+            let call = action(0).called(site, &[seen(8 << 30, Some(1))]).unwrap();
             assert!(call.timeout.0 > Duration::from_hours(2));
         });
     }
@@ -209,16 +211,21 @@ mod tests {
         let sights = [seen(1000, Some(1)), unit];
         let known = EtcdDefragment { host: Some("etcd-2".to_owned()), ..action(0) };
         site_of(|site| {
-            assert_eq!(known.looks(site), [Look::Cluster], "nothing is left before the call");
+            assert_eq!(known.asks(site), [Look::Cluster], "nothing is left before the call");
             let after = Site { attempts: 1, ..*site };
-            assert_eq!(known.looks(&after), [Look::Cluster, Look::service("etcd-2")]);
-            let hint = known.left_behind(&after, &error(false), &sights).unwrap();
+            assert_eq!(known.asks(&after), [Look::Cluster, Look::service("etcd-2")]);
+            let hint = known.left_behind(&after, &error(false), &answering(known.asks(&after), &sights)).unwrap();
             assert!(hint.contains("62 MiB") && hint.contains("on etcd-2, while no"), "{hint}");
             assert!(hint.ends_with(&format!(": rm {path}")), "{hint}");
             // Without its host, etcd's answer names the file.
-            let hint = action(0).left_behind(&after, &error(false), &sights[..1]).unwrap();
+            let hint =
+                action(0).left_behind(&after, &error(false), &answering(action(0).asks(&after), &sights[..1])).unwrap();
             assert!(hint.contains("on http://etcd-1:2379, ") && hint.ends_with(&format!(": rm {path}")), "{hint}");
-            assert_eq!(known.left_behind(&after, &error(true), &sights), None, "it may still run");
+            assert_eq!(
+                known.left_behind(&after, &error(true), &answering(known.asks(&after), &sights)),
+                None,
+                "it may still run"
+            );
         });
     }
 }

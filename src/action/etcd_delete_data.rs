@@ -8,8 +8,8 @@ use super::{Action, Deferred, Probe, Risk, SAYS, Site, conflict, not_yet, observ
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::cluster::model::Model;
-use crate::op::host::{HostOp, OldDataSeen, StatSeen};
-use crate::op::{self, Call, CallError, Look, Observation};
+use crate::op::host::{HostOp, StatSeen};
+use crate::op::{self, Call, CallError, Observations};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -85,16 +85,12 @@ impl Action for EtcdDeleteData {
         Ok(())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let left = op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() };
-        let kept = self.kept.known().map(|kept| Look::stat(&self.kept_on, kept));
-        let host = site.host_name();
-        let own_looks = [Look::on_host(host, left), Look::service(host)];
-        own_looks.into_iter().chain(kept).collect()
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let left = observation::first::<OldDataSeen>(seen)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let left =
+            seen.ask(site.host_name(), op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() });
+        let (service, kept) =
+            (seen.service(site.host_name()), self.kept.known().map(|kept| seen.stat(&self.kept_on, kept)));
+        let left = left?;
         if !left.holds && left.refused.is_none() {
             let back = join(["tar", "-C", &self.data_dir, "-xpf", &self.kept.to_string()]);
             let says = format!(
@@ -103,8 +99,8 @@ impl Action for EtcdDeleteData {
             );
             return Ok(json!({ SAYS: says }));
         }
-        let service = observation::service(seen)?;
-        let stat = observation::first::<StatSeen>(seen)?;
+        let service = service?;
+        let stat = kept.ok_or_else(|| "it is not known where the archive is".to_owned())??;
         let used = in_use(service, &self.data_dir, self.wal_dir.as_deref());
         match used.or_else(|| self.archive_fault(stat)) {
             Some(why) => conflict(format!("{why}: nothing is deleted")),
@@ -112,7 +108,7 @@ impl Action for EtcdDeleteData {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         let op = self.delete(self.sha256.known()?.clone(), *self.size.known()?);
         Some(observation::slow_on_host(site, op, Span::seconds(600)))
     }
@@ -134,8 +130,9 @@ impl Action for EtcdDeleteData {
 mod tests {
     use super::*;
     use crate::action::Undone;
-    use crate::action::membership::tests::site_of;
-    use crate::op::host::HostAnswer;
+    use crate::action::membership::tests::{WithAnswers, site_of};
+    use crate::op::Observation;
+    use crate::op::host::{HostAnswer, OldDataSeen};
     use crate::service::ServiceSeen;
 
     fn seen(holds: bool, service: ServiceSeen, stat: StatSeen) -> Vec<Observation> {
@@ -173,7 +170,7 @@ mod tests {
         let fence_less = ServiceSeen { fenced: false, ..stopped.clone() };
         site_of(|site| {
             let probe = |holds, service: &ServiceSeen, stat: &StatSeen| {
-                action.probe(site, None, &seen(holds, service.clone(), stat.clone()))
+                action.probed(site, None, &seen(holds, service.clone(), stat.clone()))
             };
             assert!(matches!(probe(true, &stopped, &whole), Err(Undone::NotYet(_))));
             assert!(probe(false, &stopped, &whole).is_ok());
@@ -191,7 +188,7 @@ mod tests {
             }
             let late =
                 EtcdDeleteData { sha256: Deferred::Slot("${{ send@etcd-1#sha256 }}".to_owned()), ..action.clone() };
-            assert!(late.call(site, &[]).is_none(), "the digest must be known");
+            assert!(late.called(site, &[]).is_none(), "the digest must be known");
             let itself = EtcdDeleteData { kept_on: site.host_name().to_owned(), ..action.clone() };
             assert!(itself.effect(site, &mut Model::default()).is_err());
         });

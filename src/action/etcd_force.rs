@@ -12,7 +12,7 @@ use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
-use crate::op::{self, Call, CallError, EtcdOp, Look, Observation};
+use crate::op::{self, Call, CallError, EtcdOp, Observations};
 use crate::service::ServiceSeen;
 
 /// The name of the setting, and of the override with it.
@@ -125,12 +125,9 @@ impl Action for EtcdForce {
         Ok(())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name()), Look::Cluster]
-    }
-
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let (service, observed) = (observation::service(seen)?, observation::cluster(seen)?);
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let (service, observed) = (seen.service(site.host_name()), seen.cluster());
+        let (service, observed) = (service?, observed?);
         if service.fenced {
             return not_yet("fenced");
         }
@@ -144,12 +141,12 @@ impl Action for EtcdForce {
         not_yet(format!("unit is {}; its member is not alone in the cluster", service.active))
     }
 
-    fn before(&self, site: &Site<'_>, seen: &[Observation]) -> Value {
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
         Self::start().before(site, seen)
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let service = observation::service(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
         // A reboot of the host removes the override, and may start etcd without it.
         if !service.overrides.contains_key(SETTING) {
             let (name, settings) = (SETTING.to_owned(), self.settings.clone());
@@ -161,7 +158,7 @@ impl Action for EtcdForce {
         if !is_forced(service) {
             return Some(observation::on_host(site, op::Restart));
         }
-        let observed = observation::cluster(seen).ok()?;
+        let observed = seen.cluster().ok()?;
         let id = learner(observed).filter(|_| observed.quorum_proved)?;
         membership::through_leader(site, seen, EtcdOp::MemberRemove { id })
     }

@@ -12,7 +12,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::version::Version;
 use crate::op::host::LogSeen;
 use crate::op::http::HttpRequest;
-use crate::op::{self, Call, Look, Observation, To};
+use crate::op::{self, Answered, Call, Observations, To};
 use crate::service::ServiceSeen;
 
 /// The name of the host's timer, and of the override that newer versions need.
@@ -61,9 +61,9 @@ pub(super) fn impossible(service: &ServiceSeen) -> Option<String> {
     })
 }
 
-/// The look at the newest log lines about a change of the level.
-pub(super) fn log(site: &Site<'_>) -> Look {
-    Look::on_host(site.host_name(), op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) })
+/// The newest log lines about a change of the level.
+pub(super) fn log<'s>(site: &Site<'_>, seen: &'s Observations) -> Answered<'s, LogSeen> {
+    seen.ask(site.host_name(), op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) })
 }
 
 /// The level by the name that the logger of these versions knows. It refuses newer names.
@@ -99,8 +99,7 @@ pub(super) enum Level {
 }
 
 /// The level that was last set since this process started, or else the unit's level.
-pub(super) fn current(service: &ServiceSeen, seen: &[Observation]) -> Result<Level, String> {
-    let log = observation::first::<LogSeen>(seen)?;
+pub(super) fn current(service: &ServiceSeen, log: &LogSeen) -> Level {
     let since = i64::try_from(service.started_at.unwrap_or(0)).unwrap_or(0);
     let newest = log.lines.iter().rev().find_map(|line| {
         let at = line.split(' ').next()?.parse::<jiff::Timestamp>().ok();
@@ -117,14 +116,14 @@ pub(super) fn current(service: &ServiceSeen, seen: &[Observation]) -> Result<Lev
         )),
         (None, Some(_)) => Level::Known(to_set(service)),
     };
-    Ok(match newest {
+    match newest {
         Some((Some(at), _)) if after_start(at) < -START_TOLERANCE => unchanged(),
         Some((Some(at), _)) if after_start(at) <= START_TOLERANCE => {
             Level::Doubtful("one was set just when etcd was started, by this process or the one before".to_owned())
         }
         Some((_, level)) => Level::Known(level.to_ascii_uppercase()),
         None => unchanged(),
-    })
+    }
 }
 
 /// The level in a log line about its change.
@@ -133,8 +132,7 @@ fn level_in(line: &str) -> Option<&str> {
 }
 
 /// The newest log line about a change of the level.
-fn newest_change(seen: &[Observation]) -> Option<&str> {
-    let log = observation::first::<LogSeen>(seen).ok()?;
+fn newest_change(log: &LogSeen) -> Option<&str> {
     let mut newest_first = log.lines.iter().rev().map(String::as_str);
     newest_first.find(|line| level_in(line).is_some())
 }
@@ -155,9 +153,9 @@ fn process(service: &ServiceSeen) -> Value {
 }
 
 /// The level that was set since the start of our call, if etcd has not been restarted meanwhile.
-fn level_set_since(service: &ServiceSeen, before: Option<&Value>, seen: &[Observation]) -> Option<String> {
+fn level_set_since(service: &ServiceSeen, before: Option<&Value>, log: &LogSeen) -> Option<String> {
     let before = before.filter(|before| before["process"] == process(service))?;
-    let line = newest_change(seen).filter(|line| before["told"] != *line)?;
+    let line = newest_change(log).filter(|line| before["told"] != *line)?;
     Some(level_in(line)?.to_ascii_uppercase())
 }
 
@@ -167,23 +165,21 @@ impl Action for EtcdLogLevel {
         format!("set the log level to {}{}", self.level, lasts.unwrap_or_default())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name()), log(site)]
-    }
-
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let service = observation::service(seen)?;
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let (service, log) = (seen.service(site.host_name()), log(site, seen));
+        let service = service?;
         if let Some(why) = impossible(service) {
             return conflict(why);
         }
+        let log = log?;
         // Even if the earlier level is unknown, the log shows the change by this step.
-        let (current, lack) = match current(service, seen)? {
+        let (current, lack) = match current(service, log) {
             Level::Known(level) => {
                 let lack = format!("the unit logs no change of the level; it is {level}");
                 (Some(level), lack)
             }
             Level::Doubtful(why) => {
-                (level_set_since(service, before, seen), format!("which level etcd has is not known: {why}"))
+                (level_set_since(service, before, log), format!("which level etcd has is not known: {why}"))
             }
         };
         let Some(current) = current.filter(|current| *current == self.wanted(service)) else {
@@ -201,13 +197,13 @@ impl Action for EtcdLogLevel {
         Ok(json!({ "level": current, "lease_ends": service.leases.get(LEASE) }))
     }
 
-    fn before(&self, _site: &Site<'_>, seen: &[Observation]) -> Value {
-        let process = observation::service(seen).map_or(Value::Null, process);
-        json!({ "process": process, "told": newest_change(seen) })
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
+        let process = seen.service(site.host_name()).map_or(Value::Null, process);
+        json!({ "process": process, "told": log(site, seen).ok().and_then(newest_change) })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let service = observation::service(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
         if !self.is_lease_right(site, service) {
             let op = match self.lasts {
                 Some(after) => arm_lease(site, LEASE, after),

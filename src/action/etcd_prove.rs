@@ -4,15 +4,15 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Probe, Site, not_yet, observation, unknown};
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observation, Reply, To};
+use super::{Action, Probe, Site, not_yet, unknown};
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observations, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdProve {}
 
-fn endpoint(site: &Site<'_>, seen: &[Observation]) -> Option<String> {
-    let observed = observation::cluster(seen).ok();
+fn endpoint(site: &Site<'_>, seen: &Observations) -> Option<String> {
+    let observed = seen.cluster().ok();
     let seen = observed.and_then(|observed| observed.on_host(site.host_name()));
     seen.map(|seen| seen.endpoint.clone()).or_else(|| site.host.and_then(|host| host.client_url.clone()))
 }
@@ -23,14 +23,14 @@ impl Action for EtcdProve {
             .to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         match endpoint(site, seen) {
             Some(_) => not_yet("not tried yet"),
             None => unknown(format!("no client URL is known for {}", site.host_name())),
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         Some(site.call(To::Etcd { endpoint: endpoint(site, seen)?, op: EtcdOp::Prove }))
     }
 

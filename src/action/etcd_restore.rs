@@ -9,7 +9,7 @@ use crate::cluster::host::Host;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
 use crate::op::host::Restore;
-use crate::op::{Call, Look, Observation};
+use crate::op::{Call, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -107,17 +107,6 @@ pub fn fitting(service: &ServiceSeen, host: &str, bump: u64) -> Result<(&'static
     Ok((tool, version))
 }
 
-/// The looks for [`restore_probe`]: the service, the restored path, and its proofs.
-pub(super) fn restore_looks(site: &Site<'_>, into: &str) -> Vec<Look> {
-    let host = site.host_name();
-    vec![
-        Look::service(host),
-        Look::stat(host, into),
-        Look::stat(host, &proof(site, into)),
-        Look::stat(host, &Restore::old_proof(into)),
-    ]
-}
-
 /// The file on the step's host that proves a complete restore to this path.
 pub(super) fn proof(site: &Site<'_>, into: &str) -> String {
     Restore::proof(&site.host.map(Host::state_root).unwrap_or_default(), into)
@@ -125,11 +114,15 @@ pub(super) fn proof(site: &Site<'_>, into: &str) -> String {
 
 /// Whether a restore is done. The digest in the output is that of the backup, or of the archive if one was made.
 pub(super) fn restore_probe(
-    seen: &[Observation],
+    site: &Site<'_>,
+    seen: &Observations,
+    into: &str,
     wanted: impl FnOnce(&ServiceSeen) -> Result<Restore, String>,
 ) -> Probe {
-    let stat = |nth| observation::stat(seen, nth);
-    let (service, made, proof, old_proof) = (observation::service(seen)?, stat(0)?, stat(1)?, stat(2)?);
+    let service = seen.service(site.host_name());
+    let [made, proof, old_proof] =
+        [into, &proof(site, into), &Restore::old_proof(into)].map(|path| seen.stat(site.host_name(), path));
+    let (service, made, proof, old_proof) = (service?, made?, proof?, old_proof?);
     let restore = wanted(service).map_err(Undone::Conflict)?;
     let (kind, sha256) =
         if restore.pack { ("file", made.sha256.as_deref()) } else { ("dir", Some(restore.sha256.as_str())) };
@@ -268,16 +261,12 @@ impl Action for EtcdRestore {
         parse_initial_cluster(&self.initial_cluster).map(|_| ())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        restore_looks(site, &self.into)
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        restore_probe(site, seen, &self.into, |service| self.restore(site, service))
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        restore_probe(seen, |service| self.restore(site, service))
-    }
-
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let restore = self.restore(site, observation::service(seen).ok()?).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let restore = self.restore(site, seen.service(site.host_name()).ok()?).ok()?;
         Some(restore_call(site, restore))
     }
 

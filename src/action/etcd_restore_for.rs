@@ -3,15 +3,13 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::etcd_restore::{
-    bump_text, fitting, parse_initial_cluster, restore_call, restore_looks, restore_probe, token,
-};
+use super::etcd_restore::{bump_text, fitting, parse_initial_cluster, restore_call, restore_probe, token};
 use super::{Action, Deferred, Probe, Site, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::cluster::model::Model;
 use crate::op::host::Restore;
-use crate::op::{Call, Look, Observation};
+use crate::op::{Call, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -88,16 +86,12 @@ impl Action for EtcdRestoreFor {
         self.restore_with(site, "").map(|_| ())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        restore_looks(site, &self.archive(site))
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        restore_probe(site, seen, &self.archive(site), |service| self.restore(site, service))
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        restore_probe(seen, |service| self.restore(site, service))
-    }
-
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let restore = self.restore(site, observation::service(seen).ok()?).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let restore = self.restore(site, seen.service(site.host_name()).ok()?).ok()?;
         Some(restore_call(site, restore))
     }
 
@@ -119,9 +113,9 @@ impl Action for EtcdRestoreFor {
 mod tests {
     use super::*;
     use crate::action::Undone;
-    use crate::action::membership::tests::{site_of, site_on};
+    use crate::action::membership::tests::{WithAnswers, site_of, site_on};
     use crate::op::host::{HostAnswer, StatSeen};
-    use crate::op::{HostOp, To};
+    use crate::op::{HostOp, Observation, To};
 
     fn for_two() -> EtcdRestoreFor {
         EtcdRestoreFor {
@@ -150,8 +144,8 @@ mod tests {
         site_on("etcd-1", |site| {
             let action = for_two();
             let nothing = seen(StatSeen::default(), StatSeen::default(), StatSeen::default());
-            assert!(matches!(action.probe(site, None, &nothing), Err(Undone::NotYet(_))));
-            let Some(Call { to: To::Host { op: HostOp::Restore(restore), .. }, .. }) = action.call(site, &nothing)
+            assert!(matches!(action.probed(site, None, &nothing), Err(Undone::NotYet(_))));
+            let Some(Call { to: To::Host { op: HostOp::Restore(restore), .. }, .. }) = action.called(site, &nothing)
             else {
                 panic!("nothing is restored");
             };
@@ -160,14 +154,14 @@ mod tests {
             assert!(restore.into.ends_with("/files/etcd-2.etcdops-data.tar"), "{}", restore.into);
             let file = StatSeen { kind: Some("file".to_owned()), sha256: Some("cd".to_owned()), ..StatSeen::default() };
             let proof = StatSeen { content: Some(format!("{}\n", restore.stamp())), ..file.clone() };
-            let Ok(output) = action.probe(site, None, &seen(file.clone(), proof.clone(), StatSeen::default())) else {
+            let Ok(output) = action.probed(site, None, &seen(file.clone(), proof.clone(), StatSeen::default())) else {
                 panic!("it is there");
             };
             assert_eq!(output["sha256"], "cd");
             let foreign = seen(file.clone(), StatSeen::default(), StatSeen::default());
-            let foreign = action.probe(site, None, &foreign);
+            let foreign = action.probed(site, None, &foreign);
             assert!(matches!(foreign, Err(Undone::Conflict(_))), "{foreign:?}");
-            let old = action.probe(site, None, &seen(file, StatSeen::default(), proof));
+            let old = action.probed(site, None, &seen(file, StatSeen::default(), proof));
             assert!(matches!(&old, Err(Undone::NotYet(why)) if why.contains("restored again")), "{old:?}");
         });
     }

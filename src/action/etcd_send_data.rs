@@ -9,7 +9,7 @@ use crate::base::files::safe_name;
 use crate::base::size::bytes;
 use crate::cluster::model::Model;
 use crate::op::host::HostOp;
-use crate::op::{self, Call, CallError, Look, Observation};
+use crate::op::{self, Call, CallError, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -86,13 +86,10 @@ impl Action for EtcdSendData {
         Ok(())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::stat(&self.to, &self.path(site)), Look::service(site.host_name())]
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let path = self.path(site);
-        let stat = observation::stat(seen, 0)?;
+        let (stat, service) = (seen.stat(&self.to, &path), seen.service(site.host_name()));
+        let stat = stat?;
         match stat.kind.as_deref() {
             Some("file") => {
                 let sha256 = stat.sha256.as_deref().unwrap_or_default();
@@ -102,13 +99,13 @@ impl Action for EtcdSendData {
             Some(_) => return conflict(format!("{path} already exists on {}, and is not a file", self.to)),
             None => {}
         }
-        match in_use(observation::service(seen)?, &self.data_dir, self.wal_dir.as_deref()) {
+        match in_use(service?, &self.data_dir, self.wal_dir.as_deref()) {
             Some(why) => conflict(format!("{why}: nothing is sent")),
             None => not_yet("not sent yet"),
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         Some(observation::slow_on_host(site, self.send(site), Span::seconds(600)))
     }
 
@@ -125,7 +122,8 @@ impl Action for EtcdSendData {
 mod tests {
     use super::*;
     use crate::action::Undone;
-    use crate::action::membership::tests::site_on;
+    use crate::action::membership::tests::{WithAnswers, site_on};
+    use crate::op::Observation;
     use crate::op::host::{HostAnswer, StatSeen};
 
     fn seen(stat: StatSeen, service: ServiceSeen) -> Vec<Observation> {
@@ -149,7 +147,7 @@ mod tests {
         site_on("etcd-1", |site| {
             let path = format!("/srv/old/c-etcd-1-{}.tar", site.run);
             assert_eq!(action.path(site), path);
-            let probe = |stat: StatSeen, service: &ServiceSeen| action.probe(site, None, &seen(stat, service.clone()));
+            let probe = |stat: StatSeen, service: &ServiceSeen| action.probed(site, None, &seen(stat, service.clone()));
             assert!(matches!(probe(StatSeen::default(), &stopped), Err(Undone::NotYet(_))));
             for (service, words) in [
                 (ServiceSeen { fenced: false, ..stopped.clone() }, "not fenced"),

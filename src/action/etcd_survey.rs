@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, SAYS, Site, observation};
+use super::{Action, Kind, Probe, Risk, SAYS, Site};
 use crate::cluster::member::Id;
 use crate::op::copy::{CopySeen, Part, SetAsideData};
-use crate::op::{self, Look, Observation};
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -79,16 +79,11 @@ impl Action for EtcdSurvey {
         "read the data directory: how far its log and database go".to_owned()
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::on_host(site.host_name(), op::ReadCopy)]
-    }
-
     /// A host that does not answer is reported as an unusable copy: the others must still be seen.
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let copy = observation::first::<CopySeen>(seen);
-        Ok(match copy {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        Ok(match seen.ask(site.host_name(), op::ReadCopy) {
             Ok(copy) => output(site, (copy, self.old_data(copy)), true, &why(copy)),
-            Err(why) => output(site, (&CopySeen::default(), None), false, &why),
+            Err(why) => output(site, (&CopySeen::default(), None), false, &why.to_string()),
         })
     }
 }

@@ -8,8 +8,8 @@ use super::membership::unstarted;
 use super::{Action, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
-use crate::op::host::{HostOp, StatSeen};
-use crate::op::{self, Call, Look, Observation};
+use crate::op::host::HostOp;
+use crate::op::{self, Call, Observations};
 use crate::service::inside;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -42,21 +42,18 @@ impl<'a> Place<'a> {
         Self { path, new, old }
     }
 
-    /// The looks at the new path, the temporary folder for the contents of a mount point, and the place itself.
-    pub(super) fn looks(&self, site: &Site<'_>) -> [Look; 3] {
-        // The swap's script uses this name.
+    /// Whether the new directory is in its place.
+    pub(super) fn is_swapped(&self, site: &Site<'_>, seen: &Observations) -> Result<bool, Undone> {
+        // The contents of a mount point wait under this name, which the swap's script uses.
         let temporary = format!("{}.in", self.new);
-        [self.new, &temporary, self.path].map(|path| Look::stat(site.host_name(), path))
-    }
-
-    /// Whether the new directory is in its place, from the answers to these looks.
-    pub(super) fn is_swapped(&self, seen: &[&StatSeen]) -> Result<bool, String> {
-        match seen {
-            [new, temporary, path] if new.kind.is_none() && temporary.kind.is_none() => match path.kind {
-                Some(_) => Ok(true),
-                None => Err(format!("neither {} nor {} exists", self.new, self.path)),
-            },
-            _ => Ok(false),
+        let [new, temporary, path] = [self.new, &temporary, self.path].map(|path| seen.stat(site.host_name(), path));
+        let (new, temporary, path) = (new?, temporary?, path?);
+        if new.kind.is_some() || temporary.kind.is_some() {
+            return Ok(false);
+        }
+        match path.kind {
+            Some(_) => Ok(true),
+            None => Err(Undone::Conflict(format!("neither {} nor {} exists", self.new, self.path))),
         }
     }
 
@@ -118,37 +115,30 @@ impl Action for EtcdSwap {
         replace_cluster(site, model, &self.initial_cluster)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let proof = Look::stat(site.host_name(), &proof(site, &self.new));
-        std::iter::once(proof).chain(self.places(site).iter().flat_map(|place| place.looks(site))).collect()
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let places = self.places(site);
-        let stats: Result<Vec<&StatSeen>, String> =
-            (0..=places.len() * 3).map(|nth| observation::stat(seen, nth)).collect();
-        let stats = stats?;
-        let swapped: Result<Vec<bool>, String> =
-            places.iter().zip(stats[1..].chunks(3)).map(|(place, stats)| place.is_swapped(stats)).collect();
+        let proof = seen.stat(site.host_name(), &proof(site, &self.new));
+        let swapped: Vec<_> = places.iter().map(|place| place.is_swapped(site, seen)).collect();
+        let proof = proof?;
+        if let Some(Err(unknown)) = swapped.iter().find(|one| matches!(one, Err(Undone::Unknown(_)))) {
+            return Err(unknown.clone());
+        }
+        let swapped: Result<Vec<bool>, Undone> = swapped.into_iter().collect();
         // The swap starts only with the proof of a restore. The proof of version 1 no longer counts.
         let begun = site.attempts > 0 && swapped.as_ref().is_ok_and(|all| all.iter().all(|done| *done));
-        if stats[0].kind.is_none() && !begun {
+        if proof.kind.is_none() && !begun {
             return conflict(format!("{} was not made by a whole restore", self.new));
         }
-        if !swapped.map_err(Undone::Conflict)?.iter().all(|done| *done) {
+        if !swapped?.iter().all(|done| *done) {
             return not_yet("the restored directory is not in its place yet");
         }
         Ok(json!({ "path": self.data_dir, "old": places.last().map(|place| &place.old) }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let places = self.places(site);
-        let open = places.iter().enumerate().find(|(nth, place)| {
-            let stats: Option<Vec<&StatSeen>> =
-                (1..=3).map(|stat| observation::stat(seen, nth * 3 + stat).ok()).collect();
-            stats.is_some_and(|stats| place.is_swapped(&stats) == Ok(false))
-        });
-        open.map(|(_, place)| observation::slow_on_host(site, place.swap(), Span::seconds(120)))
+        let open = places.iter().find(|place| place.is_swapped(site, seen) == Ok(false));
+        open.map(|place| observation::slow_on_host(site, place.swap(), Span::seconds(120)))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {

@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::Wanted;
 use crate::op::host::HostOp;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -53,17 +53,14 @@ impl Action for EtcdUpgrade {
         )
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name()), Look::Cluster]
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Ok(wanted) = self.version.parse::<Wanted>() else {
             return conflict(format!("`{}` is not a version of etcd", self.version));
         };
-        let service = observation::unit(seen)?;
+        let (service, observed) = (observation::unit(site, seen), seen.cluster());
+        let service = service?;
         let installed = service.version.filter(|version| wanted.is(*version));
-        let member = observation::cluster(seen).ok().and_then(|observed| observed.on_host(site.host_name()));
+        let member = observed.ok().and_then(|observed| observed.on_host(site.host_name()));
         let running = member.and_then(|member| member.version);
         if let (Some(installed), true) = (installed, running.is_some_and(|version| wanted.is(version))) {
             return Ok(json!({ "version": installed }));
@@ -74,7 +71,7 @@ impl Action for EtcdUpgrade {
         })
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         Some(observation::slow_on_host(site, self.op(site)?, TIMEOUT))
     }
 

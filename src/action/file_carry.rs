@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation};
+use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
 use crate::base::duration::Span;
-use crate::op::{self, Call, CallError, Look, Observation};
+use crate::op::{self, Call, CallError, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -31,23 +31,21 @@ impl Action for FileCarry {
         format!("carry {file} over from {}, through this machine", self.from)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let path = self.path(site);
-        path.map(|path| Look::stat(site.host_name(), &path)).into_iter().collect()
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let there = observation::stat(seen, 0)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let Some(path) = self.path(site) else {
+            return unknown("the path is not known yet");
+        };
+        let there = seen.stat(site.host_name(), &path)?;
         if there.kind.as_deref() == Some("dir") {
             return conflict("there is a folder of that name");
         }
         if there.sha256.is_some() && there.sha256.as_ref() == self.sha256.known() {
-            return Ok(json!({ "path": self.path(site), "sha256": there.sha256 }));
+            return Ok(json!({ "path": path, "sha256": there.sha256 }));
         }
         not_yet("not there")
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         let op = op::Carry {
             from: self.from.clone(),
             file: self.file.known()?.clone(),

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -18,12 +18,7 @@ impl Action for FileDiscard {
         format!("remove {}, which this run no longer needs", self.path.named("file"))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let path = self.path.known();
-        path.map(|path| Look::stat(site.host_name(), path)).into_iter().collect()
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Some(path) = self.path.known() else {
             return unknown("the path is not known yet");
         };
@@ -32,14 +27,14 @@ impl Action for FileDiscard {
         if own.is_empty() || name.is_empty() || name.contains('/') || name == ".." {
             return conflict(format!("{path} is not a file of this run: only those in {own} are ever removed"));
         }
-        match observation::stat(seen, 0)?.kind.as_deref() {
+        match seen.stat(site.host_name(), path)?.kind.as_deref() {
             None => Ok(json!({ "path": path })),
             Some("file") => not_yet("still there"),
             Some(other) => conflict(format!("{path} is not a file but: {other}")),
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         let path = self.path.known()?.clone();
         Some(observation::on_host(site, op::Discard { path }))
     }
@@ -58,7 +53,8 @@ impl Action for FileDiscard {
 mod tests {
     use super::*;
     use crate::action::Undone;
-    use crate::action::membership::tests::site_on;
+    use crate::action::membership::tests::{WithAnswers, site_on};
+    use crate::op::Observation;
     use crate::op::host::{HostAnswer, StatSeen};
 
     #[test]
@@ -67,7 +63,7 @@ mod tests {
             let probe = |path: &str, kind: Option<&str>| {
                 let action = FileDiscard { path: Deferred::Known(path.to_owned()) };
                 let stat = StatSeen { kind: kind.map(str::to_owned), ..StatSeen::default() };
-                action.probe(site, None, &[Observation::Host(HostAnswer::Stat(stat))])
+                action.probed(site, None, &[Observation::Host(HostAnswer::Stat(stat))])
             };
             let own = site.own_file("x.tar").unwrap();
             assert!(matches!(probe(&own, Some("file")), Err(Undone::NotYet(_))));

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation};
-use crate::op::{self, Call, Look, Observation};
+use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -20,14 +20,12 @@ impl Action for FileMove {
         format!("rename {} to {}", self.from, self.to)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let paths = [&self.from, &self.to].into_iter().filter_map(Deferred::known);
-        paths.map(|path| Look::stat(site.host_name(), path)).collect()
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let there = |nth| observation::stat(seen, nth).map(|stat| stat.kind.is_some());
-        match (there(0)?, there(1)?) {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (Some(from), Some(to)) = (self.from.known(), self.to.known()) else {
+            return unknown("the paths are not known yet");
+        };
+        let [from, to] = [from, to].map(|path| seen.stat(site.host_name(), path));
+        match (from?.kind.is_some(), to?.kind.is_some()) {
             (false, true) => Ok(json!({ "path": self.to.known() })),
             (true, false) => not_yet("not renamed yet"),
             (true, true) => conflict(format!("{} and {} are both there", self.from, self.to)),
@@ -35,7 +33,7 @@ impl Action for FileMove {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         let op = op::Rename { from: self.from.known()?.clone(), to: self.to.known()?.clone() };
         Some(observation::on_host(site, op))
     }

@@ -5,8 +5,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation};
-use crate::op::{self, Call, Look, Observation};
+use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -45,26 +45,26 @@ impl Action for FileMoveAside {
         format!("move {} aside{to}", self.path)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let paths = [self.path.known().cloned(), self.to(site), self.inside(site), self.empty()];
-        let stats = paths.into_iter().flatten().map(|path| Look::stat(site.host_name(), &path));
-        stats.chain(site.last_call()).collect()
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let stat = |nth| observation::stat(seen, nth);
-        let (path, to, inside) = (stat(0)?, stat(1)?, stat(2)?);
+        let [Some(path), Some(to), Some(inside), Some(empty)] =
+            paths.map(|path| Some(seen.stat(site.host_name(), &path?)))
+        else {
+            return unknown("the paths are not known yet");
+        };
+        let has_succeeded = observation::last_call_succeeded(site, seen);
+        let (path, to, inside) = (path?, to?, inside?);
         let done = |new_path: Option<String>| Ok(json!({ "path": new_path }));
         if path.is_mount {
             return match (inside.kind.is_some(), path.empty) {
                 (_, true) => done(None),
-                (true, _) if observation::last_call_succeeded(seen) => done(self.inside(site)),
+                (true, _) if has_succeeded => done(self.inside(site)),
                 (true, _) => not_yet("moved in part, or by another run"),
                 (false, _) => not_yet("a mount point with contents"),
             };
         }
         // The empty folder is created before the rename: the step is done only when it is in its place.
-        if stat(3).is_ok_and(|empty| empty.kind.is_some()) {
+        if empty.is_ok_and(|empty| empty.kind.is_some()) {
             return not_yet("the empty folder is not at its place yet");
         }
         let emptied = path.kind.as_deref() == Some("dir") && path.empty;
@@ -77,7 +77,7 @@ impl Action for FileMoveAside {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         let op = op::MoveAside { path: self.path.known()?.trim_end_matches('/').to_owned(), to: self.to(site)? };
         Some(observation::on_host(site, op))
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -25,21 +25,17 @@ impl Action for FileOwn {
         format!("give {} to {}{mode}", self.path, self.owner)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let stat = self.path.known().map(|path| Look::stat(site.host_name(), path));
-        stat.into_iter().chain(site.last_call()).collect()
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let there = observation::stat(seen, 0)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (Some(path), Some(owner)) = (self.path.known(), self.owner.known()) else {
             return unknown("the path is not known yet");
         };
+        let (there, has_succeeded) = (seen.stat(site.host_name(), path), observation::last_call_succeeded(site, seen));
+        let there = there?;
         if there.kind.is_none() {
             return conflict(format!("{path} does not exist"));
         }
         // No look shows the owners inside a folder: only the success of our own call proves them.
-        let content_is_owned = there.kind.as_deref() != Some("dir") || observation::last_call_succeeded(seen);
+        let content_is_owned = there.kind.as_deref() != Some("dir") || has_succeeded;
         let mode = self.mode.as_ref().is_none_or(|mode| same_mode(mode, &there.mode));
         if content_is_owned && mode && same_owner(owner, &there.owner) {
             return Ok(json!({ "path": path }));
@@ -47,7 +43,7 @@ impl Action for FileOwn {
         not_yet(format!("it belongs to {} with mode {}", there.owner, there.mode))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         let op =
             op::Own { path: self.path.known()?.clone(), owner: self.owner.known()?.clone(), mode: self.mode.clone() };
         Some(observation::on_host(site, op))

@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
-use super::{Action, Deferred, Probe, Site, Undone, conflict, not_yet, observation};
+use super::{Action, Deferred, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::HostOp;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 use crate::snapshot::{Manifest, StoredBackup};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -53,16 +53,16 @@ impl FilePut {
     }
 
     /// The path and digest of the file on the bastion, from the parameters or the library.
-    fn source(&self, seen: &[Observation]) -> Result<(String, String), String> {
+    fn source(&self, seen: &Observations) -> Result<(String, String), String> {
         if let Some(tool) = &self.tool {
-            let found = observation::tool(seen)?.ok_or_else(|| format!("this machine has no {tool} any more"))?;
+            let found = seen.tool(tool)?.ok_or_else(|| format!("this machine has no {tool} any more"))?;
             return Ok((found.path.clone(), found.sha256.clone()));
         }
         let Some(backup) = &self.backup else {
             let given = self.local.clone().zip(self.sha256.clone());
             return given.ok_or_else(|| "neither a backup nor a file with its digest is named".to_owned());
         };
-        match observation::backup(seen)? {
+        match seen.backup(backup.known_text())? {
             None => Err(format!("there is no backup {backup} any more: etcdops backups list")),
             Some(StoredBackup { manifest: Manifest { name, damage: Some(damage), .. }, .. }) => {
                 Err(format!("backup {name} is damaged: {damage}"))
@@ -91,18 +91,13 @@ impl Action for FilePut {
         }
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let path = self.path(site);
-        let stat = path.map(|path| Look::stat(site.host_name(), &path));
-        let backup = self.backup.as_ref().and_then(Deferred::known);
-        let source = backup.map(|name| Look::backup(name));
-        let source = source.or_else(|| self.tool.as_deref().map(Look::tool));
-        stat.into_iter().chain(source).collect()
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let there = observation::stat(seen, 0)?;
-        let (_, sha256) = self.source(seen).map_err(Undone::Conflict)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let Some(path) = self.path(site) else {
+            return unknown("the path is not known yet");
+        };
+        let (there, source) = (seen.stat(site.host_name(), &path), self.source(seen));
+        let there = there?;
+        let (_, sha256) = source.map_err(Undone::Conflict)?;
         if there.kind.as_deref() == Some("dir") {
             return conflict("there is a folder of that name");
         }
@@ -114,10 +109,10 @@ impl Action for FilePut {
         if !is_as_wanted {
             return not_yet(format!("it belongs to {} with mode {}", there.owner, there.mode));
         }
-        Ok(json!({ "path": self.path(site), "sha256": there.sha256 }))
+        Ok(json!({ "path": path, "sha256": there.sha256 }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let (local, sha256) = self.source(seen).ok()?;
         let op = self.put(local, self.path(site)?, sha256);
         Some(observation::slow_on_host(site, op, Span::seconds(600)))

@@ -4,10 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_swap::Place;
-use super::{Action, Probe, Site, Undone, not_yet, observation};
+use super::{Action, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
-use crate::op::host::StatSeen;
-use crate::op::{Call, Look, Observation};
+use crate::op::{Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -30,19 +29,14 @@ impl Action for FileSwap {
         format!("keep {} as {old}, put {} in its place", self.path, self.new)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        self.place(site).looks(site).into()
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let stats: Result<Vec<&StatSeen>, String> = (0..3).map(|nth| observation::stat(seen, nth)).collect();
-        if self.place(site).is_swapped(&stats?).map_err(Undone::Conflict)? {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if self.place(site).is_swapped(site, seen)? {
             return Ok(json!({ "path": self.path }));
         }
         not_yet(format!("{} is not in its place yet", self.new))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         Some(observation::slow_on_host(site, self.place(site).swap(), Span::seconds(120)))
     }
 

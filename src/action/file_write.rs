@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
 use crate::base::hash::sha256_hex;
 use crate::op::host::FileState;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -28,16 +28,11 @@ impl Action for FileWrite {
         format!("write {}", self.path)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let path = self.path.known();
-        path.map(|path| Look::stat(site.host_name(), path)).into_iter().collect()
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (Some(path), Some(content)) = (self.path.known(), self.content.known()) else {
             return unknown("the path or the content is not known yet");
         };
-        let there = observation::stat(seen, 0)?;
+        let there = seen.stat(site.host_name(), path)?;
         match there.kind.as_deref() {
             Some("dir") => return conflict(format!("{path} is a folder")),
             None => return not_yet("not there"),
@@ -55,8 +50,8 @@ impl Action for FileWrite {
         Ok(json!({ "path": path }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let there = observation::stat(seen, 0).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let there = seen.stat(site.host_name(), self.path.known()?).ok()?;
         let op = op::WriteFile {
             was: match (&there.kind, &there.sha256) {
                 (None, _) => Some(FileState::Nothing),

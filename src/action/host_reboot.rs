@@ -7,7 +7,7 @@ use super::{Action, Kind, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::BOOT_ID;
-use crate::op::{self, Call, CallError, Look, Observation};
+use crate::op::{self, Call, CallError, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -23,8 +23,8 @@ pub const OUTPUT: &[(&str, Kind)] = &[("boot", Kind::Text)];
 const PATIENCE: Span = Span::seconds(900);
 
 /// The ID of the present boot.
-fn boot(seen: &[Observation]) -> Result<&str, String> {
-    let content = observation::stat(seen, 0)?.content.as_deref();
+fn boot<'s>(site: &Site<'_>, seen: &'s Observations) -> Result<&'s str, String> {
+    let content = seen.stat(site.host_name(), BOOT_ID)?.content.as_deref();
     let id = content.map(str::trim).filter(|id| !id.is_empty());
     id.ok_or_else(|| format!("the host has no {BOOT_ID}"))
 }
@@ -44,29 +44,24 @@ impl Action for HostReboot {
         Ok(())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let host = site.host_name();
-        vec![Look::stat(host, BOOT_ID), Look::service(host)]
-    }
-
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let Some(first) = before.and_then(|before| before.get("boot")?.as_str()) else {
-            boot(seen)?;
+            boot(site, seen)?;
             return not_yet("not rebooted yet");
         };
-        match boot(seen) {
+        match boot(site, seen) {
             Err(why) => not_yet(format!("{} has not come back yet: {why}", site.host_name())),
             Ok(now) if first == now => not_yet(format!("{} still runs since its last boot", site.host_name())),
             Ok(now) => Ok(json!({ "boot": now })),
         }
     }
 
-    fn before(&self, _site: &Site<'_>, seen: &[Observation]) -> Value {
-        boot(seen).map_or(Value::Null, |boot| json!({ "boot": boot }))
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
+        boot(site, seen).map_or(Value::Null, |boot| json!({ "boot": boot }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let boot = boot(seen).ok()?.to_owned();
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let boot = boot(site, seen).ok()?.to_owned();
         Some(observation::on_host(site, op::Reboot { boot }))
     }
 
@@ -98,9 +93,9 @@ impl Action for HostReboot {
 mod tests {
     use super::*;
     use crate::action::Undone;
-    use crate::action::membership::tests::site_of;
-    use crate::op::Fault;
+    use crate::action::membership::tests::{WithAnswers, site_of};
     use crate::op::host::{HostAnswer, StatSeen};
+    use crate::op::{Fault, Observation};
 
     fn seen(boot: &str) -> Observation {
         Observation::Host(HostAnswer::Stat(StatSeen { content: Some(format!("{boot}\n")), ..StatSeen::default() }))
@@ -112,7 +107,7 @@ mod tests {
         let before = json!({ "boot": "a" });
         site_of(|site| {
             let reboot = HostReboot { starts_etcd: true };
-            let probe = |before: Option<&Value>, observation| reboot.probe(site, before, &[observation]);
+            let probe = |before: Option<&Value>, observation| reboot.probed(site, before, &[observation]);
             assert!(matches!(probe(None, gone()), Err(Undone::Unknown(_))));
             assert!(matches!(probe(None, seen("a")), Err(Undone::NotYet(_))));
             assert!(
@@ -120,7 +115,7 @@ mod tests {
             );
             assert!(matches!(probe(Some(&before), seen("a")), Err(Undone::NotYet(why)) if why.contains("still runs")));
             assert_eq!(probe(Some(&before), seen("b")), Ok(json!({ "boot": "b" })));
-            assert_eq!(reboot.call(site, &[gone()]), None);
+            assert_eq!(reboot.called(site, &[gone()]), None);
         });
     }
 }

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::{Action, Probe, Risk, Site, conflict, not_yet, observation, unknown};
 use crate::base::secret::{Source, is_name};
 use crate::cluster::model::Model;
-use crate::op::host::{Command, DetachedState, HostAnswer, HostOp, RunOutput};
-use crate::op::{self, Call, Look, Observation};
+use crate::op::host::{Command, DetachedState, RunOutput};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -86,14 +86,8 @@ pub fn command(script: Option<&String>, argv: &[String], secrets: &BTreeMap<Stri
 }
 
 impl HostRun {
-    fn op(&self) -> HostOp {
-        let command = command(self.script.as_ref(), &self.argv, &self.secrets);
-        let become_root = self.as_root;
-        if self.risk == Risk::Look {
-            op::RunLook { command, become_root }.into()
-        } else {
-            op::Run { command, become_root }.into()
-        }
+    fn command(&self) -> Command {
+        command(self.script.as_ref(), &self.argv, &self.secrets)
     }
 }
 
@@ -122,27 +116,20 @@ impl Action for HostRun {
         Err("host.run needs exactly one of `argv` and `script`".to_owned())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         if self.risk == Risk::Look {
-            return vec![Look::Host { host: site.host_name().to_owned(), op: self.op() }];
+            let ran = seen.ask(site.host_name(), op::RunLook { command: self.command(), become_root: self.as_root })?;
+            return if ran.code == 0 { Ok(output(ran)) } else { conflict(ran.failure()) };
         }
-        site.last_call().into_iter().collect()
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        match seen.first() {
-            None if site.attempts == 0 => not_yet("not run yet"),
-            None => unknown("it was not looked at"),
-            Some(Observation::Host(HostAnswer::Ran(ran))) if ran.code == 0 => Ok(output(ran)),
-            Some(Observation::Host(HostAnswer::Ran(ran))) => conflict(ran.failure()),
-            Some(Observation::Host(HostAnswer::Detached(state))) => self.ended(state),
-            Some(Observation::Blind(error)) => unknown(error.to_string()),
-            Some(_) => unknown("something else was looked at"),
+        match observation::last_call(site, seen) {
+            None => not_yet("not run yet"),
+            Some(state) => self.ended(state?),
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
-        (self.risk > Risk::Look).then(|| observation::on_host(site, self.op()))
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        (self.risk > Risk::Look)
+            .then(|| observation::on_host(site, op::Run { command: self.command(), become_root: self.as_root }))
     }
 
     fn repeatable(&self) -> bool {
@@ -171,6 +158,8 @@ impl HostRun {
 mod tests {
     use super::*;
     use crate::action::Undone;
+    use crate::action::membership::tests::{WithAnswers, site_of};
+    use crate::op::{HostAnswer, Observation};
 
     fn parsed(with: Value) -> HostRun {
         serde_json::from_value(with).unwrap()
@@ -180,7 +169,7 @@ mod tests {
     fn a_command_is_a_change_unless_its_author_says_otherwise() {
         assert_eq!(parsed(json!({ "argv": ["true"] })).risk(), Risk::Change);
         let look = parsed(json!({ "script": "cat /proc/uptime", "risk": "look" }));
-        assert!(!look.op().is_change());
+        site_of(|site| assert_eq!((look.asks(site).len(), look.called(site, &[])), (1, None)));
         assert!(serde_json::from_value::<HostRun>(json!({ "argv": ["x"], "sudo": true })).is_err());
     }
 
@@ -191,7 +180,8 @@ mod tests {
         let ran = RunOutput { code: 2, stdout: "begins\n".to_owned(), stderr: stderr.to_owned() };
         crate::action::membership::tests::site_of(|site| {
             let seen = [Observation::Host(HostAnswer::Ran(ran.clone()))];
-            let Err(Undone::Conflict(why)) = parsed(json!({ "argv": ["x"] })).probe(site, None, &seen) else {
+            let Err(Undone::Conflict(why)) = parsed(json!({ "argv": ["x"], "risk": "look" })).probed(site, None, &seen)
+            else {
                 panic!()
             };
             assert_eq!(why, format!("the command ended with status 2:\nbegins\n{}", stderr.trim_end()));

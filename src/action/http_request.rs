@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Action, Deferred, Probe, Risk, Site, not_yet};
 use crate::base::duration::Span;
 use crate::op::http::HttpRequest;
-use crate::op::{Call, HttpAnswer, Look, Observation, Reply, To};
+use crate::op::{Call, HttpAnswer, Observations, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -65,23 +65,18 @@ impl Action for HttpRequestAction {
         format!("{} {}", self.method.to_ascii_uppercase(), self.url)
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        let request = self.request().filter(|request| !request.change);
-        request.map(Look::Http).into_iter().collect()
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let Some(seen) = seen.first() else {
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let Some(request) = self.request().filter(|request| !request.change) else {
             return not_yet("no good answer yet");
         };
-        let answer = seen.read::<HttpAnswer>()?;
+        let answer = seen.http(request)?;
         if good(answer, &self.status) {
             return Ok(json!({ "status": answer.status, "body": answer.body }));
         }
         not_yet(format!("it answers {}", answer.status))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         let request = self.request().filter(|request| request.change)?;
         Some(site.call(To::Http(request)))
     }

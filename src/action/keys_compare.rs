@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, Site, observation, unknown};
+use super::{Action, Kind, Probe, Risk, Site, unknown};
 use crate::op::keys::{CompareKeys, KeysCompared};
-use crate::op::{LibraryOp, Look, Observation};
+use crate::op::{LibraryOp, Look, Observations};
 use crate::snapshot::keys::Selection;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -64,25 +64,18 @@ impl Action for KeysCompare {
         format!("compare keys with those of backup {}", self.backup)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Some(endpoint) = &self.endpoint else {
-            return Vec::new();
+            return unknown("no voter of the cluster answers: without a quorum nothing can be written");
         };
-        vec![Look::Library(LibraryOp::CompareKeys(CompareKeys {
+        let found: &KeysCompared = seen.read(&Look::Library(LibraryOp::CompareKeys(CompareKeys {
             backup: self.backup.clone(),
             selection: self.selection(),
             delete_extra: self.delete_extra,
             leased: self.leased,
             endpoint: endpoint.clone(),
             run: site.run.clone(),
-        }))]
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        if seen.is_empty() {
-            return unknown("no voter of the cluster answers: without a quorum nothing can be written");
-        }
-        let found = observation::first::<KeysCompared>(seen)?;
+        })))?;
         // The prefix may be mistyped: with `delete_extra`, all keys below the wrong prefix would be deleted.
         if found.in_backup == 0 {
             return unknown(format!(

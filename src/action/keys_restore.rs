@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, SAYS, Site, membership, not_yet, observation, unknown};
+use super::{Action, Kind, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
 use crate::base::counted::counted;
 use crate::op::keys::{KeysRestored, RestoreKeys};
-use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observation, Reply, To};
+use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observations, Reply, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -55,14 +55,14 @@ impl Action for KeysRestore {
         (lost > 0).then(|| format!("the present values of {}", keys(lost)))
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        if !observation::cluster(seen)?.quorum_proved {
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if !seen.cluster()?.quorum_proved {
             return unknown("the cluster has no quorum, and takes no writes");
         }
         not_yet("not all keys are written")
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let To::Etcd { endpoint, .. } = membership::through_leader(site, seen, EtcdOp::Status)?.to else {
             return None;
         };

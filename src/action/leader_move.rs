@@ -9,7 +9,7 @@ use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
-use crate::op::{Call, EtcdOp, Observation, To};
+use crate::op::{Call, EtcdOp, Observations, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -41,8 +41,8 @@ impl Action for LeaderMove {
         }
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let observed = observation::cluster(seen)?;
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let observed = seen.cluster()?;
         let Some(leader) = observed.leader else {
             return match self.to {
                 Some(_) => not_yet("no member leads: an election is under way"),
@@ -68,8 +68,8 @@ impl Action for LeaderMove {
         not_yet(format!("{} leads", self.away_from))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let observed = observation::cluster(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let observed = seen.cluster().ok()?;
         let leader = observed.by_id(observed.leader?)?;
         let to = match &self.to {
             Some(to) => new_leader(observed, to).ok()?,
@@ -113,7 +113,8 @@ fn successor(observed: &Observed) -> Option<&MemberSeen> {
 mod tests {
     use super::*;
     use crate::action::Undone;
-    use crate::action::membership::tests::{member, site_of};
+    use crate::action::membership::tests::{WithAnswers, member, site_of};
+    use crate::op::Observation;
 
     fn seen(id: u64, role: Role) -> MemberSeen {
         MemberSeen { role: Some(role), ..member(id, &format!("etcd-{id}"), role == Role::Learner) }
@@ -125,14 +126,14 @@ mod tests {
         let cluster = Observation::Cluster(Box::new(Observed { leader: Some(Id(1)), members, ..Observed::default() }));
         site_of(|site| {
             let to = |name: &str| LeaderMove { away_from: "1".to_owned(), to: Some(name.to_owned()) };
-            let probe = |name| to(name).probe(site, None, std::slice::from_ref(&cluster));
+            let probe = |name| to(name).probed(site, None, std::slice::from_ref(&cluster));
             assert!(probe("etcd-1").is_ok());
             assert!(matches!(probe("etcd-3"), Err(Undone::Conflict(why)) if why.contains("cannot lead")));
             assert!(matches!(probe("etcd-2"), Err(Undone::NotYet(_))));
-            let call = to("etcd-2").call(site, std::slice::from_ref(&cluster)).unwrap();
+            let call = to("etcd-2").called(site, std::slice::from_ref(&cluster)).unwrap();
             assert!(matches!(call.to, To::Etcd { op: EtcdOp::MoveLeader { to: Id(2) }, .. }));
             let election = Observation::Cluster(Box::default());
-            assert!(matches!(to("etcd-2").probe(site, None, &[election]), Err(Undone::NotYet(_))));
+            assert!(matches!(to("etcd-2").probed(site, None, &[election]), Err(Undone::NotYet(_))));
         });
     }
 }

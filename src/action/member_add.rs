@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
-use crate::op::{Call, CallError, EtcdOp, Observation};
+use crate::op::{Call, CallError, EtcdOp, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -146,7 +146,7 @@ impl Action for MemberAdd {
         Ok(())
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let urls = self.urls();
         let members = || observation::members(observed);
@@ -177,15 +177,15 @@ impl Action for MemberAdd {
         ))
     }
 
-    fn before(&self, _site: &Site<'_>, seen: &[Observation]) -> Value {
-        let Ok(observed) = observation::cluster(seen) else {
+    fn before(&self, _site: &Site<'_>, seen: &Observations) -> Value {
+        let Ok(observed) = seen.cluster() else {
             return Value::Null;
         };
         let ids: Vec<Id> = observation::members(observed).map(|member| member.id).collect();
         json!({ "members": ids })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         membership::through_leader(site, seen, self.op())
     }
 
@@ -213,7 +213,7 @@ mod tests {
     use serde_json::json;
 
     use super::MemberAdd;
-    use crate::action::membership::tests::{member, seen, site_of, three};
+    use crate::action::membership::tests::{WithAnswers, member, seen, site_of, three};
     use crate::action::{Action, Undone};
 
     fn add(learner: bool) -> MemberAdd {
@@ -241,10 +241,10 @@ mod tests {
     #[test]
     fn not_yet_until_the_url_is_listed_then_done_with_the_whole_initial_cluster() {
         site_of(|site| {
-            assert!(matches!(add(true).probe(site, None, &seen(three())), Err(Undone::NotYet(_))));
+            assert!(matches!(add(true).probed(site, None, &seen(three())), Err(Undone::NotYet(_))));
             let mut with = three();
             with.push(member(4, "", true));
-            let Ok(output) = add(true).probe(site, None, &seen(with)) else {
+            let Ok(output) = add(true).probed(site, None, &seen(with)) else {
                 panic!("a learner with these URLs is the one that was wanted");
             };
             assert_eq!(output["id"], "4");
@@ -260,10 +260,10 @@ mod tests {
             let mut with = three();
             with.push(member(4, "etcd-4", false));
             for wanted in [true, false] {
-                assert!(matches!(add(wanted).probe(site, None, &seen(with.clone())), Err(Undone::Conflict(_))));
+                assert!(matches!(add(wanted).probed(site, None, &seen(with.clone())), Err(Undone::Conflict(_))));
             }
             let before = json!({ "members": ["1", "2", "3"] });
-            assert!(add(false).probe(site, Some(&before), &seen(with)).is_ok());
+            assert!(add(false).probed(site, Some(&before), &seen(with)).is_ok());
         });
     }
 
@@ -274,7 +274,7 @@ mod tests {
             with.push(member(4, "", false));
             // 3.3 has no learners; on other versions it was added by hand.
             for wanted in [false, true] {
-                let Ok(output) = add(wanted).probe(site, None, &seen(with.clone())) else {
+                let Ok(output) = add(wanted).probed(site, None, &seen(with.clone())) else {
                     panic!("it is there");
                 };
                 assert_eq!(output["id"], "4");

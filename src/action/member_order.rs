@@ -8,7 +8,7 @@ use crate::cluster::member::Member;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
-use crate::op::Observation;
+use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -129,7 +129,7 @@ impl Action for MemberOrder {
         format!("find the order in which {} is replaced", self.member)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         Ok(self.output(site, membership::list(seen)?)?)
     }
 }

@@ -7,7 +7,7 @@ use super::{Action, Deferred, Kind, Probe, Site, conflict, membership, not_yet, 
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::version::Version;
-use crate::op::{Call, CallError, EtcdOp, Observation};
+use crate::op::{Call, CallError, EtcdOp, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -56,7 +56,7 @@ impl Action for MemberPromote {
         ))
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let found = observation::member_to_change(observed, self.id.known_text())?;
         match found {
@@ -66,8 +66,8 @@ impl Action for MemberPromote {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let observed = observation::cluster(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let observed = seen.cluster().ok()?;
         let id = observation::member_to_change(observed, self.id.known_text()).ok()??.id;
         membership::through_leader(site, seen, EtcdOp::MemberPromote { id })
     }
@@ -96,7 +96,7 @@ impl Action for MemberPromote {
 #[cfg(test)]
 mod tests {
     use super::MemberPromote;
-    use crate::action::membership::tests::{member, observed, seen, site_of, three};
+    use crate::action::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
     use crate::action::{Action, Deferred, Undone};
 
     #[test]
@@ -108,9 +108,9 @@ mod tests {
                 members.push(member(4, "etcd-4", learner));
                 members
             };
-            assert!(matches!(promote.probe(site, None, &seen(with(true))), Err(Undone::NotYet(_))));
-            assert!(promote.probe(site, None, &seen(with(false))).is_ok());
-            assert!(matches!(promote.probe(site, None, &seen(three())), Err(Undone::Conflict(_))));
+            assert!(matches!(promote.probed(site, None, &seen(with(true))), Err(Undone::NotYet(_))));
+            assert!(promote.probed(site, None, &seen(with(false))).is_ok());
+            assert!(matches!(promote.probed(site, None, &seen(three())), Err(Undone::Conflict(_))));
             let mut model = observed(with(true)).model();
             promote.effect(site, &mut model).unwrap();
             assert_eq!(model.voter_count(), 4);

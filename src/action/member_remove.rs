@@ -10,7 +10,7 @@ use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
-use crate::op::{Call, CallError, EtcdOp, Observation};
+use crate::op::{Call, CallError, EtcdOp, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -69,7 +69,7 @@ impl Action for MemberRemove {
         ))
     }
 
-    fn probe(&self, _site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, _site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let id = self.id(before, observed)?;
         let members = observation::members(observed).count();
@@ -79,13 +79,13 @@ impl Action for MemberRemove {
         }
     }
 
-    fn before(&self, _site: &Site<'_>, seen: &[Observation]) -> Value {
-        let id = observation::cluster(seen).ok().and_then(|observed| self.id(None, observed).ok()?);
+    fn before(&self, _site: &Site<'_>, seen: &Observations) -> Value {
+        let id = seen.cluster().ok().and_then(|observed| self.id(None, observed).ok()?);
         json!({ "id": id })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let id = self.id(None, observation::cluster(seen).ok()?).ok()??;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let id = self.id(None, seen.cluster().ok()?).ok()??;
         membership::through_leader(site, seen, EtcdOp::MemberRemove { id })
     }
 
@@ -112,7 +112,7 @@ mod tests {
     use serde_json::json;
 
     use super::MemberRemove;
-    use crate::action::membership::tests::{member, observed, seen, site_of, three};
+    use crate::action::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
     use crate::action::{Action, Undone};
 
     fn remove(word: &str) -> MemberRemove {
@@ -122,15 +122,15 @@ mod tests {
     #[test]
     fn gone_is_done_and_a_successor_on_the_same_host_is_not_the_one() {
         site_of(|site| {
-            assert!(matches!(remove("etcd-3").probe(site, None, &seen(three())), Err(Undone::NotYet(_))));
+            assert!(matches!(remove("etcd-3").probed(site, None, &seen(three())), Err(Undone::NotYet(_))));
             let two = three()[..2].to_vec();
-            assert!(remove("3").probe(site, None, &seen(two.clone())).is_ok());
+            assert!(remove("3").probed(site, None, &seen(two.clone())).is_ok());
             let mut successor = member(9, "etcd-3", false);
             successor.host = Some("etcd-3".to_owned());
             let mut replaced = two;
             replaced.push(successor);
             let before = json!({ "id": "3" });
-            assert!(remove("etcd-3").probe(site, Some(&before), &seen(replaced)).is_ok());
+            assert!(remove("etcd-3").probed(site, Some(&before), &seen(replaced)).is_ok());
         });
     }
 

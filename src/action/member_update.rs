@@ -7,7 +7,7 @@ use super::{Action, Kind, Probe, Site, Undone, conflict, membership, not_yet, ob
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
-use crate::op::{Call, CallError, EtcdOp, Observation};
+use crate::op::{Call, CallError, EtcdOp, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -63,7 +63,7 @@ impl Action for MemberUpdate {
         Ok(())
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let found = observation::member_to_change(observed, &self.member)?;
         let Some(member) = found else {
@@ -81,8 +81,8 @@ impl Action for MemberUpdate {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let observed = observation::cluster(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let observed = seen.cluster().ok()?;
         let id = observation::member_to_change(observed, &self.member).ok()??.id;
         let op = EtcdOp::MemberUpdate { id, peer_urls: self.urls() };
         membership::through_leader(site, seen, op)
@@ -106,7 +106,7 @@ impl Action for MemberUpdate {
 #[cfg(test)]
 mod tests {
     use super::MemberUpdate;
-    use crate::action::membership::tests::{member, observed, seen, site_of, three};
+    use crate::action::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
     use crate::action::{Action, Undone};
 
     fn update(word: &str) -> MemberUpdate {
@@ -118,11 +118,11 @@ mod tests {
         site_of(|site| {
             let mut members = three();
             members.push(member(4, "etcd-4", true));
-            assert!(matches!(update("4").probe(site, None, &seen(members.clone())), Err(Undone::Conflict(_))));
+            assert!(matches!(update("4").probed(site, None, &seen(members.clone())), Err(Undone::Conflict(_))));
             assert!(update("4").effect(site, &mut observed(members.clone()).model()).is_err());
-            assert!(matches!(update("3").probe(site, None, &seen(members.clone())), Err(Undone::NotYet(_))));
+            assert!(matches!(update("3").probed(site, None, &seen(members.clone())), Err(Undone::NotYet(_))));
             members[2].member.as_mut().unwrap().peer_urls = vec!["http://new:2380/".to_owned()];
-            assert!(update("3").probe(site, None, &seen(members)).is_ok());
+            assert!(update("3").probed(site, None, &seen(members)).is_ok());
         });
     }
 
@@ -132,7 +132,7 @@ mod tests {
         site_of(|site| {
             let why = fatal.effect(site, &mut observed(three()).model()).unwrap_err();
             assert!(why.contains("etcd cannot read the peer URL `https://new:2380/etcd`"), "{why}");
-            assert!(matches!(fatal.probe(site, None, &seen(three())), Err(Undone::Conflict(_))));
+            assert!(matches!(fatal.probed(site, None, &seen(three())), Err(Undone::Conflict(_))));
         });
     }
 }

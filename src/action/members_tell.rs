@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Action, Kind, Probe, Risk, SAYS, Site, membership, observation};
 use crate::cluster::host::Discovery;
 use crate::cluster::member::Member;
-use crate::op::Observation;
+use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -116,7 +116,7 @@ impl Action for MembersTell {
         "show what to update in clients, load balancers, firewalls and discovery records".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let members: Vec<&Member> = observation::members(observed).collect();
         let clients = sorted(members.iter().flat_map(|member| member.client_urls.clone()));

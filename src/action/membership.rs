@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::{Site, observation};
+use super::Site;
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::inventory::address::address;
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
-use crate::op::{Call, CallError, EtcdOp, Observation, To};
+use crate::op::{Call, CallError, EtcdOp, Observations, To};
 
 /// Longer than etcd's own timeout for a proposal, which is 5 s plus two elections of 1 s. Until then, a change whose answer was lost may
 /// still take effect.
@@ -19,8 +19,8 @@ pub(super) const PROPOSAL_TIMEOUT: Span = Span::seconds(8);
 const NO_LIST: &str = "no member gives the member list; if none will again: etcdops recover";
 
 /// The cluster, if a member has reported the member list.
-pub fn list(seen: &[Observation]) -> Result<&Observed, String> {
-    let observed = observation::cluster(seen)?;
+pub fn list(seen: &Observations) -> Result<&Observed, String> {
+    let observed = seen.cluster()?;
     observed.member_list_known.then_some(observed).ok_or_else(|| NO_LIST.to_owned())
 }
 
@@ -29,8 +29,8 @@ pub(super) fn is_healthy_voter(seen: &MemberSeen) -> bool {
 }
 
 /// A call to the leader, or to any healthy voter if no leader is known.
-pub(super) fn through_leader(site: &Site<'_>, seen: &[Observation], op: EtcdOp) -> Option<Call> {
-    let observed = observation::cluster(seen).ok()?;
+pub(super) fn through_leader(site: &Site<'_>, seen: &Observations, op: EtcdOp) -> Option<Call> {
+    let observed = seen.cluster().ok()?;
     let leader = observed.leader.and_then(|leader| observed.by_id(leader));
     let healthy = |seen: &&MemberSeen| is_healthy_voter(seen);
     let through = leader.filter(healthy).or_else(|| observed.members.iter().find(healthy))?;
@@ -149,15 +149,17 @@ pub(super) fn ends_after_start(error: &CallError) -> Option<Span> {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use serde_json::Value;
+
     use super::{check_readable, same_urls};
-    use crate::action::Site;
+    use crate::action::{Action, Probe, Site};
     use crate::base::duration::Span;
     use crate::base::id::RunId;
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::member::{Id, Member};
     use crate::cluster::observed::{MemberSeen, Observed, OwnList, Role, Standing};
     use crate::cluster::version::Version;
-    use crate::op::Observation;
+    use crate::op::{Call, Look, Observation, Observations};
 
     fn host(number: u64) -> Host {
         Host { peer_url: Some(format!("http://etcd-{number}:2380")), ..Host::named(&format!("etcd-{number}")) }
@@ -178,6 +180,28 @@ pub(crate) mod tests {
             last_attempt: 0,
         });
     }
+
+    /// Observations that give these answers to these looks, one by one.
+    pub(crate) fn answering(looks: Vec<Look>, answers: &[Observation]) -> Observations {
+        looks.into_iter().zip(answers.iter().cloned()).collect()
+    }
+
+    /// An action with a list of answers, in the order in which its probe asks.
+    pub(crate) trait WithAnswers: Action {
+        fn asks(&self, site: &Site<'_>) -> Vec<Look> {
+            Observations::wanted(|seen| self.probe(site, None, seen))
+        }
+
+        fn probed(&self, site: &Site<'_>, before: Option<&Value>, answers: &[Observation]) -> Probe {
+            self.probe(site, before, &answering(self.asks(site), answers))
+        }
+
+        fn called(&self, site: &Site<'_>, answers: &[Observation]) -> Option<Call> {
+            self.call(site, &answering(self.asks(site), answers))
+        }
+    }
+
+    impl<A: Action> WithAnswers for A {}
 
     pub(crate) fn site_on(host: &str, test: impl FnOnce(&Site<'_>)) {
         let host = Host::named(host);

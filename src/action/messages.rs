@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, Named, Probe, Risk, Site};
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 
 /// Ends at once; the step's `expect` is what is waited for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -106,11 +106,7 @@ macro_rules! only_words {
                 words(self)
             }
 
-            fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-                Vec::new()
-            }
-
-            fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, _seen: &[Observation]) -> Probe {
+            fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
                 Ok(json!({}))
             }
         }

@@ -74,7 +74,7 @@ use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
-use crate::op::{self, Call, CallError, Look, Observation, Reply, Tag, To};
+use crate::op::{Call, CallError, Observations, Reply, To};
 use crate::service::ServiceSeen;
 
 pub use deferred::Deferred;
@@ -106,7 +106,7 @@ pub struct Site<'a> {
     pub timeout: Span,
     /// The number of calls started for this step and host since its hold was last released.
     pub attempts: u32,
-    /// The number of the last call within the whole run, which `last_call` needs to find it.
+    /// The number of the last call within the whole run, by which it is found on its host.
     pub last_attempt: u32,
 }
 
@@ -119,13 +119,6 @@ impl Site<'_> {
     /// A file of this name in the run's own folder on the host.
     pub fn own_file(&self, name: &str) -> Option<String> {
         Some(format!("{}/{}/files/{name}", self.host?.state_root(), self.run))
-    }
-
-    /// The look at the result of the last call on this host. `None`: no call was started.
-    pub fn last_call(&self) -> Option<Look> {
-        let host = self.host?;
-        let tag = (self.attempts > 0).then(|| Tag::of(self.run, self.step, Some(&host.name), self.last_attempt))?;
-        Some(Look::on_host(&host.name, op::Detached { tag }))
     }
 
     /// A call with the step's timeout.
@@ -224,24 +217,20 @@ pub trait Action: Send + Sync {
     fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
         Ok(())
     }
-    /// The looks that the probe needs: by default, one at the members.
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        vec![Look::Cluster]
-    }
-    /// Whether the goal is already reached. `before` is the value of `before()` from the first start of this call, if there was one.
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe;
+    /// Whether the goal is already reached. It asks `seen` for all that it needs, and so do `before` and `call`. `before` is the value of `before()` from the first start of this call, if there was one.
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe;
     /// Data to record before the first call, which the probe needs later to recognize its effect (such as an InvocationID).
-    fn before(&self, _site: &Site<'_>, _seen: &[Observation]) -> Value {
+    fn before(&self, _site: &Site<'_>, _seen: &Observations) -> Value {
         Value::Null
     }
     /// The next call, from the latest observations. `None`: only look again, as all actions do that change nothing. After a call the probe
     /// runs again: another call may follow (stop, then fence), but the same one is not repeated.
-    fn call(&self, _site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, _site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         None
     }
     /// The calls for a person to make, without any observations: for `--manual`.
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        self.call(site, &[]).into_iter().collect()
+        self.call(site, &Observations::default()).into_iter().collect()
     }
     /// The action that reverts this one at the end of a hold.
     fn release(&self) -> Option<(ReleaseWhen, Named)> {
@@ -276,12 +265,12 @@ pub trait Action: Send + Sync {
     fn is_temporary(&self, _error: &CallError) -> bool {
         false
     }
-    /// What a failed call has left behind, and the command that removes it. `seen`: the looks of the probe after the call.
-    fn left_behind(&self, _site: &Site<'_>, _error: &CallError, _seen: &[Observation]) -> Option<String> {
+    /// What a failed call has left behind, and the command that removes it. `seen`: what the probe has asked for after the call.
+    fn left_behind(&self, _site: &Site<'_>, _error: &CallError, _seen: &Observations) -> Option<String> {
         None
     }
     /// The command that helps if the probe cannot see the state. `None`: the general one.
-    fn instead(&self, _seen: &[Observation]) -> Option<String> {
+    fn instead(&self, _seen: &Observations) -> Option<String> {
         None
     }
     /// How long after the last start of a member this temporary error ends, if it depends on that.

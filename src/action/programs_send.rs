@@ -9,8 +9,8 @@ use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::Wanted;
-use crate::op::host::{Command, HostOp, RunOutput, StatSeen};
-use crate::op::{self, Call, Look, Observation};
+use crate::op::host::{Command, HostOp};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -49,9 +49,11 @@ struct Program {
 }
 
 impl SendPrograms {
-    fn programs(&self, seen: &[Observation]) -> Result<Vec<Program>, String> {
-        let listed = seen.get(PROGRAMS.len() + 1).ok_or("this machine was not asked")?;
-        let mut lines = listed.read::<RunOutput>()?.stdout.lines();
+    fn programs(&self, site: &Site<'_>, seen: &Observations) -> Result<Vec<Program>, String> {
+        let Install::Binaries(folder) = install(self.from.as_ref(), site)? else {
+            return Err("no folder with programs is named".to_owned());
+        };
+        let mut lines = seen.bastion(digest_command(folder, &self.version), true)?.stdout.lines();
         let folder = lines.next().unwrap_or_default();
         let found: Vec<Program> = lines
             .filter_map(|line| {
@@ -68,11 +70,9 @@ impl SendPrograms {
     }
 
     /// The first program that is not on the host yet.
-    fn next_missing(&self, seen: &[Observation]) -> Result<Option<Program>, String> {
-        let programs = self.programs(seen)?;
-        for program in programs {
-            let nth = PROGRAMS.iter().position(|known| *known == program.name).unwrap_or(0);
-            let there: &StatSeen = observation::stat(seen, nth)?;
+    fn next_missing(&self, site: &Site<'_>, seen: &Observations) -> Result<Option<Program>, String> {
+        for program in self.programs(site, seen)? {
+            let there = seen.stat(site.host_name(), &place(site, program.name, &self.version))?;
             if there.sha256.as_ref() != Some(&program.sha256) {
                 return Ok(Some(program));
             }
@@ -98,27 +98,16 @@ impl Action for SendPrograms {
         format!("send the programs of etcd {}, and try them; nothing uses them yet", self.version)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let host = site.host_name();
-        let mut looks: Vec<Look> =
-            PROGRAMS.iter().map(|program| Look::stat(host, &place(site, program, &self.version))).collect();
-        let argv = vec![place(site, PROGRAMS[0], &self.version), "--version".to_owned()];
-        looks.push(Look::on_host(host, op::RunLook { command: Command::Argv(argv), become_root: true }));
-        if let Ok(Install::Binaries(folder)) = install(self.from.as_ref(), site) {
-            let command = digest_command(folder, &self.version);
-            looks.push(Look::Bastion { command, patient: true });
-        }
-        looks
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        if let Some(Observation::Blind(error)) = seen.first() {
-            return unknown(error.to_string());
-        }
-        if let Some(program) = self.next_missing(seen).map_err(Undone::Conflict)? {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let [server, ..] = PROGRAMS.map(|program| seen.stat(site.host_name(), &place(site, program, &self.version)));
+        let command = Command::Argv(vec![place(site, PROGRAMS[0], &self.version), "--version".to_owned()]);
+        let (said, missing) =
+            (seen.ask(site.host_name(), op::RunLook { command, become_root: true }), self.next_missing(site, seen));
+        server?;
+        if let Some(program) = missing.map_err(Undone::Conflict)? {
             return not_yet(format!("{} is not there", program.name));
         }
-        let Some(Ok(said)) = seen.get(PROGRAMS.len()).map(Observation::read::<RunOutput>) else {
+        let Ok(said) = said else {
             return unknown("the program was not tried");
         };
         let version = said.stdout.lines().find_map(|line| line.strip_prefix("etcd Version:"));
@@ -136,8 +125,8 @@ impl Action for SendPrograms {
         ))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let program = self.next_missing(seen).ok()??;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let program = self.next_missing(site, seen).ok()??;
         Some(Call { timeout: TIMEOUT, ..observation::on_host(site, self.put(site, program)) })
     }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Action, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::op::host::upgrade::OFTEN;
-use crate::op::{self, Call, EtcdOp, Look, Observation, To};
+use crate::op::{self, Call, EtcdOp, Observations, To};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -23,12 +23,8 @@ impl Action for RaftSnapshot {
             .to_owned()
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name()), Look::Cluster]
-    }
-
-    fn probe(&self, _site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let service = observation::unit(seen)?;
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(site, seen)?;
         let wanted = before.and_then(|before| before.get("index")?.as_u64());
         match (wanted, service.raft_snapshot) {
             (Some(wanted), Some(at)) if at >= wanted => Ok(json!({ "index": at })),
@@ -37,14 +33,14 @@ impl Action for RaftSnapshot {
     }
 
     /// The snapshot must cover all entries up to now.
-    fn before(&self, _site: &Site<'_>, seen: &[Observation]) -> Value {
-        let observed = observation::cluster(seen).ok();
+    fn before(&self, _site: &Site<'_>, seen: &Observations) -> Value {
+        let observed = seen.cluster().ok();
         let members = observed.into_iter().flat_map(|observed| &observed.members);
         json!({ "index": members.filter_map(|member| member.raft_index).max() })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let service = observation::service(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
         if !service.overrides.contains_key(OFTEN) {
             let op = op::SetOverride { name: OFTEN.to_owned(), settings: [(COUNT.to_owned(), EACH.to_owned())].into() };
             return Some(observation::on_host(site, op));
@@ -53,7 +49,7 @@ impl Action for RaftSnapshot {
         if running != Some(EACH) {
             return Some(observation::on_host(site, op::Restart));
         }
-        let member = observation::cluster(seen).ok()?.on_host(site.host_name())?;
+        let member = seen.cluster().ok()?.on_host(site.host_name())?;
         Some(site.call(To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::LogEntries { count: ENTRIES } }))
     }
 

@@ -6,11 +6,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_restore::tool;
-use super::{Action, Kind, Probe, Risk, SAYS, Site, backup_copy, conflict, etcd_log_level, observation, unknown};
+use super::{Action, Kind, Probe, Risk, SAYS, Site, backup_copy, conflict, etcd_log_level, unknown};
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
 use crate::config::manifest;
-use crate::op::{Look, Observation};
+use crate::op::host::LogSeen;
+use crate::op::{Answered, Observations};
 use crate::service::ServiceSeen;
 
 pub(super) use member::name;
@@ -70,14 +71,9 @@ impl Action for ServiceInspect {
         "look at the service".to_owned()
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let mut looks = vec![Look::service(site.host_name())];
-        looks.extend(self.log_level.then(|| etcd_log_level::log(site)));
-        looks
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let service = observation::service(seen)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (service, log) = (seen.service(site.host_name()), self.log_level.then(|| etcd_log_level::log(site, seen)));
+        let service = service?;
         if let Some(why) = service.process_unread.as_ref().filter(|_| self.process) {
             return unknown(why.clone());
         }
@@ -90,8 +86,9 @@ impl Action for ServiceInspect {
                 return conflict(outside_the_unit(service, site));
             }
         }
+        let level = level(service, log);
         Ok(json!({
-            "exists": service.exists,
+        "exists": service.exists,
             "active": service.is_active(),
             "enabled": service.enabled != Some(false),
             "version": service.version,
@@ -114,13 +111,13 @@ impl Action for ServiceInspect {
             "lease_ends": service.leases,
             "leases_given_up": service.leases_given_up,
             "max_learners": max_learners(service),
-            "log_level": self.level(service, seen),
+            "log_level": level,
             "debug_until_restart": debug_until_restart(service),
             "can_restore": tool(service, site.host_name()).is_ok(),
             "can_bump": tool(service, site.host_name()).is_ok_and(|(_, version)| version.restore_can_bump()),
             "kind": service.kind.name(),
             "ready_within": service.config.manifest().and_then(|file| manifest::ready_within(file.text.as_deref()?)),
-            SAYS: summary(service, site.host_name(), &self.level(service, seen)),
+            SAYS: summary(service, site.host_name(), &level),
         }))
     }
 }
@@ -166,23 +163,20 @@ fn outside_the_unit(service: &ServiceSeen, site: &Site<'_>) -> String {
     )
 }
 
-impl ServiceInspect {
-    /// The level that etcd runs with.
-    fn level(&self, service: &ServiceSeen, seen: &[Observation]) -> String {
-        let configured = match service.process_unread {
-            Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
-            None => etcd_log_level::configured(service).to_lowercase(),
-        };
-        let set_at_start = service.version.is_none_or(Version::log_level_needs_restart);
-        if !self.log_level || set_at_start || etcd_log_level::impossible(service).is_some() || !service.is_active() {
-            return configured;
-        }
-        match etcd_log_level::current(service, seen) {
-            Ok(etcd_log_level::Level::Known(level)) => level.to_lowercase(),
-            _ if service.process_unread.is_some() => configured,
-            Ok(etcd_log_level::Level::Doubtful(why)) => format!("not known ({why})"),
-            Err(_) => format!("{configured}, if none was set since its start (its log cannot be read)"),
-        }
+/// The level that etcd runs with. `log`: its lines about changes of the level, if they were asked for.
+fn level(service: &ServiceSeen, log: Option<Answered<'_, LogSeen>>) -> String {
+    let configured = match service.process_unread {
+        Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
+        None => etcd_log_level::configured(service).to_lowercase(),
+    };
+    let set_at_start = service.version.is_none_or(Version::log_level_needs_restart);
+    let may_have_changed = !set_at_start && etcd_log_level::impossible(service).is_none() && service.is_active();
+    let Some(log) = log.filter(|_| may_have_changed) else { return configured };
+    match log.map(|log| etcd_log_level::current(service, log)) {
+        Ok(etcd_log_level::Level::Known(level)) => level.to_lowercase(),
+        _ if service.process_unread.is_some() => configured,
+        Ok(etcd_log_level::Level::Doubtful(why)) => format!("not known ({why})"),
+        Err(_) => format!("{configured}, if none was set since its start (its log cannot be read)"),
     }
 }
 

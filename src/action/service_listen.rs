@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, Site, Undone, observation, unknown};
+use super::{Action, Kind, Probe, Risk, Site, Undone, unknown};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::config::called::{FOR_PEERS, hears, reaches};
 use crate::config::next_start::{LISTENERS, excludes};
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 use crate::service::ServiceSeen;
 
 /// etcd's own default.
@@ -97,12 +97,8 @@ impl Action for ServiceListen {
         format!("find out whether etcd listens for {}", self.peer_url)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name())]
-    }
-
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let service = observation::service(seen)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = seen.service(site.host_name())?;
         if let Some(why) = &service.process_unread {
             return unknown(why.clone());
         }

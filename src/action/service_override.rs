@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Action, Named, Probe, ReleaseWhen, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::op::host::HostOp;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -52,12 +52,8 @@ impl Action for ServiceOverride {
         format!("override {} under /run{}", settings.join(" "), lease.unwrap_or_default())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name())]
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let service = observation::service(seen)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = seen.service(site.host_name())?;
         let lease = service.leases.get(&self.name);
         if self.off {
             return match (service.overrides.contains_key(&self.name), lease) {
@@ -80,8 +76,8 @@ impl Action for ServiceOverride {
         Ok(json!({ "lease_ends": lease }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let service = observation::service(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
         let name = self.name.clone();
         let armed = service.lease_is_armed(&self.name);
         let op: HostOp = match (self.off, self.lease) {

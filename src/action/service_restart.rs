@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Action, Probe, Site, conflict, not_yet, observation, service_start};
 use crate::op::host::upgrade::OFTEN;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -16,12 +16,8 @@ impl Action for ServiceRestart {
         "restart etcd".to_owned()
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name())]
-    }
-
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let service = observation::unit(seen)?;
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(site, seen)?;
         if service.fenced {
             return conflict("etcd is fenced here; a restart would leave it stopped");
         }
@@ -38,11 +34,11 @@ impl Action for ServiceRestart {
         not_yet(format!("unit is {} ({})", service.active, service.sub))
     }
 
-    fn before(&self, _site: &Site<'_>, seen: &[Observation]) -> Value {
-        observation::service(seen).map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
+        seen.service(site.host_name()).map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &[Observation]) -> Option<Call> {
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         // An upgrade that was given up may have left this override, and nothing else takes it away.
         Some(observation::on_host(site, op::RestartWithout { name: OFTEN.to_owned() }))
     }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::explain::how_it_ended;
 use super::{Action, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::cluster::model::Model;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -45,12 +45,8 @@ impl Action for ServiceStart {
         Ok(())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name())]
-    }
-
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let service = observation::unit(seen)?;
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(site, seen)?;
         if service.fenced && !self.unfence {
             return conflict(
                 "etcd is fenced here by a run that is unfinished or abandoned: etcdops recover --start lifts the fence if that loses nothing",
@@ -69,12 +65,12 @@ impl Action for ServiceStart {
         not_yet(format!("unit is {}", service.active))
     }
 
-    fn before(&self, _site: &Site<'_>, seen: &[Observation]) -> Value {
-        observation::service(seen).map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
+        seen.service(site.host_name()).map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let service = observation::service(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
         (self.unfence || !service.fenced).then(|| self.start(site, service.fenced))
     }
 

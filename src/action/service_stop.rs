@@ -8,7 +8,7 @@ use super::{Action, Named, Probe, ReleaseWhen, SAYS, Site, not_yet, observation}
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::HostOp;
-use crate::op::{self, Call, Look, Observation};
+use crate::op::{self, Call, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -83,12 +83,8 @@ impl Action for ServiceStop {
         Ok(())
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(site.host_name())]
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
-        let service = observation::unit(seen)?;
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(site, seen)?;
         if !service.proved_stopped() {
             return not_yet(still_running(service));
         }
@@ -108,8 +104,8 @@ impl Action for ServiceStop {
         Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SAYS: killed }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &[Observation]) -> Option<Call> {
-        let service = observation::service(seen).ok()?;
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
         // The fence is in place before the stop: otherwise a tool that ignores the freeze could start etcd in between.
         if service.is_active() && (!self.fence || self.disable) {
             return Some(observation::on_host(site, self.stop()));
@@ -166,8 +162,8 @@ fn still_running(service: &ServiceSeen) -> String {
 #[cfg(test)]
 mod tests {
     use super::{ServiceStop, still_running};
-    use crate::action::membership::tests::site_of;
-    use crate::action::{Action, Site, Undone};
+    use crate::action::membership::tests::{WithAnswers, site_of};
+    use crate::action::{Site, Undone};
     use crate::base::duration::Span;
     use crate::op::host::{HostAnswer, HostOp};
     use crate::op::{self, Observation, To};
@@ -187,13 +183,13 @@ mod tests {
         };
         site_of(|site| {
             let enabled = seen(Some(true));
-            assert!(matches!(stop.probe(site, None, &enabled), Err(Undone::NotYet(_))));
-            let call = stop.call(site, &enabled).map(|call| call.to);
+            assert!(matches!(stop.probed(site, None, &enabled), Err(Undone::NotYet(_))));
+            let call = stop.called(site, &enabled).map(|call| call.to);
             let disables = |to: &To| matches!(to, To::Host { op: HostOp::Stop(op::Stop { disable: true, .. }), .. });
             assert!(call.as_ref().is_some_and(disables), "{call:?}");
             // A unit that cannot be enabled is not asked for more.
             for enabled in [Some(false), None] {
-                assert!(stop.probe(site, None, &seen(enabled)).is_ok());
+                assert!(stop.probed(site, None, &seen(enabled)).is_ok());
             }
         });
     }
@@ -208,8 +204,8 @@ mod tests {
         })))];
         let lasting = ServiceStop::default();
         site_of(|site| {
-            assert!(matches!(lasting.probe(site, None, &seen), Err(Undone::NotYet(_))));
-            assert!(lasting.call(site, &seen).is_some());
+            assert!(matches!(lasting.probed(site, None, &seen), Err(Undone::NotYet(_))));
+            assert!(lasting.called(site, &seen).is_some());
         });
     }
 
@@ -224,12 +220,12 @@ mod tests {
                 ..ServiceSeen::default()
             })))];
             site_of(|site| {
-                assert!(matches!(stop.probe(site, None, &seen), Err(Undone::NotYet(_))));
-                let call = stop.call(site, &seen).map(|call| call.to);
+                assert!(matches!(stop.probed(site, None, &seen), Err(Undone::NotYet(_))));
+                let call = stop.called(site, &seen).map(|call| call.to);
                 let arms = |to: &To| matches!(to, To::Host { op, .. } if *op == stop.stop());
                 assert!(call.as_ref().is_some_and(arms), "{call:?}");
                 let called = Site { attempts: 1, ..*site };
-                assert!(stop.probe(&called, None, &seen).is_ok());
+                assert!(stop.probed(&called, None, &seen).is_ok());
             });
         }
     }

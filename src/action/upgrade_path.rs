@@ -16,7 +16,7 @@ use crate::cluster::upgrade::{Wanted, path_down, path_up};
 use crate::cluster::version::Version;
 use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
-use crate::op::{self, Answer, CopySeen, HttpAnswer, Look, Observation};
+use crate::op::{self, Answered, CopySeen, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -64,18 +64,20 @@ fn versions_of_apt(offered: &str) -> Vec<Version> {
     offered.lines().filter_map(version).collect()
 }
 
+/// The programs of etcd in a folder of this machine.
+fn programs_in(folder: &str, seen: &Observations) -> Result<Vec<room::Program>, String> {
+    Ok(room::programs(&seen.bastion(room::list_command(folder), false)?.stdout))
+}
+
 impl UpgradePath {
-    /// The looks at the versions that can be installed.
-    fn source_looks(&self, site: &Site<'_>) -> Vec<Look> {
+    /// The answers about the versions that can be installed: that of this machine, or those of the hosts.
+    fn offers<'s>(&self, site: &Site<'_>, seen: &'s Observations) -> Vec<Answered<'s, RunOutput>> {
         match install(self.from.as_ref(), site) {
-            Ok(Install::Binaries(folder)) => {
-                vec![Look::Bastion { command: room::list_command(folder), patient: false }]
-            }
+            Ok(Install::Binaries(folder)) => vec![seen.bastion(room::list_command(folder), false)],
             Ok(Install::Package(name)) => {
-                let argv = ["apt-cache", "madison", name].map(str::to_owned).to_vec();
-                let op = op::RunLook { command: Command::Argv(argv), become_root: true };
-                let each = self.hosts.iter().map(|host| Look::on_host(host, op.clone()));
-                each.collect()
+                let command = Command::Argv(["apt-cache", "madison", name].map(str::to_owned).to_vec());
+                let each = seen.ask_each(&self.hosts, &op::RunLook { command, become_root: true });
+                each.into_iter().map(|(_, offer)| offer).collect()
             }
             _ => Vec::new(),
         }
@@ -85,13 +87,13 @@ impl UpgradePath {
     fn available_versions(
         &self,
         site: &Site<'_>,
-        seen: &[Observation],
+        seen: &Observations,
         to: Wanted,
     ) -> Result<Option<Vec<Version>>, String> {
         match install(self.from.as_ref(), site)? {
             Install::Command(_) => Ok(None),
             Install::Binaries(folder) => {
-                let programs = room::programs(&observation::first::<RunOutput>(seen)?.stdout);
+                let programs = programs_in(folder, seen)?;
                 let mut found = room::versions(&programs);
                 if found.is_empty() && room::is_bare(&programs, folder) {
                     if to.patch.is_none() {
@@ -112,8 +114,8 @@ impl UpgradePath {
             }
             Install::Package(name) => {
                 let mut common: Option<Vec<Version>> = None;
-                for (host, observation) in self.hosts.iter().zip(seen) {
-                    let offered = versions_of_apt(&observation.read::<RunOutput>()?.stdout);
+                for (host, offer) in self.hosts.iter().zip(self.offers(site, seen)) {
+                    let offered = versions_of_apt(&offer?.stdout);
                     if offered.is_empty() {
                         return Err(format!(
                             "apt does not offer a package {name} on {host}; to read its sources again, there: apt-get update"
@@ -129,17 +131,21 @@ impl UpgradePath {
         }
     }
 
-    fn path(&self, site: &Site<'_>, seen: &[Observation]) -> Result<Value, String> {
+    fn path(&self, site: &Site<'_>, seen: &Observations) -> Result<Value, String> {
         let to: Wanted = self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
-        let observed = observation::cluster(seen)?;
+        let (units, observed) = (seen.ask_each(&self.hosts, &op::InspectService), seen.cluster());
+        let _asked = self.offers(site, seen);
+        let old = || self.hosts.iter().filter(|_| self.old);
+        let copies: Vec<&CopySeen> = old().filter_map(|host| seen.ask(host, op::ReadCopy).ok()).collect();
+        let has_v2_keys = has_v2_keys(old().filter_map(|host| site.cluster.host(host)?.client_url.as_deref()), seen);
+        let observed = observed?;
         // First, because the host of a member that is down often does not answer either.
         let running = member_versions(observed)?;
-        let units = services(&self.hosts, seen)?;
-        let after_units = seen.get(self.hosts.len() + 1..).unwrap_or_default();
-        let (source, copies) = after_units.split_at(self.source_looks(site).len().min(after_units.len()));
+        let units = units.into_iter().map(|(host, unit)| Ok((host, unit?)));
+        let units = units.collect::<Result<BTreeMap<&str, &ServiceSeen>, String>>()?;
         // If all members run this version already, nothing is installed, and no source of programs is needed.
         let is_there = running.iter().all(|version| to == Wanted::exactly(*version));
-        let available = if is_there { None } else { self.available_versions(site, source, to)? };
+        let available = if is_there { None } else { self.available_versions(site, seen, to)? };
         let (lowest, highest) = (running.iter().min(), running.iter().max());
         let (Some(lowest), Some(highest)) = (lowest.copied(), highest.copied()) else {
             return Err("no member reports its version".to_owned());
@@ -151,8 +157,7 @@ impl UpgradePath {
         };
         let by_host = |seen: &MemberSeen| Some((seen.host.clone()?, seen.version?));
         let running: BTreeMap<String, Version> = observed.members.iter().filter_map(by_host).collect();
-        let has_v2_keys = has_v2_keys(copies);
-        let copies: Vec<&CopySeen> = copies.iter().filter_map(CopySeen::of).collect();
+
         let path = gates::Path {
             from: if self.down { highest } else { lowest },
             steps: &steps,
@@ -164,9 +169,7 @@ impl UpgradePath {
         let versions: Vec<String> = steps.iter().map(Wanted::to_string).collect();
         let last = versions.last().cloned().unwrap_or_else(|| lowest.to_string());
         let sent = match install(self.from.as_ref(), site) {
-            Ok(Install::Binaries(_)) if !is_there => {
-                Some(room::programs(&observation::first::<RunOutput>(source)?.stdout))
-            }
+            Ok(Install::Binaries(folder)) if !is_there => Some(programs_in(folder, seen)?),
             _ => None,
         };
         // It keeps the members from agreeing on a newer version.
@@ -186,17 +189,11 @@ impl UpgradePath {
 
 /// Whether there are keys of the v2 API, according to the members that serve it. `None`: no member does. The data on disk then has to
 /// decide, where deleted keys count too.
-fn has_v2_keys(seen: &[Observation]) -> Option<bool> {
-    let answers = seen.iter().filter_map(HttpAnswer::of);
+fn has_v2_keys<'u>(client_urls: impl Iterator<Item = &'u str>, seen: &Observations) -> Option<bool> {
+    let answers = client_urls.filter_map(|url| seen.http(HttpRequest::get(url, "/v2/keys/")).ok());
     let served = answers.filter(|answer| answer.status == 200);
     let has_keys = served.map(|answer| answer.body.contains("\"nodes\":["));
     has_keys.reduce(|one, other| one || other)
-}
-
-/// The services of these hosts, whose observations come first.
-fn services<'a>(hosts: &'a [String], seen: &'a [Observation]) -> Result<BTreeMap<&'a str, &'a ServiceSeen>, String> {
-    let units = hosts.iter().zip(seen);
-    units.map(|(host, observation)| Ok((host.as_str(), observation.read()?))).collect()
 }
 
 /// The version of each member.
@@ -236,16 +233,7 @@ impl Action for UpgradePath {
         format!("find the way to etcd {}", self.to)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let units = self.hosts.iter().map(|host| Look::service(host));
-        let old = || self.hosts.iter().filter(|_| self.old);
-        let copies = old().map(|host| Look::on_host(host, op::ReadCopy));
-        let urls = old().filter_map(|host| site.cluster.host(host)?.client_url.as_deref());
-        let v2_keys = urls.map(|url| Look::Http(HttpRequest::get(url, "/v2/keys/")));
-        units.chain([Look::Cluster]).chain(self.source_looks(site)).chain(copies).chain(v2_keys).collect()
-    }
-
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &[Observation]) -> Probe {
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         self.path(site, seen).map_err(Undone::Conflict)
     }
 }
@@ -253,9 +241,9 @@ impl Action for UpgradePath {
 #[cfg(test)]
 mod tests {
     use super::{has_v2_keys, member_versions, versions_of_apt};
-    use crate::action::membership::tests::{member, observed};
-    use crate::op::Observation;
+    use crate::action::membership::tests::{answering, member, observed};
     use crate::op::http::HttpAnswer;
+    use crate::op::{Observation, Observations};
 
     #[test]
     fn keys_of_the_v2_api_are_those_that_a_member_serves() {
@@ -266,9 +254,14 @@ mod tests {
         let empty = answer(200, r#"{"action":"get","node":{"dir":true}}"#);
         let one = answer(200, r#"{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","value":"x"}]}}"#);
         let off = answer(404, "404 page not found");
-        assert_eq!(has_v2_keys(std::slice::from_ref(&off)), None);
-        assert_eq!(has_v2_keys(&[off.clone(), empty.clone()]), Some(false));
-        assert_eq!(has_v2_keys(&[empty, one, off]), Some(true));
+        let served = |answers: &[Observation]| {
+            let urls = || ["http://a:2379", "http://b:2379", "http://c:2379"].into_iter().take(answers.len());
+            let looks = Observations::wanted(|seen| has_v2_keys(urls(), seen));
+            has_v2_keys(urls(), &answering(looks, answers))
+        };
+        assert_eq!(served(std::slice::from_ref(&off)), None);
+        assert_eq!(served(&[off.clone(), empty.clone()]), Some(false));
+        assert_eq!(served(&[empty, one, off]), Some(true));
     }
 
     #[test]

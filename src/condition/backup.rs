@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
-use crate::action::{Deferred, Site, observation};
+use crate::action::{Deferred, Site};
 use crate::base::clock::rfc3339;
 use crate::cluster::member::Id;
-use crate::op::{LibraryOp, Look, Observation};
+use crate::op::Observations;
 use crate::snapshot::choice::{ClusterIdentity, doubt};
 use crate::snapshot::{Manifest, Shelf};
 
@@ -56,12 +56,12 @@ impl BackupIs {
     }
 
     /// The command that helps when the backup is damaged.
-    fn instead(&self, site: &Site<'_>, damaged: &Manifest, seen: &[Observation]) -> String {
+    fn instead(&self, site: &Site<'_>, damaged: &Manifest, library: Option<&Shelf>) -> String {
         if !site.cluster.backups.copies.is_empty() {
             return format!("bring a whole copy of it back: etcdops backups fetch {}", damaged.name);
         }
         // The newest comes first.
-        let library = observation::first::<Shelf>(seen).ok().filter(|_| self.restorable);
+        let library = library.filter(|_| self.restorable);
         let mut all = library.into_iter().flat_map(|library| &library.backups).map(|kept| &kept.manifest);
         let earlier = all.find(|manifest| {
             let is_restorable = manifest.is_restorable() || manifest.is_cold();
@@ -93,24 +93,19 @@ impl Condition for BackupIs {
         text
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        if self.verified {
-            // The second look is for the hint.
-            vec![Look::checked_backup(self.is.known_text()), Look::Library(LibraryOp::List)]
-        } else {
-            vec![Look::backup(self.is.known_text())]
-        }
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let Some(kept) = observation::backup(seen)? else {
-            let saw = format!("there is no backup {}", self.is.known_text());
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let name = self.is.known_text();
+        let kept = if self.verified { seen.checked_backup(name) } else { seen.backup(name) };
+        // For the hint.
+        let library = self.verified.then(|| seen.library()).and_then(Result::ok);
+        let Some(kept) = kept? else {
+            let saw = format!("there is no backup {name}");
             return refuse(saw, "etcdops backups list");
         };
         let (manifest, undecryptable) = (&kept.manifest, &kept.undecryptable);
         let name = &manifest.name;
         if let Some(damage) = manifest.damage.as_ref().filter(|_| !self.asks_only_whose()) {
-            return refuse(format!("backup {name} is damaged: {damage}"), self.instead(site, manifest, seen));
+            return refuse(format!("backup {name} is damaged: {damage}"), self.instead(site, manifest, library));
         }
         if let Some(why) = undecryptable.as_ref().filter(|_| self.restorable || self.v2_backup) {
             return refuse(
@@ -142,7 +137,7 @@ impl Condition for BackupIs {
     }
 
     /// A backup of another cluster may be accepted, but never a damaged or unverified one.
-    fn may_accept(&self, _site: &Site<'_>, _seen: &[Observation]) -> bool {
+    fn may_accept(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
         self.asks_only_whose()
     }
 }
@@ -152,7 +147,8 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::Unmet;
-    use crate::op::LibraryAnswer;
+    use crate::condition::tests::WithAnswers;
+    use crate::op::{LibraryAnswer, Observation};
     use crate::snapshot::manifest::tests::sample;
 
     #[test]
@@ -172,17 +168,18 @@ mod tests {
         kept.manifest.damage = Some("page 3".to_owned());
         let seen = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
         site_of(|site| {
-            let acceptable = [&proved, &ours, &both].map(|condition| condition.may_accept(site, &seen));
+            let acceptable =
+                [&proved, &ours, &both].map(|condition| condition.may_accept(site, &Observations::default()));
             assert_eq!(acceptable, [false, true, false]);
             let earlier =
                 Shelf { backups: vec![sample("a", jiff::Timestamp::from_second(-9).unwrap())], broken: Vec::new() };
             let seen_all = [seen[0].clone(), Observation::Library(LibraryAnswer::Shelf(earlier))];
-            let Err(Unmet::No { saw, hint }) = proved.judge(site, &seen_all, None) else {
+            let Err(Unmet::No { saw, hint }) = proved.judged(site, &seen_all) else {
                 panic!("damaged");
             };
             assert_eq!(saw, "backup b is damaged: page 3");
             assert!(format!("{hint:?}").contains("etcdops recover --from-backup a"), "{hint:?}");
-            let Err(Unmet::No { saw, .. }) = ours.judge(site, &seen, None) else {
+            let Err(Unmet::No { saw, .. }) = ours.judged(site, &seen) else {
                 panic!("another cluster's");
             };
             assert!(saw.contains("is of cluster 1a"), "{saw}");
@@ -204,8 +201,8 @@ mod tests {
         kept.manifest.source.cluster_id = None;
         let seen = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
         site_of(|site| {
-            assert!(whose.may_accept(site, &seen));
-            let Err(Unmet::No { saw, .. }) = whose.judge(site, &seen, None) else {
+            assert!(whose.may_accept(site, &Observations::default()));
+            let Err(Unmet::No { saw, .. }) = whose.judged(site, &seen) else {
                 panic!("a stranger's");
             };
             assert!(saw.contains("does not name its cluster"), "{saw}");

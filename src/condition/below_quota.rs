@@ -1,14 +1,15 @@
 //! `below_quota`: every member's database is below its quota. Otherwise etcd raises NOSPACE again at the next write.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse};
-use crate::action::{Site, observation};
+use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::config::quota::{self, DEFAULT};
-use crate::op::{Answer, Look, Observation};
-use crate::service::ServiceSeen;
+use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -25,20 +26,22 @@ pub struct BelowQuota {
 const FEWER_KEYS: &str = "delete keys (etcdops top shows what fills the database) or raise quota-backend-bytes on every host and restart them \
                           one at a time; then: etcdops defrag --compact";
 
-/// The looks for the quotas of all members.
-pub(super) fn looks(site: &Site<'_>) -> Vec<Look> {
-    let units = site.cluster.hosts.iter().map(|host| Look::service(&host.name));
-    std::iter::once(Look::Cluster).chain(units).collect()
-}
+/// The quota that each host of the inventory sets, if its unit can be read.
+pub(super) struct Quotas<'a>(BTreeMap<&'a str, u64>);
 
-/// The quota of a member. Up to 3.5 it does not report it, but its host has the setting. `seen`: the answers to `looks`.
-pub(super) fn quota_of(member: &MemberSeen, site: &Site<'_>, seen: &[Observation]) -> Option<u64> {
-    let set = || {
-        let place = site.cluster.hosts.iter().position(|known| Some(&known.name) == member.host.as_ref())?;
-        let service = ServiceSeen::of(seen.get(place + 1)?).filter(|service| service.exists)?;
-        Some(quota::in_force(service.setting(quota::SETTING)))
-    };
-    member.db_quota.or_else(set)
+impl<'a> Quotas<'a> {
+    pub(super) fn ask(site: &Site<'a>, seen: &Observations) -> Self {
+        let set = site.cluster.hosts.iter().filter_map(|host| {
+            let service = seen.service(&host.name).ok().filter(|service| service.exists)?;
+            Some((host.name.as_str(), quota::in_force(service.setting(quota::SETTING))))
+        });
+        Self(set.collect())
+    }
+
+    /// The quota of a member. Up to 3.5 it does not report it, but its host has the setting.
+    pub(super) fn of(&self, member: &MemberSeen) -> Option<u64> {
+        member.db_quota.or_else(|| self.0.get(member.host.as_deref()?).copied())
+    }
 }
 
 impl Condition for BelowQuota {
@@ -46,15 +49,12 @@ impl Condition for BelowQuota {
         "every database has room below its quota".to_owned()
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        if self.needed { looks(site) } else { Vec::new() }
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if !self.needed {
             return Ok("it does not matter here".to_owned());
         }
-        let observed = observation::cluster(seen)?;
+        let (observed, quotas) = (seen.cluster(), Quotas::ask(site, seen));
+        let observed = observed?;
         let mut alarms = observed.members.iter().flat_map(|member| member.alarms.iter().flatten());
         let is_full = alarms.any(|alarm| alarm == "NOSPACE");
         let mut fullest = (0, 0, DEFAULT, "");
@@ -62,7 +62,7 @@ impl Condition for BelowQuota {
             let Some(taken) = member.db_size else {
                 return Err(Unmet::Unknown(format!("{} does not report the size of its database", member.endpoint)));
             };
-            let known = quota_of(member, site, seen);
+            let known = quotas.of(member);
             let name = member.host.as_ref().unwrap_or(&member.endpoint);
             if known.is_none() && is_full {
                 return Err(Unmet::Unknown(format!(
@@ -98,6 +98,7 @@ impl Condition for BelowQuota {
 mod tests {
     use super::*;
     use crate::action::membership::tests::{seen, site_of, three};
+    use crate::condition::tests::WithAnswers;
 
     #[test]
     fn no_quota_is_assumed_while_the_alarm_is_raised() {
@@ -109,7 +110,7 @@ mod tests {
             }
             let mut verdict = None;
             site_of(|site| {
-                verdict = Some(BelowQuota { needed: true, defragmented: false }.judge(site, &seen(members), None));
+                verdict = Some(BelowQuota { needed: true, defragmented: false }.judged(site, &seen(members)));
             });
             verdict.unwrap()
         };
@@ -126,7 +127,7 @@ mod tests {
             }
             let sights = seen(members);
             let mut said = None;
-            site_of(|site| said = Some(BelowQuota { needed: true, defragmented }.judge(site, &sights, None)));
+            site_of(|site| said = Some(BelowQuota { needed: true, defragmented }.judged(site, &sights)));
             said.unwrap()
         };
         let judged = |size: u64, quota: Option<u64>| judge(size, quota, false);

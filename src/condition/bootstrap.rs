@@ -3,10 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse};
+use crate::action::Site;
 use crate::action::explain::{is_to_join, missing_data_dir};
-use crate::action::{Site, observation};
-use crate::op::{Look, Observation};
-use crate::service::ServiceSeen;
+use crate::op::{self, Observations};
 
 /// The hosts on which etcd must not start without data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -22,21 +21,17 @@ impl Condition for Bootstrap {
         format!("etcd on {} has its data", self.none_on.join(", "))
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        let services = self.none_on.iter().map(|host| Look::service(host));
-        services.chain([Look::Cluster]).collect()
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (mut found, mut misplaced, mut lost) = (Vec::new(), Vec::new(), false);
-        for (host, sight) in self.none_on.iter().zip(seen) {
-            let service = sight.read::<ServiceSeen>()?;
+        let (services, observed) = (seen.ask_each(&self.none_on, &op::InspectService), seen.cluster());
+        for (host, service) in services {
+            let service = service?;
             if service.exists && service.data_dir.is_none() {
                 return Err(Unmet::Unknown(format!(
                     "etcd's data directory on {host} is unknown: name it with `data_dir:` in the inventory"
                 )));
             }
-            let is_new = observation::cluster(seen).is_ok_and(|observed| observed.is_new_on(host));
+            let is_new = observed.is_ok_and(|observed| observed.is_new_on(host));
             if let Some(directory) = missing_data_dir(service, is_new) {
                 lost |= !is_new;
                 let would = if is_to_join(service) { "vote and know nothing" } else { "found an empty cluster" };
@@ -70,8 +65,11 @@ mod tests {
     use crate::action::membership;
     use crate::action::membership::tests::{member, site_of, three};
     use crate::cluster::observed::MemberSeen;
+    use crate::condition::tests::WithAnswers;
     use crate::config::{Setting, SettingFrom};
+    use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::service::ServiceSeen;
 
     fn service(empty: bool, exists: bool, state: &str) -> ServiceSeen {
         let setting = Setting { value: state.to_owned(), from: SettingFrom::Flag };
@@ -107,7 +105,7 @@ mod tests {
             let mut seen = vec![see(service(false, true, "new")), see(second)];
             seen.extend(membership::tests::seen(members));
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judge(site, &seen, None)));
+            site_of(|site| verdict = Some(condition.judged(site, &seen)));
             verdict.unwrap()
         };
         let joining = || service(true, true, "existing");

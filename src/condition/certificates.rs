@@ -8,7 +8,7 @@ use crate::action::Site;
 use crate::base::clock::rfc3339;
 use crate::cluster::host::Host;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
-use crate::op::{self, Look, Observation};
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -42,15 +42,10 @@ impl Condition for Certificates {
         format!("the certificates of etcd on {} are valid there", hosts(&self.of, site).join(", "))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let look = |host: &str| Look::on_host(host, op::Certificates);
-        hosts(&self.of, site).into_iter().map(look).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (mut wrong, mut ends) = (Vec::new(), Vec::new());
-        for (host, sight) in hosts(&self.of, site).into_iter().zip(seen) {
-            let seen = sight.read::<CertificatesSeen>()?;
+        for (host, seen) in seen.ask_each(hosts(&self.of, site), &op::Certificates) {
+            let seen = seen?;
             let is_secure = |host: &Host| {
                 [&host.peer_url, &host.client_url].into_iter().flatten().any(|url| url.starts_with("https:"))
             };
@@ -82,6 +77,8 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
+    use crate::op::Observation;
     use crate::op::host::HostAnswer;
 
     fn judged(now: &str, trouble: Option<&str>) -> Verdict {
@@ -99,7 +96,7 @@ mod tests {
         }));
         let condition = Certificates { of: vec!["etcd-1".to_owned()], needed: false };
         let mut verdict = None;
-        site_of(|site| verdict = Some(condition.judge(site, &[sight], None)));
+        site_of(|site| verdict = Some(condition.judged(site, &[sight])));
         verdict.unwrap()
     }
 

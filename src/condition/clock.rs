@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::duration::Span;
-use crate::op::host::ClockSeen;
-use crate::op::{self, Look, Observation};
+use crate::op::{self, Observations};
 
 /// A larger difference is reported, even if the condition holds.
 const WORTH_SAYING_MS: f64 = 1000.0;
@@ -32,16 +31,12 @@ impl Condition for Clock {
         format!("the clock of {} is right within {}", hosts(&self.of, site).join(", "), self.within)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        hosts(&self.of, site).into_iter().map(|host| Look::on_host(host, op::Clock)).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let allowed = self.within.0.as_secs_f64() * 1000.0;
         let mut said = Vec::new();
         let mut worst = 0.0_f64;
-        for (host, sight) in hosts(&self.of, site).into_iter().zip(seen) {
-            let clock = sight.read::<ClockSeen>()?;
+        for (host, clock) in seen.ask_each(hosts(&self.of, site), &op::Clock) {
+            let clock = clock?;
             let (off, error) = (clock.offset_ms.abs(), clock.round_trip_ms / 2.0);
             worst = worst.max(off);
             let text = format!("{host} is {:.1} s off (± {:.1} s)", clock.offset_ms / 1000.0, error / 1000.0);
@@ -65,7 +60,9 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::Unmet;
-    use crate::op::host::HostAnswer;
+    use crate::condition::tests::WithAnswers;
+    use crate::op::Observation;
+    use crate::op::host::{ClockSeen, HostAnswer};
 
     #[test]
     fn a_clock_is_refused_only_beyond_the_measurement_error() {
@@ -73,7 +70,7 @@ mod tests {
             let clock = Clock { of: vec!["etcd-1".to_owned()], within: minute() };
             let judge = |offset_ms, round_trip_ms| {
                 let seen = Observation::Host(HostAnswer::Clock(ClockSeen { round_trip_ms, offset_ms }));
-                clock.judge(site, &[seen], None)
+                clock.judged(site, &[seen])
             };
             assert!(judge(-5.0, 10.0).is_ok());
             assert!(matches!(judge(5000.0, 10.0), Ok(saw) if saw.contains("5.0 s")));

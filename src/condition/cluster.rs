@@ -6,7 +6,7 @@ use super::{Condition, Verdict, refuse, words_of};
 use crate::action::{Site, observation};
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::op::Observation;
+use crate::op::Observations;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -29,8 +29,8 @@ impl Condition for ClusterIs {
         if parts.is_empty() { "the cluster answers".to_owned() } else { parts.join(", ") }
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let observed = observation::cluster(seen)?;
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let observed = seen.cluster()?;
         let unhealthy: Vec<String> =
             observed.members.iter().filter(|seen| is_unhealthy_voter(seen)).map(observation::name).collect();
         if self.healthy && !unhealthy.is_empty() {

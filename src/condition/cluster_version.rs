@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::host::Host;
+use crate::op::Observations;
 use crate::op::http::HttpRequest;
-use crate::op::{HttpAnswer, Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -30,16 +30,12 @@ impl Condition for ClusterVersion {
         format!("the members have agreed on version {}", self.is)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let urls = self.hosts(site).filter_map(|host| host.client_url.as_deref());
-        urls.map(|url| Look::Http(HttpRequest::get(url, "/version"))).collect()
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let mut said = Vec::new();
-        for sight in seen {
-            let answer = sight.read::<HttpAnswer>()?;
-            let body: Value = serde_json::from_str(&answer.body).unwrap_or_default();
+        let urls = self.hosts(site).filter_map(|host| host.client_url.as_deref());
+        let answers: Vec<_> = urls.map(|url| seen.http(HttpRequest::get(url, "/version"))).collect();
+        for answer in answers {
+            let body: Value = serde_json::from_str(&answer?.body).unwrap_or_default();
             let version = body.get("etcdcluster").and_then(Value::as_str).unwrap_or("not known");
             said.push(version.to_owned());
         }

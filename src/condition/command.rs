@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse_without_hint};
+use crate::action::Site;
 use crate::action::host_run::{SecretValue, command, with_secrets};
-use crate::action::{Site, observation};
-use crate::op::host::RunOutput;
-use crate::op::{self, Look, Observation};
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -56,14 +55,9 @@ impl Condition for CommandSays {
         )
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let command = command(self.script.as_ref(), &self.argv, &self.secrets);
-        let op = op::RunLook { command, become_root: self.as_root };
-        vec![Look::on_host(self.host(site), op)]
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let ran = observation::first::<RunOutput>(seen)?;
+        let ran = seen.ask(self.host(site), op::RunLook { command, become_root: self.as_root })?;
         let wanted = self.contains.as_ref();
         let found = wanted.is_none_or(|text| ran.stdout.contains(text.as_str()));
         let mut texts = [&ran.stdout, &ran.stderr].into_iter();

@@ -8,10 +8,11 @@ use super::service::no_unit;
 use super::{Condition, Verdict, refuse_without_hint};
 use crate::action::etcd_configure::{ClusterState, EtcdConfigure};
 use crate::action::member_add::{listed, named_urls};
-use crate::action::{Deferred, Site, observation};
+use crate::action::{Deferred, Site};
 use crate::cluster::member::Member;
+use crate::cluster::observed::Observed;
 use crate::config::ConfigSeen;
-use crate::op::{Look, Observation};
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -39,14 +40,20 @@ impl Configurable {
     }
 
     /// The settings to be written there.
-    fn configure(&self, site: &Site<'_>, seen: &[Observation], config: &ConfigSeen, host: &str) -> EtcdConfigure {
+    fn configure(
+        &self,
+        site: &Site<'_>,
+        observed: Option<&Observed>,
+        config: &ConfigSeen,
+        host: &str,
+    ) -> EtcdConfigure {
         let only_settings = EtcdConfigure { settings: self.settings.clone(), ..EtcdConfigure::default() };
         if !self.settings.is_empty() && self.begins.is_none() {
             return only_settings;
         }
         let (members, state) = match &self.begins {
             Some(members) => (members.clone(), ClusterState::New),
-            None => (self.members(site, seen, host), ClusterState::Existing),
+            None => (self.members(site, observed, host), ClusterState::Existing),
         };
         let own = config.value("name").filter(|name| self.begins.is_some() && !name.is_empty());
         EtcdConfigure {
@@ -59,13 +66,13 @@ impl Configurable {
     }
 
     /// The members with which the host would join, as far as they are known: `name=url,…`.
-    fn members(&self, site: &Site<'_>, seen: &[Observation], own: &str) -> String {
+    fn members(&self, site: &Site<'_>, observed: Option<&Observed>, own: &str) -> String {
         let known = || site.cluster.host(own)?.peer_url.as_deref();
         let url = self.at.as_deref().or_else(known).map(|url| url.trim_end_matches('/'));
         let others = match &self.beside {
             Some(others) => others.clone(),
             None => {
-                let observed = observation::cluster(seen).map_or(&[][..], |observed| &observed.members);
+                let observed = observed.map_or(&[][..], |observed| &observed.members);
                 let members: Vec<&Member> = observed.iter().filter_map(|seen| seen.member.as_ref()).collect();
                 named_urls(site, &members, own)
             }
@@ -85,20 +92,16 @@ impl Condition for Configurable {
         format!("the settings of etcd on {} can be written", self.hosts(site).join(", "))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let hosts = self.hosts(site).into_iter().map(Look::config);
-        hosts.chain([Look::Cluster]).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let mut holds = Vec::new();
-        for (host, sight) in self.hosts(site).into_iter().zip(seen) {
-            let config = sight.read::<ConfigSeen>()?;
+        let (configs, observed) = (seen.ask_each(self.hosts(site), &op::ReadConfig), seen.cluster().ok());
+        for (host, config) in configs {
+            let config = config?;
             if !config.exists {
                 return no_unit(site, host, config);
             }
             let there = Site { host: site.cluster.host(host), ..*site };
-            match self.configure(site, seen, config, host).outlook(&there, config) {
+            match self.configure(site, observed, config, host).outlook(&there, config) {
                 Err(why) => return refuse_without_hint(format!("{host}: {why}")),
                 Ok(changes) => holds.push(format!("{host}: {changes}")),
             }
@@ -126,6 +129,6 @@ mod tests {
             urls_of_inventory: false,
             settings: BTreeMap::new(),
         };
-        site_of(|site| assert_eq!(condition.members(site, &[], "etcd-4"), "etcd-4=https://10.0.0.4:2380"));
+        site_of(|site| assert_eq!(condition.members(site, None, "etcd-4"), "etcd-4=https://10.0.0.4:2380"));
     }
 }

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse_without_hint};
-use crate::action::{Site, observation};
-use crate::op::{Look, Observation, StoreSeen, StoresSeen};
+use crate::action::Site;
+use crate::op::{Observations, StoreSeen};
 
 /// The keys and values that members hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -34,9 +34,9 @@ impl Content {
     }
 
     /// The store of the host's member, if it has reached the revision.
-    fn held(&self, host: &str, seen: &[Observation]) -> Result<StoreSeen, Unmet> {
+    fn held(&self, host: &str, seen: &Observations) -> Result<StoreSeen, Unmet> {
         let unknown = |why: &str| Unmet::Unknown(format!("{host}: {why}"));
-        let store = match observation::first::<StoresSeen>(seen)?.iter().find(|(place, _)| place == host) {
+        let store = match seen.stores(self.at())?.iter().find(|(place, _)| place == host) {
             Some((_, Ok(store))) => *store,
             Some((_, Err(why))) => return Err(unknown(why)),
             None => return Err(unknown("no member answered for it")),
@@ -70,12 +70,7 @@ impl Condition for Content {
         text
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        // Each member reads its whole database for its hash.
-        if self.equal_on.is_empty() { Vec::new() } else { vec![Look::Hashes { revision: self.at() }] }
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let mut agree: Option<(StoreSeen, &str)> = None;
         let mut short = Vec::new();
         for host in &self.equal_on {
@@ -118,7 +113,8 @@ impl Condition for Content {
 mod tests {
     use super::Content;
     use crate::action::membership::tests::site_of;
-    use crate::condition::{Condition, Unmet, Verdict};
+    use crate::condition::tests::WithAnswers;
+    use crate::condition::{Unmet, Verdict};
     use crate::op::{Observation, StoreSeen};
 
     fn judged(content: &Content, stores: &[(u32, u64, u64)]) -> Verdict {
@@ -130,7 +126,7 @@ mod tests {
         });
         let sight = Observation::Hashes(seen.collect());
         let mut verdict = None;
-        site_of(|site| verdict = Some(content.judge(site, std::slice::from_ref(&sight), None)));
+        site_of(|site| verdict = Some(content.judged(site, std::slice::from_ref(&sight))));
         verdict.unwrap()
     }
 

@@ -3,11 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse};
-use crate::action::{Site, observation};
+use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
-use crate::op::{Look, Observation};
-use crate::service::ServiceSeen;
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -36,23 +35,15 @@ impl Condition for DefragRoom {
         format!("{} {have} room for a second copy of the database", self.on.join(", "))
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        if self.on.is_empty() {
-            return Vec::new();
-        }
-        let units = self.on.iter().map(|host| Look::service(host));
-        std::iter::once(Look::Cluster).chain(units).collect()
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if self.on.is_empty() {
             return Ok("no host is asked".to_owned());
         }
-        let observed = observation::cluster(seen)?;
-        let mut sights = seen.get(1..).unwrap_or_default().iter();
+        let (observed, services) = (seen.cluster(), seen.ask_each(&self.on, &op::InspectService));
+        let observed = observed?;
         let (mut short, mut known) = (Vec::new(), Vec::new());
-        for host in &self.on {
-            let service = observation::next::<ServiceSeen>(&mut sights)?;
+        for (host, service) in services {
+            let service = service?;
             let Some(disk) = &service.data_disk else {
                 known.push(format!("{host} does not report its free space"));
                 continue;
@@ -82,9 +73,10 @@ impl Condition for DefragRoom {
 mod tests {
     use super::*;
     use crate::action::membership::tests::{seen, site_of, three};
+    use crate::condition::tests::WithAnswers;
     use crate::op::host::HostAnswer;
-    use crate::op::{CallError, Fault};
-    use crate::service::DiskSeen;
+    use crate::op::{CallError, Fault, Observation};
+    use crate::service::{DiskSeen, ServiceSeen};
 
     fn unit(free: Option<u64>) -> Observation {
         let data_disk = free.map(|free| DiskSeen { free, total: 1 << 40, device: None });
@@ -101,8 +93,8 @@ mod tests {
         let room = DefragRoom { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
         let mut verdict = None;
         site_of(|site| {
-            assert_eq!(room.looks(site).len(), sights.len());
-            verdict = Some(room.judge(site, &sights, None));
+            assert_eq!(room.asks(site).len(), sights.len());
+            verdict = Some(room.judged(site, &sights));
         });
         verdict.unwrap()
     }

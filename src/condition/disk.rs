@@ -1,16 +1,15 @@
 //! `disk`: free space on hosts.
 
 use std::collections::BTreeMap;
-use std::slice::Iter;
 
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, hosts, old_data, refuse};
-use crate::action::{Site, observation};
+use crate::action::Site;
 use crate::base::size;
 use crate::cluster::host::Host;
 use crate::op::host::OldDataSeen;
-use crate::op::{self, LibraryOp, Look, Observation};
+use crate::op::{self, Answered, CallError, LibraryOp, Look, Observations};
 use crate::service::DiskSeen;
 
 const DEFAULT_PATH: &str = "/var/lib/etcd";
@@ -80,6 +79,9 @@ struct Need {
 /// The data that leaves a host, by its name.
 type Leaving<'a> = BTreeMap<&'a str, &'a OldDataSeen>;
 
+/// The paths of one host, each with its disk.
+type Disks<'a> = Vec<(Wanted, Answered<'a, DiskSeen>)>;
+
 impl Disk {
     /// All hosts to check. The host that keeps old data and the helper come last, unless they are among the named ones.
     fn hosts<'a>(&'a self, site: &'a Site<'_>) -> Vec<&'a str> {
@@ -138,11 +140,11 @@ impl Disk {
 
     /// The missing space for backups on this machine.
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn here(&self, site: &Site<'_>, sights: &mut Iter<'_, Observation>) -> Result<Option<String>, String> {
+    fn here(&self, site: &Site<'_>, seen: &Observations) -> Result<Option<String>, String> {
         if self.library <= 0.0 {
             return Ok(None);
         }
-        let free = *observation::next::<u64>(sights)? as f64;
+        let free = *seen.read::<u64>(&Look::Library(LibraryOp::Room))? as f64;
         let folder = site.cluster.library();
         let place = folder.map_or_else(String::new, |folder| format!(" in {}", folder.display()));
         Ok((free < self.library).then(|| {
@@ -151,15 +153,28 @@ impl Disk {
         }))
     }
 
-    /// The old data that leaves each host. Its looks are the first ones.
-    fn leaving<'a>(&'a self, site: &Site<'_>, sights: &mut Iter<'a, Observation>) -> Result<Leaving<'a>, String> {
-        let mut leaving = Leaving::new();
-        for host in &self.leaving {
-            if old_data::look(site, &self.found, host).is_some() {
-                leaving.insert(host, observation::next::<OldDataSeen>(sights)?);
-            }
-        }
-        Ok(leaving)
+    /// The old data that leaves each host.
+    fn leaving<'a>(&'a self, site: &Site<'_>, seen: &'a Observations) -> Result<Leaving<'a>, &'a CallError> {
+        let asked = self.leaving.iter().filter_map(|host| Some((host, old_data::ask(site, seen, &self.found, host)?)));
+        let asked: Vec<_> = asked.collect();
+        asked.into_iter().map(|(host, old)| Ok((host.as_str(), old?))).collect()
+    }
+
+    /// The disk of each path that needs space, by host.
+    fn disks<'a>(
+        &'a self,
+        site: &'a Site<'_>,
+        seen: &'a Observations,
+        leaving: &Leaving<'_>,
+    ) -> Vec<(&'a str, Disks<'a>)> {
+        let of_host = |host| {
+            let with_disk = |wanted: Wanted| {
+                let disk = seen.ask(host, op::Disk { path: wanted.path.clone() });
+                (wanted, disk)
+            };
+            (host, self.paths(site, host, leaving).into_iter().map(with_disk).collect())
+        };
+        self.hosts(site).into_iter().map(of_host).collect()
     }
 }
 
@@ -197,28 +212,17 @@ impl Condition for Disk {
         text
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let leaving = self.leaving.iter();
-        let leaving = leaving.filter_map(|host| old_data::look(site, &self.found, host));
-        let places = self.hosts(site).into_iter();
-        let places = places.flat_map(|host| {
-            let wanted = self.paths(site, host, &Leaving::new()).into_iter();
-            wanted.map(move |wanted| (host, wanted.path))
-        });
-        let disks = places.map(|(host, path)| Look::on_host(host, op::Disk { path }));
-        let library = (self.library > 0.0).then_some(Look::Library(LibraryOp::Room));
-        leaving.chain(disks).chain(library).collect()
-    }
-
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let mut sights = seen.iter();
-        let leaving = self.leaving(site, &mut sights)?;
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let leaving = self.leaving(site, seen);
+        let (disks, here) =
+            (self.disks(site, seen, leaving.as_ref().unwrap_or(&Leaving::new())), self.here(site, seen));
+        leaving?;
         let (mut short, mut least) = (Vec::new(), f64::INFINITY);
-        for host in self.hosts(site) {
+        for (host, disks) in disks {
             let mut needs: BTreeMap<String, Need> = BTreeMap::new();
-            for wanted in self.paths(site, host, &leaving) {
-                let disk = observation::next::<DiskSeen>(&mut sights)?;
+            for (wanted, disk) in disks {
+                let disk = disk?;
                 // Paths on the same file system share its free space.
                 let need = needs.entry(disk.device.clone().unwrap_or_else(|| wanted.path.clone())).or_insert(Need {
                     paths: Vec::new(),
@@ -237,7 +241,7 @@ impl Condition for Disk {
                 }
             }
         }
-        short.extend(self.here(site, &mut sights)?);
+        short.extend(here?);
         if !short.is_empty() {
             return refuse(
                 short.join("; "),

@@ -7,7 +7,7 @@ use crate::action::Site;
 use crate::action::members_tell::{address, record};
 use crate::cluster::host::Discovery;
 use crate::cluster::version::Version;
-use crate::op::{self, Look, Observation};
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -77,23 +77,15 @@ impl Condition for Dns {
         }
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        if self.domain.is_none() {
-            return Vec::new();
-        }
-        let look = |host: &String| Look::on_host(host, op::ServiceRecords { name: self.records() });
-        self.seen_from.iter().map(look).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if self.domain.is_none() {
             return Ok(self.text(site));
         }
         if let Some(saw) = self.unsupported() {
             return refuse(saw.to_owned(), "leave out --srv: the members are then listed in etcd's settings");
         }
-        for (host, sight) in self.seen_from.iter().zip(seen) {
-            let found = sight.read::<Vec<String>>()?;
+        for (host, found) in seen.ask_each(&self.seen_from, &op::ServiceRecords { name: self.records() }) {
+            let found = found?;
             if let Some(why) = differing(&self.records(), found, &self.peer_urls) {
                 return refuse(
                     format!("{host}: {why}"),

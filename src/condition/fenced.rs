@@ -4,8 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::Site;
-use crate::op::{Look, Observation};
-use crate::service::ServiceSeen;
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -42,15 +41,11 @@ impl Condition for Fenced {
         text
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        self.hosts(site).0.into_iter().map(Look::service).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (hosts, homeless) = self.hosts(site);
         let (mut not_fenced, mut blind) = (Vec::new(), Vec::new());
-        for (host, sight) in hosts.iter().zip(seen) {
-            match sight.read::<ServiceSeen>() {
+        for (host, service) in seen.ask_each(hosts, &op::InspectService) {
+            match service {
                 Ok(service) if service.fenced && service.proved_stopped() => {}
                 Ok(service) if service.fenced => {
                     not_fenced.push(format!("{host} is fenced, but not proved stopped ({})", service.active));
@@ -71,6 +66,7 @@ impl Condition for Fenced {
 mod tests {
     use super::Fenced;
     use crate::action::membership::tests::site_of;
+    use crate::condition::tests::WithAnswers;
     use crate::condition::{Condition, Unmet};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
@@ -90,9 +86,9 @@ mod tests {
         let condition =
             Fenced { members: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], dead: vec!["etcd-2".to_owned()] };
         site_of(|site| {
-            assert_eq!(condition.looks(site).len(), 1);
+            assert_eq!(condition.asks(site).len(), 1);
             assert!(condition.text(site).contains("NOT fenced, because declared dead: etcd-2"));
-            let judge = |sight| condition.judge(site, &[sight], None);
+            let judge = |sight| condition.judged(site, &[sight]);
             assert!(judge(service(true, "inactive")).is_ok());
             assert!(matches!(judge(service(true, "active")), Err(Unmet::No { .. })));
             assert!(matches!(judge(service(false, "inactive")), Err(Unmet::No { .. })));

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, refuse_without_hint};
+use super::{Condition, Verdict, refuse_without_hint};
 use crate::action::Site;
 use crate::action::http_request::good;
+use crate::op::Observations;
 use crate::op::http::HttpRequest;
-use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -30,19 +30,16 @@ impl Condition for HttpAnswers {
         format!("{} answers well{with}", self.url)
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        vec![Look::Http(HttpRequest {
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let request = HttpRequest {
             method: "GET".to_owned(),
             url: self.url.clone(),
             body: None,
             cluster_tls: self.cluster_tls,
             change: false,
-        })]
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        match seen.first() {
-            Some(Observation::Http(answer)) => {
+        };
+        match seen.http(request) {
+            Ok(answer) => {
                 let found = self.contains.as_ref().is_none_or(|text| answer.body.contains(text.as_str()));
                 let saw = format!("it answers {}", answer.status);
                 if good(answer, &self.status) && found {
@@ -51,8 +48,7 @@ impl Condition for HttpAnswers {
                 refuse_without_hint(saw)
             }
             // Without an answer the condition does not hold: it is not unknown.
-            Some(Observation::Blind(error)) => refuse_without_hint(error.to_string()),
-            _ => Err(Unmet::Unknown("it was not asked".to_owned())),
+            Err(error) => refuse_without_hint(error.to_string()),
         }
     }
 }

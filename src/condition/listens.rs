@@ -4,11 +4,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
-use crate::action::{Site, observation};
+use crate::action::Site;
 use crate::cluster::host::Route;
-use crate::config::ConfigSeen;
 use crate::config::called::AdvertisedUrl;
-use crate::op::{Look, Observation};
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -44,12 +43,8 @@ impl Condition for Listens {
         format!("etcd on {} listens for {}", self.host(site), urls.join(" and "))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::config(self.host(site))]
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let config = observation::first::<ConfigSeen>(seen)?;
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let config = seen.ask(self.host(site), op::ReadConfig)?;
         let (called, host) = (self.called(site), self.host(site));
         let (saw, lines): (Vec<String>, Vec<String>) = called.iter().filter_map(|one| one.why_not(config)).unzip();
         if !saw.is_empty() {
@@ -75,7 +70,8 @@ mod tests {
     use crate::action::Site;
     use crate::action::membership::tests::site_of;
     use crate::cluster::host::Route;
-    use crate::condition::{Condition, Unmet, Verdict};
+    use crate::condition::tests::WithAnswers;
+    use crate::condition::{Unmet, Verdict};
     use crate::config::{ConfigSeen, Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
@@ -100,7 +96,7 @@ mod tests {
             let mut cluster = site.cluster.clone();
             cluster.route = route;
             let site = Site { cluster: &cluster, ..*site };
-            verdict = Some(condition.judge(&site, &seen, None));
+            verdict = Some(condition.judged(&site, &seen));
         });
         verdict.unwrap()
     }

@@ -9,7 +9,7 @@ use crate::action::Site;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
 use crate::config::Setting;
-use crate::op::{Look, Observation};
+use crate::op::{self, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -64,13 +64,9 @@ impl Condition for WayBack {
         format!("{of} can take debug logging back without us")
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        hosts(&self.of, site).into_iter().map(Look::service).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        for (host, sight) in hosts(&self.of, site).into_iter().zip(seen) {
-            let service = sight.read::<ServiceSeen>()?;
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        for (host, service) in seen.ask_each(hosts(&self.of, site), &op::InspectService) {
+            let service = service?;
             // A stopped etcd is left alone.
             if !service.is_active() {
                 continue;
@@ -103,7 +99,9 @@ impl Condition for WayBack {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
+    use crate::condition::tests::WithAnswers;
     use crate::config::SettingFrom;
+    use crate::op::Observation;
     use crate::op::host::HostAnswer;
 
     #[test]
@@ -120,7 +118,7 @@ mod tests {
             let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let condition = WayBack { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judge(site, &seen, None)));
+            site_of(|site| verdict = Some(condition.judged(site, &seen)));
             verdict.unwrap()
         };
         let Err(Unmet::Unknown(why)) = judged(Version::new(3, 5, 30)) else {
@@ -142,7 +140,7 @@ mod tests {
             let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let condition = WayBack { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judge(site, &seen, None)));
+            site_of(|site| verdict = Some(condition.judged(site, &seen)));
             verdict.unwrap()
         };
         assert!(matches!(judged("active"), Err(Unmet::No { saw, .. }) if saw.contains("/opt/etcd/run.sh")));
@@ -156,7 +154,7 @@ mod tests {
             let service = ServiceSeen { active: active.to_owned(), version, ..ServiceSeen::default() };
             let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let mut verdict = None;
-            site_of(|site| verdict = Some(WayBack { of: vec!["etcd-1".to_owned()] }.judge(site, &seen, None)));
+            site_of(|site| verdict = Some(WayBack { of: vec!["etcd-1".to_owned()] }.judged(site, &seen)));
             verdict.unwrap()
         };
         assert!(matches!(judged("active"), Err(Unmet::No { saw, .. }) if saw.contains("neither curl nor etcdctl")));

@@ -7,7 +7,7 @@ use crate::action::{Deferred, Site, observation};
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::cluster::upgrade::Wanted;
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -70,8 +70,8 @@ impl Condition for MemberIs {
         format!("{who} {}", parts.join(" and "))
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], earlier: Option<&[Observation]>) -> Verdict {
-        let observed = observation::cluster(seen)?;
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict {
+        let observed = seen.cluster()?;
         if !observed.member_list_known {
             return Err(Unmet::Unknown("no member gave the member list".to_owned()));
         }
@@ -85,7 +85,7 @@ impl Condition for MemberIs {
         if self.gone {
             return refuse(format!("{who} is still a member"), "etcdops members");
         }
-        let leader_before = earlier.and_then(|earlier| leader_index(observation::cluster(earlier).ok()?));
+        let leader_before = earlier.and_then(|earlier| leader_index(earlier.cluster().ok()?));
         match self.missing(who, found, leader_before) {
             Some(saw) => refuse(saw, "look at it (etcdops health), then try again"),
             None => Ok(format!("{who} {}", describe(found))),
@@ -96,23 +96,20 @@ impl Condition for MemberIs {
         if self.caught_up { 3 } else { 1 }
     }
 
-    fn watched(&self, site: &Site<'_>) -> Vec<Look> {
-        self.host(site).map(Look::service).into_iter().collect()
-    }
-
-    fn progress(&self, site: &Site<'_>, seen: &[Observation], watched: &[Observation]) -> Option<Progress> {
+    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<Progress> {
         if !self.started && !self.caught_up {
             return None;
         }
-        let observed = observation::cluster(seen).ok();
+        let observed = seen.cluster().ok();
         let found = observed.and_then(|observed| observation::member(observed, self.is.known_text()).ok()?);
         let elsewhere = found.and_then(|found| found.host.as_deref()).is_some_and(|host| self.host(site) != Some(host));
         let entries = found.and_then(|found| found.raft_applied_index.or(found.raft_index));
         let numbers = [entries, found.and_then(|found| found.db_size)];
+        let unit = self.host(site).and_then(|host| watched.service(host).ok());
         let Some(host) = self.host(site).filter(|_| !elsewhere) else {
             return Some(Progress::unwatched(numbers));
         };
-        Some(Progress::of_member(site, host, numbers, observation::service(watched).ok()))
+        Some(Progress::of_member(site, host, numbers, unit))
     }
 }
 

@@ -2,12 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::newest::copy_on;
 use super::{Condition, Verdict, refuse_without_hint};
 use crate::action::Site;
 use crate::action::upgrade_path::gates::why_wrong;
-use crate::op::copy::CopySeen;
-use crate::op::{Look, Observation};
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -22,13 +20,9 @@ impl Condition for MemberStore {
         "the data notes no present member as removed: 3.6 would put it out".to_owned()
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        self.on.iter().map(|host| copy_on(host)).collect()
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        for (host, sight) in self.on.iter().zip(seen) {
-            let copy = sight.read::<CopySeen>()?;
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        for (host, copy) in seen.ask_each(&self.on, &op::ReadCopy) {
+            let copy = copy?;
             if let Some(id) = copy.wrongly_removed.first() {
                 return refuse_without_hint(format!("{host}: {}", why_wrong(*id)));
             }

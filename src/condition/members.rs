@@ -8,7 +8,7 @@ use super::{Condition, Verdict, refuse, words_of};
 use crate::action::{Deferred, Site, membership};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, OwnList};
-use crate::op::Observation;
+use crate::op::Observations;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -143,7 +143,7 @@ impl Condition for Members {
         parts.join(", ")
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let observed = membership::list(seen)?;
         let saw = self.on(&observed.model().members)?;
         match disagreement(observed).filter(|_| self.agree) {
@@ -162,14 +162,15 @@ mod tests {
     use super::Members;
     use crate::action::membership::tests::{member, seen, site_of, three};
     use crate::cluster::observed::{MemberSeen, OwnList};
-    use crate::condition::{Condition, Unmet};
+    use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
 
     fn holds(text: &str, extra: Option<(u64, &str, bool)>) -> bool {
         let condition: Members = serde_json::from_str(text).unwrap();
         let mut members = three();
         members.extend(extra.map(|(number, name, learner)| member(number, name, learner)));
         let mut answer = false;
-        site_of(|site| answer = condition.judge(site, &seen(members), None).is_ok());
+        site_of(|site| answer = condition.judged(site, &seen(members)).is_ok());
         answer
     }
 
@@ -193,7 +194,7 @@ mod tests {
             members[3].host = Some("etcd-4".to_owned());
             let mut told = (String::new(), None);
             site_of(|site| {
-                if let Err(Unmet::No { saw, hint }) = condition.judge(site, &seen(members), None) {
+                if let Err(Unmet::No { saw, hint }) = condition.judged(site, &seen(members)) {
                     told = (saw, hint);
                 }
             });
@@ -214,7 +215,7 @@ mod tests {
         change(&mut members);
         let mut saw = None;
         site_of(|site| {
-            if let Err(Unmet::No { saw: found, .. }) = agree.judge(site, &seen(members), None) {
+            if let Err(Unmet::No { saw: found, .. }) = agree.judged(site, &seen(members)) {
                 saw = Some(found);
             }
         });

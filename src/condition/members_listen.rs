@@ -4,9 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
-use crate::config::ConfigSeen;
 use crate::config::called::AdvertisedUrl;
-use crate::op::{Look, Observation};
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -28,14 +27,11 @@ impl Condition for MembersListen {
         format!("the members listen at their new addresses: {}", members.join(","))
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        self.found.iter().map(|found| Look::config(&found.host)).collect()
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (mut deaf, mut on) = (Vec::new(), Vec::new());
-        for (found, sight) in self.found.iter().zip(seen) {
-            let config = sight.read::<ConfigSeen>()?;
+        let configs: Vec<_> = self.found.iter().map(|found| (found, seen.ask(&found.host, op::ReadConfig))).collect();
+        for (found, config) in configs {
+            let config = config?;
             let mut urls = found.as_member.split(',').filter_map(|part| part.split_once('='));
             if let Some((saw, _)) = urls.find_map(|(_, url)| AdvertisedUrl::by_peers(url).why_not(config)) {
                 on.push(found.host.as_str());

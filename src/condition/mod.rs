@@ -42,7 +42,7 @@ pub mod version;
 
 use crate::action::Site;
 use crate::cluster::model::Model;
-use crate::op::{CallError, Look, Observation};
+use crate::op::{CallError, Observations};
 
 pub use progress::Progress;
 
@@ -94,22 +94,15 @@ fn words_of<'w>(parameters: &[(bool, &'w str)]) -> Vec<&'w str> {
 pub trait Condition: Send + Sync {
     /// For the plan: `etcd-2 is healthy and has caught up`.
     fn text(&self, site: &Site<'_>) -> String;
-    /// The looks that it needs: by default, one at the members.
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        vec![Look::Cluster]
-    }
-    /// `seen`: the answers to `looks`; `earlier`: those of the previous poll during a wait.
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], earlier: Option<&[Observation]>) -> Verdict;
+    /// It asks `seen` for all that it needs. `earlier`: the observations of the previous poll during a wait.
+    fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict;
     /// The number of consecutive polls that must hold during a wait.
     fn polls(&self) -> u32 {
         1
     }
-    /// Additional looks during a wait, by which progress is measured.
-    fn watched(&self, _site: &Site<'_>) -> Vec<Look> {
-        Vec::new()
-    }
-    /// The progress, from the last poll and the last additional looks. `None`: it reports none, and the step's time limit applies.
-    fn progress(&self, _site: &Site<'_>, _seen: &[Observation], _watched: &[Observation]) -> Option<Progress> {
+    /// The progress, from the last poll. What it asks of `watched` is looked at less often. `None`: it reports none, and the step's time limit
+    /// applies.
+    fn progress(&self, _site: &Site<'_>, _seen: &Observations, _watched: &Observations) -> Option<Progress> {
         None
     }
     /// The verdict from the plan's model; `None`: observations are needed.
@@ -117,7 +110,27 @@ pub trait Condition: Send + Sync {
         None
     }
     /// Whether `--accept` may override what was seen, if it may override this kind of condition at all. `seen`: empty before a look.
-    fn may_accept(&self, _site: &Site<'_>, _seen: &[Observation]) -> bool {
+    fn may_accept(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
         true
     }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::{Condition, Observations, Site, Verdict};
+    use crate::action::membership::tests::answering;
+    use crate::op::{Look, Observation};
+
+    /// A condition with a list of answers, in the order in which it asks.
+    pub(crate) trait WithAnswers: Condition {
+        fn asks(&self, site: &Site<'_>) -> Vec<Look> {
+            Observations::wanted(|seen| self.judge(site, seen, None))
+        }
+
+        fn judged(&self, site: &Site<'_>, answers: &[Observation]) -> Verdict {
+            self.judge(site, &answering(self.asks(site), answers), None)
+        }
+    }
+
+    impl<C: Condition> WithAnswers for C {}
 }

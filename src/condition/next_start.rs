@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
-use crate::action::{Named, Site, observation};
+use crate::action::{Named, Site};
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::config::Place;
 use crate::config::next_start::{Around, Outcome, Trouble};
-use crate::op::{Answer, Look, Observation};
+use crate::op::{self, Observations};
 use crate::service::ServiceSeen;
 
 /// The name of the condition, and of the refusal that it gives.
@@ -81,15 +81,10 @@ impl Condition for NextStart {
         format!("etcd on {} continues with its data when it starts", self.on.join(", "))
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        let services = self.on.iter().map(|host| Look::service(host));
-        services.chain([Look::Cluster]).collect()
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let observed = observation::cluster(seen).ok();
-        for (host, sight) in self.on.iter().zip(seen) {
-            let service = sight.read::<ServiceSeen>()?;
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let observed = seen.cluster().ok();
+        for (host, service) in seen.ask_each(&self.on, &op::InspectService) {
+            let service = service?;
             if let Some(trouble) = refused(service, &around(observed, host), self.prepared) {
                 return refuse(
                     format!("{host}: {trouble}"),
@@ -101,8 +96,8 @@ impl Condition for NextStart {
     }
 
     /// A start that removes the other members by accident is never allowed.
-    fn may_accept(&self, _site: &Site<'_>, seen: &[Observation]) -> bool {
-        let services = seen.iter().filter_map(ServiceSeen::of);
+    fn may_accept(&self, _site: &Site<'_>, seen: &Observations) -> bool {
+        let services = self.on.iter().filter_map(|host| seen.service(host).ok());
         let mut troubles = services.flat_map(|service| service.next_start(&Around::default()).troubles);
         !troubles.any(|trouble| trouble.outcome == Outcome::Forces)
     }

@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::newest::{copies, copy_on, without_blank};
+use super::newest::CopiesRead;
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
 use crate::base::quote::quote;
 use crate::cluster::member::Id;
+use crate::op::Observations;
 use crate::op::copy::SetAsideData;
-use crate::op::{Look, Observation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -39,15 +39,12 @@ impl Condition for OldCopies {
         "data directories that were put aside make a quorum".to_owned()
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        self.all().iter().map(|host| copy_on(host)).collect()
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let id = |text: Option<&str>| text.and_then(|text| text.parse::<Id>().ok());
-        let last = copies(self.all(), seen).last_with_keys(id(self.last_cluster.as_deref()));
-        let counted = without_blank(seen, 0);
-        let copies = copies(self.all(), &counted);
+        let read = CopiesRead::ask(seen, self.all());
+        let last = read.copies().last_with_keys(id(self.last_cluster.as_deref()));
+        let counted = read.without_blank(0);
+        let copies = counted.copies();
         let named = id(self.of_cluster.as_deref());
         if let Some(text) = self.of_cluster.as_ref().filter(|_| named.is_none()) {
             return refuse(

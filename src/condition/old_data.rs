@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::disk::Found;
 use super::{Condition, Verdict, refuse};
-use crate::action::{Site, observation};
+use crate::action::Site;
 use crate::base::size::bytes;
 use crate::op::host::{OldDataSeen, StatSeen};
-use crate::op::{self, Look, Observation};
+use crate::op::{self, Answered, Observations};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -26,10 +26,15 @@ pub struct OldData {
     pub folder: Option<String>,
 }
 
-/// The look at the data that would leave a host; `None` if its data directory is unknown.
-pub(super) fn look(site: &Site<'_>, found: &[Found], host: &str) -> Option<Look> {
+/// The data that would leave a host; `None` if its data directory is unknown.
+pub(super) fn ask<'s>(
+    site: &Site<'_>,
+    seen: &'s Observations,
+    found: &[Found],
+    host: &str,
+) -> Option<Answered<'s, OldDataSeen>> {
     let (data_dir, wal_dir) = places(site, found, host);
-    Some(Look::on_host(host, op::OldData { data_dir: data_dir?, wal_dir }))
+    Some(seen.ask(host, op::OldData { data_dir: data_dir?, wal_dir }))
 }
 
 /// The places of a host's data, and of a separate log.
@@ -90,33 +95,26 @@ impl Condition for OldData {
         )
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        // A link that ends with a slash would be taken for the folder that it leads to.
-        let folder = self.folder().unwrap_or("/");
-        let leaving = self.of.iter().filter_map(|host| look(site, &self.found, host));
-        std::iter::once(Look::stat(&self.on, folder)).chain(leaving).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, sights: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let another = "name an existing folder of a host that answers: --old-data-to HOST:PATH";
         if site.dead.contains(&self.on) {
             return refuse(format!("{} is declared dead", self.on), another);
         }
-        let mut rest = sights.iter();
-        let folder = observation::next::<StatSeen>(&mut rest)?;
-        if let Err(why) = self.check_folder(site, folder) {
+        // A link that ends with a slash would be taken for the folder that it leads to.
+        let folder = seen.stat(&self.on, self.folder().unwrap_or("/"));
+        let leaving: Vec<_> = self.of.iter().map(|host| (host, ask(site, seen, &self.found, host))).collect();
+        if let Err(why) = self.check_folder(site, folder?) {
             return refuse(why, another);
         }
         let (mut held, mut refused) = (Vec::new(), Vec::new());
-        for host in &self.of {
-            if look(site, &self.found, host).is_none() {
+        for (host, old) in leaving {
+            let Some(old) = old.transpose()? else {
                 refused.push(format!("{host}: its data directory is unknown"));
                 continue;
-            }
-            let seen = observation::next::<OldDataSeen>(&mut rest)?;
-            match &seen.refused {
+            };
+            match &old.refused {
                 Some(why) => refused.push(format!("{host}: {why}")),
-                None => held.push(format!("{host}: {}", bytes(seen.packed))),
+                None => held.push(format!("{host}: {}", bytes(old.packed))),
             }
         }
         if refused.is_empty() {
@@ -132,6 +130,8 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
+    use crate::op::Observation;
     use crate::op::host::HostAnswer;
 
     fn stat(kind: &str) -> Observation {
@@ -166,8 +166,8 @@ mod tests {
         let at = |folder: &str| OldData { folder: Some(folder.to_owned()), ..condition.clone() };
         let good = [stat("dir"), holds(None), holds(None)];
         site_of(|site| {
-            assert_eq!(condition.looks(site).len(), 3);
-            let Ok(saw) = condition.judge(site, &good, None) else {
+            assert_eq!(condition.asks(site).len(), 3);
+            let Ok(saw) = condition.judged(site, &good) else {
                 panic!("it can be moved");
             };
             assert_eq!(saw, "etcd-1: 10 KiB, etcd-2: 10 KiB");
@@ -184,12 +184,12 @@ mod tests {
                 (site, &at("/srv/../var"), &good, "not an absolute path"),
                 (site, &at("/var/lib/etcd/old"), &good, "etcd's own directory"),
             ] {
-                let Err(Unmet::No { saw, .. }) = condition.judge(site, sights, None) else {
+                let Err(Unmet::No { saw, .. }) = condition.judged(site, sights) else {
                     panic!("{words}: it passed");
                 };
                 assert!(saw.contains(words), "{saw}");
             }
-            assert!(at("/var/lib/etcd-old").judge(site, &good, None).is_ok());
+            assert!(at("/var/lib/etcd-old").judged(site, &good).is_ok());
         });
     }
 }

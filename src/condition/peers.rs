@@ -6,7 +6,7 @@ use super::{Condition, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::inventory::address::parse_url;
 use crate::op::host::{PeerProof, PeerSeen};
-use crate::op::{self, Look, Observation};
+use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -86,6 +86,13 @@ impl Peers {
         Ok(paths)
     }
 
+    /// The test listener on the new host, if any member is to connect to it.
+    fn listener(&self, paths: &[Path<'_>]) -> Option<op::PeerListen> {
+        let towards: Vec<&Path<'_>> = paths.iter().filter(|path| path.to_new).collect();
+        let (path, connections) = (towards.first()?, u32::try_from(towards.len()).ok().filter(|_| !self.dialled));
+        Some(op::PeerListen { address: path.address.clone(), port: path.port, connections, tls: self.tls })
+    }
+
     /// The message about members whose host is unknown: no connection from there can be tested.
     fn unproved(&self) -> Option<String> {
         let urls: Vec<String> = self.strangers.iter().map(|urls| urls.join(", ")).collect();
@@ -136,23 +143,7 @@ impl Condition for Peers {
         format!("{others} and {}{at} reach each other's peer ports{how}", self.and)
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let paths = self.paths(site).unwrap_or_default();
-        let towards: Vec<&Path<'_>> = paths.iter().filter(|path| path.to_new).collect();
-        let listen = towards.first().map(|path| {
-            let connections = u32::try_from(towards.len()).ok().filter(|_| !self.dialled);
-            let address = path.address.clone();
-            Look::on_host(&self.and, op::PeerListen { address, port: path.port, connections, tls: self.tls })
-        });
-        let reach = paths.iter().map(|path| {
-            let op =
-                op::PeerReach { address: path.address.clone(), port: path.port, tls: path.tls, patient: path.to_new };
-            Look::on_host(path.from, op)
-        });
-        listen.into_iter().chain(reach).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let paths = match self.paths(site) {
             Ok(paths) => paths,
             Err(saw) => return refuse(saw, "etcdops config check"),
@@ -160,12 +151,13 @@ impl Condition for Peers {
         if paths.is_empty() {
             return Ok("there are no other members to reach".to_owned());
         }
-        let read = || seen.iter().map(Observation::read::<PeerSeen>);
-        let mut blind: Vec<String> = read().filter_map(Result::err).map(ToString::to_string).collect();
-        let mut peers = read().flatten();
+        // Both sides are asked together: the listener is there only while the others connect.
         let no_listener = PeerSeen::default();
-        let listening = if paths.iter().any(|path| path.to_new) { peers.next() } else { Some(&no_listener) };
-        let (Some(listening), true) = (listening, blind.is_empty()) else {
+        let listening = self.listener(&paths).map_or(Ok(&no_listener), |listener| seen.ask(&self.and, listener));
+        let reached: Vec<_> = paths.iter().map(|path| seen.ask(path.from, path.attempt())).collect();
+        let errors = std::iter::once(&listening).chain(&reached).filter_map(|one| one.err());
+        let mut blind: Vec<String> = errors.map(ToString::to_string).collect();
+        let (Ok(listening), true) = (listening, blind.is_empty()) else {
             blind.dedup();
             return Err(Unmet::Unknown(blind.join("; ")));
         };
@@ -176,7 +168,7 @@ impl Condition for Peers {
                 "put the peer certificate, its key and its CA at the paths that etcd's settings name",
             );
         }
-        let reached: Vec<(&Path<'_>, &PeerSeen)> = paths.iter().zip(peers).collect();
+        let reached: Vec<(&Path<'_>, &PeerSeen)> = paths.iter().zip(reached.into_iter().flatten()).collect();
         let closed: Vec<String> =
             reached.iter().filter_map(|(path, seen)| path.trouble(seen, listening, self.silent)).collect();
         if closed.is_empty() {
@@ -202,6 +194,10 @@ impl Condition for Peers {
 }
 
 impl Path<'_> {
+    fn attempt(&self) -> op::PeerReach {
+        op::PeerReach { address: self.address.clone(), port: self.port, tls: self.tls, patient: self.to_new }
+    }
+
     fn trouble(&self, seen: &PeerSeen, listening: &PeerSeen, silent: bool) -> Option<String> {
         let why = seen.trouble.as_ref()?;
         // If nothing listens there, a refused connection proves that packets arrive.
@@ -218,7 +214,8 @@ mod tests {
     use super::Peers;
     use crate::action::Site;
     use crate::action::membership::tests::site_of;
-    use crate::condition::{Condition, Unmet, Verdict};
+    use crate::condition::tests::WithAnswers;
+    use crate::condition::{Unmet, Verdict};
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, PeerProof, PeerSeen};
 
@@ -248,8 +245,8 @@ mod tests {
                 host.peer_url = Some(format!("https://{}:2380", host.name));
             }
             let site = Site { cluster: &cluster, ..*site };
-            assert_eq!(condition.looks(&site).len(), 3);
-            verdict = Some(condition.judge(&site, seen, None));
+            assert_eq!(condition.asks(&site).len(), 3);
+            verdict = Some(condition.judged(&site, seen));
         });
         verdict.unwrap()
     }

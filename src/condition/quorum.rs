@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
-use crate::action::{Deferred, Site, membership, observation};
+use crate::action::{Deferred, Site, membership};
 use crate::cluster::model::{Model, ModelMember};
-use crate::op::Observation;
+use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -97,8 +97,8 @@ impl Condition for Quorum {
         format!("quorum survives {change}{of}")
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        self.on(site, &observation::cluster(seen)?.model())
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        self.on(site, &seen.cluster()?.model())
     }
 
     fn on_model(&self, site: &Site<'_>, model: &Model) -> Option<Verdict> {

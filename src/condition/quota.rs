@@ -6,7 +6,7 @@ use super::{Condition, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::config::quota::{SETTING, in_force};
-use crate::op::{Look, Observation};
+use crate::op::{self, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -32,14 +32,10 @@ impl Condition for Quota {
         format!("the quota of {of} is above {}", bytes(self.above))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        hosts(&self.of, site).into_iter().map(Look::service).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let mut least = u64::MAX;
-        for (host, sight) in hosts(&self.of, site).into_iter().zip(seen) {
-            let service = sight.read::<ServiceSeen>()?;
+        for (host, service) in seen.ask_each(hosts(&self.of, site), &op::InspectService) {
+            let service = service?;
             let quota = quota(service);
             if quota <= self.above {
                 return refuse(
@@ -62,7 +58,9 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
     use crate::config::{Setting, SettingFrom};
+    use crate::op::Observation;
     use crate::op::host::HostAnswer;
 
     fn service_with(set: Option<&str>) -> ServiceSeen {
@@ -77,7 +75,7 @@ mod tests {
         let sight = Observation::Host(HostAnswer::Service(Box::new(service_with(set))));
         let quota = Quota { of: vec!["etcd-1".to_owned()], above };
         let mut verdict = None;
-        site_of(|site| verdict = Some(quota.judge(site, std::slice::from_ref(&sight), None)));
+        site_of(|site| verdict = Some(quota.judged(site, std::slice::from_ref(&sight))));
         verdict.unwrap()
     }
 

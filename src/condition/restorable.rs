@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use super::newest::UNIT_HINT;
 use super::{Condition, Verdict, hosts, refuse};
+use crate::action::Site;
 use crate::action::etcd_restore::{fitting, tool};
-use crate::action::{Site, observation};
 use crate::cluster::version::Version;
 use crate::op::library::LocalTool;
-use crate::op::{Look, Observation};
+use crate::op::{self, CallError, Observations};
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -125,24 +125,16 @@ impl Condition for Restorable {
         format!("{} can restore a backup and run on it", hosts(&self.on, site).join(", "))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let hosts = hosts(&self.on, site).into_iter().map(Look::service);
-        let here = self.lent.then(|| Look::tool("etcdutl"));
-        hosts.chain(self.helper.as_deref().map(Look::service)).chain(here).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let on = hosts(&self.on, site);
-        let asked = on.len() + usize::from(self.helper.is_some());
-        let services = seen.iter().take(asked).map(Observation::read);
-        let services: Vec<&ServiceSeen> = services.collect::<Result<_, _>>()?;
-        let help = Help {
-            helping: self.helper.as_ref().and_then(|_| services.get(on.len()).copied()),
-            lent: observation::tool(seen).ok().flatten(),
-        };
-        let unnamed = services.iter().take(on.len()).any(|service| !service.exists && service.masked.is_none());
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let services = seen.ask_each(hosts(&self.on, site), &op::InspectService).into_iter();
+        let helping = self.helper.as_deref().map(|helper| seen.service(helper));
+        let lent = self.lent.then(|| seen.tool("etcdutl").ok().flatten()).flatten();
+        let services = services.map(|(host, service)| Ok((host, service?)));
+        let services: Vec<(&str, &ServiceSeen)> = services.collect::<Result<_, &CallError>>()?;
+        let help = Help { helping: helping.transpose()?, lent };
+        let unnamed = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
         let (mut able, mut why_not_restorable) = (Vec::new(), Vec::new());
-        for (host, service) in on.into_iter().zip(services) {
+        for (host, service) in services {
             match self.restored_by(host, service, help) {
                 Ok(by) => able.push(by),
                 Err(why) => why_not_restorable.push(why),
@@ -165,8 +157,9 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::Unmet;
-    use crate::op::LibraryAnswer;
+    use crate::condition::tests::WithAnswers;
     use crate::op::host::HostAnswer;
+    use crate::op::{LibraryAnswer, Observation};
 
     fn sight(tools: &[(&str, &str)], etcd: &str) -> Observation {
         let service = ServiceSeen {
@@ -180,7 +173,7 @@ mod tests {
 
     fn judged(seen: &[Observation], condition: &Restorable) -> Verdict {
         let mut verdict = None;
-        site_of(|site| verdict = Some(condition.judge(site, seen, None)));
+        site_of(|site| verdict = Some(condition.judged(site, seen)));
         verdict.unwrap()
     }
 

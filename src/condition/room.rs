@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::below_quota::{self, quota_of};
+use super::below_quota::Quotas;
 use super::{Condition, Verdict, refuse};
-use crate::action::{Site, observation};
+use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::config::quota::DEFAULT;
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -32,20 +32,17 @@ impl Condition for Room {
         format!("the databases have room for {} more", bytes(self.more))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        if self.more > 0 { below_quota::looks(site) } else { Vec::new() }
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if self.more == 0 {
             return Ok("nothing is written".to_owned());
         }
-        let observed = observation::cluster(seen)?;
-        let known = observed.members.iter().find_map(|member| quota_of(member, site, seen));
+        let (observed, quotas) = (seen.cluster(), Quotas::ask(site, seen));
+        let observed = observed?;
+        let known = observed.members.iter().find_map(|member| quotas.of(member));
         let mut least: Option<u64> = None;
         for member in observed.members.iter().filter(|member| member.member.is_some()) {
             let Some(after) = self.after(member) else { continue };
-            let own = quota_of(member, site, seen).or(known);
+            let own = quotas.of(member).or(known);
             let quota = own.unwrap_or(DEFAULT);
             if after >= quota {
                 let assumed = if own.is_none() { ", etcd's default, for it does not report its own" } else { "" };
@@ -73,8 +70,10 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::{member, seen, site_of};
     use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
     use crate::config::quota::SETTING;
     use crate::config::{Setting, SettingFrom};
+    use crate::op::Observation;
     use crate::op::host::HostAnswer;
     use crate::service::ServiceSeen;
 
@@ -84,7 +83,7 @@ mod tests {
             let mut member = member(1, "etcd-1", false);
             (member.db_size, member.db_size_in_use, member.db_quota) = (Some(1 << 30), Some(in_use), quota);
             let mut verdict = None;
-            site_of(|site| verdict = Some(Room { more }.judge(site, &seen(vec![member.clone()]), None)));
+            site_of(|site| verdict = Some(Room { more }.judged(site, &seen(vec![member.clone()]))));
             verdict.unwrap()
         };
         let half = 1 << 29;
@@ -107,11 +106,11 @@ mod tests {
             let mut sights = seen(vec![member]);
             sights.push(Observation::Host(HostAnswer::Service(Box::new(unit))));
             let mut verdict = None;
-            site_of(|site| verdict = Some(Room { more: 1 << 30 }.judge(site, &sights, None)));
+            site_of(|site| verdict = Some(Room { more: 1 << 30 }.judged(site, &sights)));
             verdict.unwrap()
         };
         assert!(judged(true).is_ok());
         assert!(judged(false).is_err());
-        site_of(|site| assert!(Room { more: 0 }.looks(site).is_empty()));
+        site_of(|site| assert!(Room { more: 0 }.asks(site).is_empty()));
     }
 }

@@ -8,7 +8,7 @@ use crate::action::explain::how_it_ended;
 use crate::action::{Site, observation};
 use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::op::{Answer, Look, Observation};
+use crate::op::Observations;
 use crate::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -24,6 +24,10 @@ const SETTLED: u64 = 3;
 
 /// The inventory's hosts with their units; `None`: it cannot be asked.
 type Units<'a> = Vec<(&'a str, Option<&'a ServiceSeen>)>;
+
+fn units<'a>(site: &Site<'a>, seen: &'a Observations) -> Units<'a> {
+    site.cluster.hosts.iter().map(|host| (host.name.as_str(), seen.service(&host.name).ok())).collect()
+}
 
 fn runs(unit: Option<&ServiceSeen>) -> bool {
     unit.is_some_and(ServiceSeen::is_active)
@@ -58,24 +62,16 @@ impl Condition for Served {
         format!("{by}: healthy, with a quorum that is proved by a read (as far as enough members run)")
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let units = site.cluster.hosts.iter().map(|host| Look::service(&host.name));
-        std::iter::once(Look::Cluster).chain(units).collect()
-    }
-
-    fn progress(&self, site: &Site<'_>, seen: &[Observation], _watched: &[Observation]) -> Option<Progress> {
-        let hosts = site.cluster.hosts.iter().zip(seen.iter().skip(1));
-        let ours = hosts.filter(|(host, _)| self.by.contains(&host.name));
-        let mut units = ours.filter_map(|(host, sight)| Some((host, ServiceSeen::of(sight)?)));
+    fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<Progress> {
+        let ours = units(site, seen).into_iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
+        let mut units = ours.filter_map(|(host, unit)| Some((host, unit?)));
         let (host, unit) = units.find(|(_, unit)| !unit.is_active() || unit.is_restarting())?;
-        Some(Progress::of_member(site, &host.name, [None, None], Some(unit)))
+        Some(Progress::of_member(site, host, [None, None], Some(unit)))
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let observed = observation::cluster(seen)?;
-        let names = site.cluster.hosts.iter().map(|host| host.name.as_str());
-        let units: Units<'_> =
-            names.zip(seen.iter().skip(1)).map(|(name, sight)| (name, ServiceSeen::of(sight))).collect();
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (observed, units) = (seen.cluster(), units(site, seen));
+        let observed = observed?;
         if let Some(saw) = self.not_running(observed, &units) {
             return refuse(saw, "etcdops health");
         }
@@ -128,6 +124,8 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
+    use crate::op::Observation;
     use crate::op::host::HostAnswer;
 
     /// Four hosts with data, of which some run; who answers as healthy; the first two were started.
@@ -151,7 +149,7 @@ mod tests {
         let by = vec!["etcd-1".to_owned(), "etcd-2".to_owned()];
         let mut said = String::new();
         site_of(|site| {
-            said = match (Served { by }).judge(site, &seen, None) {
+            said = match (Served { by }).judged(site, &seen) {
                 Ok(saw) => format!("holds: {saw}"),
                 Err(Unmet::No { saw, .. }) => format!("not: {saw}"),
                 Err(Unmet::Unknown(why)) => format!("unknown: {why}"),

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::progress::Progress;
 use super::{Condition, Unmet, Verdict, refuse, refuse_without_hint};
-use crate::action::{Site, observation};
+use crate::action::Site;
 use crate::cluster::model::Model;
 use crate::config::ConfigSeen;
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 use crate::service::{ServiceSeen, override_conflict};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -73,12 +73,8 @@ impl Condition for ServiceIs {
         format!("{} {}", self.host(site), parts.join(", "))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        vec![Look::service(self.host(site))]
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let service = observation::service(seen)?;
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let service = seen.service(self.host(site))?;
         let host = self.host(site);
         let not = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
         if let Some(why) = service.why_masked().filter(|_| self.exists == Some(true) || self.may_begin) {
@@ -144,8 +140,8 @@ impl Condition for ServiceIs {
     }
 
     /// If the unit has ended and systemd does not start it again, the wait ends early.
-    fn progress(&self, site: &Site<'_>, seen: &[Observation], _watched: &[Observation]) -> Option<Progress> {
-        let unit = observation::service(seen).ok().filter(|_| self.running == Some(true))?;
+    fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<Progress> {
+        let unit = seen.service(self.host(site)).ok().filter(|_| self.running == Some(true))?;
         Some(Progress::of_member(site, self.host(site), [None, None], Some(unit)))
     }
 
@@ -227,14 +223,16 @@ impl ServiceIs {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
+    use crate::condition::tests::WithAnswers;
     use crate::config::{Setting, SettingFrom};
+    use crate::op::Observation;
     use crate::op::host::HostAnswer;
 
     fn judged(condition: &ServiceIs, service: &ServiceSeen) -> Verdict {
         let condition = ServiceIs { on: Some("etcd-1".to_owned()), ..condition.clone() };
         let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
         let mut verdict = None;
-        site_of(|site| verdict = Some(condition.judge(site, &seen, None)));
+        site_of(|site| verdict = Some(condition.judged(site, &seen)));
         verdict.unwrap()
     }
 

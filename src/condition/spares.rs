@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -30,11 +30,7 @@ impl Condition for Spares {
         }
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        Vec::new()
-    }
-
-    fn judge(&self, _site: &Site<'_>, _seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, _site: &Site<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if let Some(learner) = self.silent.first().filter(|_| self.needed > 0) {
             return refuse(
                 format!(
@@ -66,7 +62,8 @@ impl Condition for Spares {
 mod tests {
     use super::Spares;
     use crate::action::membership::tests::site_of;
-    use crate::condition::{Condition, Unmet};
+    use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
 
     #[test]
     fn a_learner_that_does_not_answer_is_refused_only_where_a_voter_is_missing() {
@@ -78,7 +75,7 @@ mod tests {
                 unreachable: Vec::new(),
             };
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judge(site, &[], None)));
+            site_of(|site| verdict = Some(condition.judged(site, &[])));
             verdict.unwrap()
         };
         assert!(judged(0).is_ok());

@@ -3,15 +3,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::newest::{Copies, GONE_HINT, UNIT_HINT, backup_and_copies, copies, without_blank};
+use super::newest::{Copies, CopiesRead, GONE_HINT, UNIT_HINT};
 use super::{Condition, Verdict, refuse};
-use crate::action::{Site, observation};
+use crate::action::Site;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 use crate::cluster::observed::Remembered;
 use crate::op::copy::CopySeen;
-use crate::op::{CallError, Fault, Look, Observation};
+use crate::op::{CallError, Fault, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -148,10 +148,10 @@ const HOMELESS_HINT: &str =
     "add their hosts under `hosts:` of the inventory; then name the permanently lost ones with --dead";
 
 impl Strangers {
-    fn loose(&self, site: &Site<'_>, seen: &[Observation]) -> Result<UnmanagedVoters, String> {
-        let backup = observation::backup(seen)?.map(|kept| kept.manifest.content.members.as_slice());
-        let counted = without_blank(seen.get(1..).unwrap_or_default(), self.revision);
-        let copies = copies(&self.on, &counted);
+    fn loose(&self, site: &Site<'_>, seen: &Observations) -> Result<UnmanagedVoters, String> {
+        let (backup, counted) =
+            (seen.backup(&self.backup), CopiesRead::ask(seen, &self.on).without_blank(self.revision));
+        let (backup, copies) = (backup?.map(|kept| kept.manifest.content.members.as_slice()), counted.copies());
         let before = Remembered {
             cluster_id: self.of_cluster.as_ref().and_then(|id| id.parse().ok()),
             revision: self.revision,
@@ -166,11 +166,7 @@ impl Condition for Strangers {
         "no unmanaged member keeps serving next to the restored cluster".to_owned()
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        backup_and_copies(&self.backup, &self.on)
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let loose = self.loose(site, seen)?;
         if let Some((saw, hint)) = loose.refusal() {
             return refuse(saw, hint);
@@ -182,7 +178,7 @@ impl Condition for Strangers {
     }
 
     /// Another cluster may keep running on purpose, but this cluster must never have a second majority.
-    fn may_accept(&self, site: &Site<'_>, seen: &[Observation]) -> bool {
+    fn may_accept(&self, site: &Site<'_>, seen: &Observations) -> bool {
         seen.is_empty() || self.loose(site, seen).is_ok_and(|loose| loose.elsewhere)
     }
 }

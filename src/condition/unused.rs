@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -56,11 +56,7 @@ impl Condition for Unused {
         format!("{} hold no data of clients", hosts.join(", "))
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        Vec::new()
-    }
-
-    fn judge(&self, _site: &Site<'_>, _seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, _site: &Site<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let used: Vec<String> = self.found.iter().filter_map(Found::used).collect();
         if used.is_empty() {
             return Ok("none".to_owned());

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::newest::{backup_and_copies, copies};
+use super::newest::CopiesRead;
 use super::{Condition, Unmet, Verdict, refuse};
-use crate::action::{Site, observation};
-use crate::op::{Look, Observation};
+use crate::action::Site;
+use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -22,18 +22,15 @@ impl Condition for V2Data {
         format!("no data of the v2 API is lost by backup {}", self.backup)
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        backup_and_copies(&self.backup, &self.on)
-    }
-
-    fn judge(&self, _site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let Some(kept) = observation::backup(seen)? else {
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (kept, read) = (seen.backup(&self.backup), CopiesRead::ask(seen, &self.on));
+        let Some(kept) = kept? else {
             return Err(Unmet::Unknown(format!("there is no backup {}", self.backup)));
         };
         if kept.manifest.is_v2_backup() {
             return Ok("it brings v2 data back".to_owned());
         }
-        let copies = copies(&self.on, seen.get(1..).unwrap_or_default());
+        let copies = read.copies();
         let holding: Vec<&str> = copies.read.iter().filter(|(_, copy)| copy.v2_data).map(|(host, _)| *host).collect();
         if !holding.is_empty() {
             return refuse(
@@ -59,7 +56,8 @@ mod tests {
     use crate::action::membership::tests::site_of;
     use crate::cluster::member::Id;
     use crate::cluster::version::Version;
-    use crate::condition::{Condition, Unmet};
+    use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
     use crate::op::copy::CopySeen;
     use crate::op::host::HostAnswer;
     use crate::op::{LibraryAnswer, Observation};
@@ -77,7 +75,7 @@ mod tests {
         let judged = |kept: &crate::snapshot::StoredBackup, second: bool| {
             let found = Observation::Library(LibraryAnswer::Found(Some(Box::new(kept.clone()))));
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judge(site, &[found.clone(), copy(false), copy(second)], None)));
+            site_of(|site| verdict = Some(condition.judged(site, &[found.clone(), copy(false), copy(second)])));
             verdict.unwrap()
         };
         assert!(judged(&kept, false).is_ok());

@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::service::no_unit;
 use super::{Condition, Unmet, Verdict, refuse, refuse_without_hint};
-use crate::action::{Site, observation};
+use crate::action::Site;
+use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -37,8 +38,7 @@ impl VersionIs {
         Ok(())
     }
 
-    fn joins(version: Version, seen: &[Observation]) -> Verdict {
-        let observed = observation::cluster(seen)?;
+    fn joins(version: Version, observed: &Observed) -> Verdict {
         let model = observed.model();
         let voters: Vec<Version> =
             model.voters().filter(|member| member.up).filter_map(|member| member.version).collect();
@@ -67,16 +67,9 @@ impl Condition for VersionIs {
         format!("{} has an etcd {}", self.host(site), parts.join(", "))
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let mut looks = vec![Look::service(self.host(site))];
-        if self.may_join {
-            looks.push(Look::Cluster);
-        }
-        looks
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let service = observation::service(seen)?;
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (service, observed) = (seen.service(self.host(site)), self.may_join.then(|| seen.cluster()));
+        let service = service?;
         let Some(version) = service.version else {
             let host = self.host(site);
             if let Some(why) = service.why_masked() {
@@ -95,8 +88,8 @@ impl Condition for VersionIs {
         if let Err(saw) = self.bounds(version) {
             return refuse_without_hint(saw);
         }
-        if self.may_join {
-            return Self::joins(version, seen);
+        if let Some(observed) = observed {
+            return Self::joins(version, observed?);
         }
         Ok(format!("etcd {version}"))
     }
@@ -106,7 +99,8 @@ impl Condition for VersionIs {
 mod tests {
     use super::*;
     use crate::action::membership::tests::{seen, site_of, three};
-    use crate::op::HostAnswer;
+    use crate::condition::tests::WithAnswers;
+    use crate::op::{HostAnswer, Observation};
     use crate::service::ServiceSeen;
 
     /// The message about a joining member with this etcd among voters with these.
@@ -121,10 +115,10 @@ mod tests {
             ..ServiceSeen::default()
         };
         let mut sights = seen(members);
-        sights.push(Observation::Host(HostAnswer::Service(Box::new(service))));
+        sights.insert(0, Observation::Host(HostAnswer::Service(Box::new(service))));
         let condition = VersionIs { of: Some("etcd-4".to_owned()), may_join: true, at_least: None, below: None };
         let mut said = None;
-        site_of(|site| said = Some(condition.judge(site, &sights, None)));
+        site_of(|site| said = Some(condition.judged(site, &sights)));
         said.unwrap()
     }
 

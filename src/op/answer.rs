@@ -37,18 +37,6 @@ impl Observation {
             other => T::of(other).ok_or(&WRONG_TYPE),
         }
     }
-
-    /// The first answer of this type. If there is none: the error of the first failed look.
-    pub fn first<T: Answer>(seen: &[Self]) -> Result<&T, &CallError> {
-        if let Some(found) = seen.iter().find_map(T::of) {
-            return Ok(found);
-        }
-        let failed = seen.iter().find_map(|observation| match observation {
-            Self::Blind(error) => Some(error),
-            _ => None,
-        });
-        Err(failed.unwrap_or(&WRONG_TYPE))
-    }
 }
 
 /// Makes `HostAnswer` from the types that hosts answer with. `in` names the box of a large one.

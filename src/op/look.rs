@@ -12,7 +12,7 @@ use crate::cluster::observed::Observed;
 pub enum Look {
     /// Every member and endpoint, all at once.
     Cluster,
-    /// One host look (`HostOp` without a change).
+    /// One query to a host.
     Host {
         host: String,
         op: HostOp,
@@ -57,24 +57,9 @@ impl Look {
         Self::on_host(host, super::InspectService)
     }
 
-    /// One backup of the library.
-    pub fn backup(name: &str) -> Self {
-        Self::Library(LibraryOp::Find { name: name.to_owned() })
-    }
-
-    /// One backup of the library whose file is compared with its digest.
-    pub fn checked_backup(name: &str) -> Self {
-        Self::Library(LibraryOp::Check { name: name.to_owned() })
-    }
-
     /// One of etcd's programs on this machine.
     pub fn tool(name: &str) -> Self {
         Self::Library(LibraryOp::Tool { name: name.to_owned() })
-    }
-
-    /// The settings for the next start of etcd on a host.
-    pub fn config(host: &str) -> Self {
-        Self::on_host(host, super::ReadConfig)
     }
 
     pub fn stat(host: &str, path: &str) -> Self {

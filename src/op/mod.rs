@@ -9,6 +9,7 @@ pub mod http;
 pub mod keys;
 pub mod library;
 pub mod look;
+mod observations;
 
 pub use answer::Answer;
 pub use copy::{CopySeen, Part};
@@ -19,6 +20,7 @@ pub use host::{HostAnswer, HostOp, Op, Query, Tag};
 pub use http::{HttpAnswer, HttpRequest};
 pub use library::{LibraryAnswer, LibraryOp};
 pub use look::{Look, Observation, StoreSeen, StoresSeen};
+pub use observations::{Answered, Observations};
 
 use crate::base::duration::Span;
 

@@ -25,11 +25,12 @@ use crate::snapshot::Shelf;
 
 use super::bind::{Roots, Scope};
 use super::misplaced::Homes;
-use super::observations::Known;
 use super::scope::{Around, ExpressionCache, NO_LIBRARY};
 use super::types::{Checked, Plan, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
+use crate::op::{Answered, LibraryOp, Observations};
 use crate::runbook::scope::plain;
+use crate::service::ServiceSeen;
 
 pub struct Request<'a> {
     pub name: &'a str,
@@ -99,8 +100,8 @@ impl Refusal {
     }
 }
 
-pub fn build(request: &Request<'_>, known: &Known) -> Built {
-    let (Some(observed), Some(library)) = (known.cluster(), known.library()) else {
+pub fn build(request: &Request<'_>, known: &Observations) -> Built {
+    let (Ok(observed), Some(library)) = (known.cluster(), known.outcome(&Look::Library(LibraryOp::List))) else {
         return Built::Missing(known.take_missing());
     };
     let (cluster, gone) = hosts::known(request, observed, known);
@@ -130,14 +131,14 @@ pub fn build(request: &Request<'_>, known: &Known) -> Built {
 
 /// The looks for the runbook's facts that can be made before the cluster has answered.
 pub fn looks_ahead(request: &Request<'_>) -> Vec<Look> {
-    let (known, observed) = (Known::default(), Observed::default());
+    let (known, observed) = (Observations::default(), Observed::default());
     let _scope = Builder::new(request, &known, &observed).enter(request.runbook, request.parameters);
     known.take_missing()
 }
 
 struct Builder<'a> {
     request: &'a Request<'a>,
-    known: &'a Known,
+    known: &'a Observations,
     observed: &'a Observed,
     library: Result<&'a Shelf, &'a CallError>,
     model: Model,
@@ -162,7 +163,12 @@ struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    fn new(request: &'a Request<'a>, known: &'a Known, observed: &'a Observed) -> Self {
+    /// The unit of a host; `None`: not seen yet, `Some(Err)`: the host could not be asked.
+    fn service(&self, host: &str) -> Option<Answered<'a, ServiceSeen>> {
+        self.known.outcome(&Look::service(host))
+    }
+
+    fn new(request: &'a Request<'a>, known: &'a Observations, observed: &'a Observed) -> Self {
         Self {
             request,
             known,
@@ -273,7 +279,7 @@ impl<'a> Builder<'a> {
     fn look_at_hosts(&self) {
         if self.steps.iter().any(|step| step.risk > Risk::Look) {
             for host in self.hosts() {
-                let _noted_if_missing = self.known.service(&host);
+                let _noted_if_missing = self.service(&host);
             }
         }
     }
@@ -288,8 +294,12 @@ impl<'a> Builder<'a> {
         // What was seen on such a host may be the cause of any other refusal.
         let touched = self.hosts();
         let counts = |host: &&Host| touched.contains(&host.name) || !self.refusals.is_empty();
-        let seen = written.hosts.iter().filter(counts).filter(|host| self.known.seen_service(&host.name).is_some());
-        let units = |host: &str| self.known.service(host)?.ok();
+        let seen = written
+            .hosts
+            .iter()
+            .filter(counts)
+            .filter(|host| self.known.peek::<ServiceSeen>(&Look::service(&host.name)).is_some());
+        let units = |host: &str| self.service(host)?.ok();
         let refusals = seen.filter_map(|host| homes.misplaced(host, &units)).map(|found| Refusal {
             hint: Some(found.remedy(&written.name, "; ")),
             ..Refusal::at(
@@ -304,7 +314,7 @@ impl<'a> Builder<'a> {
     fn leases(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for Host { name: host, .. } in &self.request.cluster.hosts {
-            let Some(Ok(service)) = self.known.service(host) else {
+            let Some(Ok(service)) = self.service(host) else {
                 continue;
             };
             for (name, ends) in &service.leases {

@@ -4,8 +4,8 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::service::ServiceSeen;
 
-use super::observations::Known;
 use super::types::Baseline;
+use crate::op::Observations;
 
 /// The identity of a host's service: the unit's files, except those of etcdops, and its data directory.
 pub fn identity(service: &ServiceSeen) -> String {
@@ -19,13 +19,17 @@ pub fn identity(service: &ServiceSeen) -> String {
     )
 }
 
-pub fn baseline<'a>(observed: &Observed, known: &Known, hosts: impl IntoIterator<Item = &'a String>) -> Baseline {
+pub fn baseline<'a>(
+    observed: &Observed,
+    known: &Observations,
+    hosts: impl IntoIterator<Item = &'a String>,
+) -> Baseline {
     let alarms = observed
         .members
         .iter()
         .filter_map(|seen| Some((seen.member.as_ref()?.id.to_string(), seen.alarms.clone()?)))
         .collect();
-    let services = hosts.into_iter().filter_map(|host| Some((host.clone(), identity(known.service(host)?.ok()?))));
+    let services = hosts.into_iter().filter_map(|host| Some((host.clone(), identity(known.service(host).ok()?))));
     Baseline { cluster_id: observed.cluster_id, model: observed.model(), alarms, services: services.collect() }
 }
 
@@ -177,7 +181,7 @@ mod tests {
                 ..MemberSeen::without_answer("http://etcd-1:2379")
             };
             let observed = Observed { members: vec![found], member_list_known: true, ..Observed::default() };
-            baseline(&observed, &Known::default(), &[])
+            baseline(&observed, &Observations::default(), &[])
         };
         assert_eq!(differences(&seen(true, 2, 20_480), &seen(false, 5, 4_096_000)), Vec::<String>::new());
     }

@@ -3,22 +3,22 @@
 use std::collections::BTreeSet;
 
 use super::build::{Refusal, Request};
-use super::observations::Known;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::condition::peers::NO_URL;
+use crate::op::{Answer, CopySeen, Fault, Look, Observation, Observations};
 use crate::service::ServiceSeen;
 
 /// The cluster as a plan needs it, and the hosts that are left out.
-pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Known) -> (ClusterConfig, Vec<String>) {
+pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observations) -> (ClusterConfig, Vec<String>) {
     let mut cluster = request.cluster.clone();
     let listed = observed.members.iter().filter_map(|seen| seen.member.as_ref());
     let mut members: Vec<&Member> = listed.collect();
     if !observed.quorum_proved {
         // Without a quorum the member list may be outdated.
-        members.extend(known.members_of_newest_copy());
+        members.extend(members_of_newest_copy(known));
         members.extend(&request.remembered.members);
     }
     let gone = gone(request, observed, &members, known);
@@ -28,7 +28,7 @@ pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Known) -
 }
 
 /// Hosts that carry no member and do not answer, for example because they were replaced long ago. Hosts that the request names are kept.
-fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: &Known) -> Vec<String> {
+fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: &Observations) -> Vec<String> {
     let config = request.cluster;
     let carriers: Vec<Option<&str>> = members.iter().map(|member| host_of(config, member, observed)).collect();
     // A member whose host is unknown may be on any of them.
@@ -37,8 +37,24 @@ fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: 
     }
     let is_named = |host: &str| request.words().any(|word| word == host) || request.is_dead(host);
     let hosts = config.hosts.iter().map(|host| host.name.as_str());
-    let gone = hosts.filter(|host| !carriers.contains(&Some(*host)) && known.is_away(host) && !is_named(host));
+    let gone = hosts.filter(|host| !carriers.contains(&Some(*host)) && is_away(known, host) && !is_named(host));
     gone.map(str::to_owned).collect()
+}
+
+/// Whether a look at the host failed because nothing answered there.
+fn is_away(known: &Observations, host: &str) -> bool {
+    known.all().any(|made| match made {
+        (Look::Host { host: asked, .. }, Observation::Blind(error)) => {
+            asked == host && matches!(error.fault, Fault::Name | Fault::Connect | Fault::Timeout)
+        }
+        _ => false,
+    })
+}
+
+/// The member list in the newest data directory that was read.
+fn members_of_newest_copy(known: &Observations) -> &[Member] {
+    let copies = known.all().filter_map(|(_, observation)| CopySeen::of(observation));
+    copies.max_by_key(|copy| copy.rank()).map_or(&[], |copy| &copy.members)
 }
 
 /// An unknown peer URL causes many refusals: only this cause is reported, with the line to add to the inventory.
@@ -72,14 +88,14 @@ pub(super) fn host_of<'a>(config: &'a ClusterConfig, member: &Member, observed: 
 
 /// Adds URLs that the inventory lacks, from the member list or else from etcd's settings on the host. Steps need them to find the host of a
 /// member, also after that member was removed.
-fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member], known: &Known) {
+fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member], known: &Observations) {
     let before = cluster.clone();
     let urls = before.hosts.iter().flat_map(|host| [&host.peer_url, &host.client_url]);
     let mut taken: BTreeSet<String> = urls.flatten().cloned().collect();
     for host in &mut cluster.hosts {
         let here = |member: &&&Member| host_of(&before, member, observed) == Some(host.name.as_str());
         let member = members.iter().find(here).copied();
-        let service = known.seen_service(&host.name);
+        let service = known.peek::<ServiceSeen>(&Look::service(&host.name));
         let mut fill = |url: &mut Option<String>, listed: Option<&Vec<String>>, setting: &str| {
             if url.is_none() {
                 let listed = listed.and_then(|urls| urls.first().cloned());
@@ -120,9 +136,8 @@ mod tests {
     use crate::condition::peers::NO_URL;
     use crate::config::{Setting, SettingFrom};
     use crate::op::host::HostAnswer;
-    use crate::op::{CallError, Fault, Look, Observation};
+    use crate::op::{CallError, Fault, Look, Observation, Observations};
     use crate::plan::build::{Refusal, Request};
-    use crate::plan::observations::Known;
     use crate::runbook::types::Runbook;
     use crate::service::ServiceSeen;
 
@@ -137,7 +152,12 @@ mod tests {
     }
 
     /// Four hosts, of which only the client URLs are written down.
-    fn of(observed: &Observed, members: Vec<Member>, known: &Known, named: &str) -> (ClusterConfig, Vec<String>) {
+    fn of(
+        observed: &Observed,
+        members: Vec<Member>,
+        known: &Observations,
+        named: &str,
+    ) -> (ClusterConfig, Vec<String>) {
         let host = |number: u8| Host {
             client_url: Some(format!("http://etcd-{number}:2379")),
             ..Host::named(&format!("etcd-{number}"))
@@ -159,7 +179,7 @@ mod tests {
     }
 
     /// The peer URL in a host's own settings.
-    fn set(known: &mut Known, host: &str, peer: &str) {
+    fn set(known: &mut Observations, host: &str, peer: &str) {
         let setting = Setting { value: peer.to_owned(), from: SettingFrom::EnvFile("/etc/default/etcd".to_owned()) };
         let service = ServiceSeen {
             settings: [("initial-advertise-peer-urls".to_owned(), setting)].into(),
@@ -176,10 +196,10 @@ mod tests {
             ..MemberSeen::without_answer("http://etcd-1:2379")
         };
         let observed = Observed { members: vec![seen], quorum_proved: true, ..Observed::default() };
-        let mut known = Known::default();
+        let mut known = Observations::default();
         set(&mut known, "etcd-1", "http://unit:2380");
         set(&mut known, "etcd-3", "http://10.0.0.3:2380/");
-        let peers = |observed: &Observed, known: &Known| -> Vec<Option<String>> {
+        let peers = |observed: &Observed, known: &Observations| -> Vec<Option<String>> {
             let before = vec![member(1, "http://10.0.0.1:2380"), member(2, "http://10.0.0.2:2380")];
             let (cluster, _) = of(observed, before, known, "");
             cluster.hosts.into_iter().map(|host| host.peer_url).collect()
@@ -197,7 +217,7 @@ mod tests {
 
     #[test]
     fn a_missing_peer_url_is_reported_once_with_the_line_to_add() {
-        let (cluster, _) = of(&Observed::default(), Vec::new(), &Known::default(), "");
+        let (cluster, _) = of(&Observed::default(), Vec::new(), &Observations::default(), "");
         let refusals = |whys: [&str; 2]| first_cause(&cluster, whys.map(|why| Refusal::at("x", why)).into());
         let url = format!("needed: a way; found: {NO_URL} etcd-4: add `peer_url` to the host");
         let told = refusals(["something that follows from it", &url]);
@@ -209,8 +229,9 @@ mod tests {
     #[test]
     fn a_host_without_a_member_that_does_not_answer_is_left_out_unless_it_is_named() {
         let members = || (1..=3).map(|number| member(number, &format!("http://etcd-{number}:2380"))).collect();
-        let mut known = Known::default();
-        let gone = |known: &Known, members: Vec<Member>, named: &str| of(&Observed::default(), members, known, named).1;
+        let mut known = Observations::default();
+        let gone =
+            |known: &Observations, members: Vec<Member>, named: &str| of(&Observed::default(), members, known, named).1;
         assert_eq!(gone(&known, members(), ""), [""; 0], "it has not been asked");
         for host in ["etcd-3", "etcd-4"] {
             let error = CallError::new(Fault::Connect, "look at the unit", host, "No route to host");

@@ -5,7 +5,6 @@ pub mod build;
 pub mod drift;
 mod hosts;
 pub mod misplaced;
-pub mod observations;
 pub mod parameters;
 pub mod quorum;
 mod redescribe;

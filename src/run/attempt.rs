@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::action::{Action, Named, Site, Undone, deferred, registry};
+use crate::action::{Action, Named, Probe, Site, Undone, deferred, registry};
 use crate::event::{CallEnd, EventKind};
 use crate::op::host::Tag;
-use crate::op::{Call, CallError, FIND_OUT, Observation, To};
+use crate::op::{Call, CallError, FIND_OUT, Observations, To};
 use crate::plan::types::{PlannedCall, PlannedStep};
 
 use self::doubt::is_change_on_host;
@@ -128,14 +128,22 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         })
     }
 
-    async fn turn(&mut self) -> Result<Turn, Halt> {
+    /// The probe. Unless the goal is reached, it also asks for all that the next call needs: the call is made from the same observations.
+    fn ask(&self, before: Option<&Value>, seen: &Observations) -> Probe {
         let site = self.site();
+        let probe = self.action.probe(&site, before, seen);
+        if probe.is_err() {
+            let _asked = (self.action.call(&site, seen), self.action.before(&site, seen), self.service_to_start(seen));
+        }
+        probe
+    }
+
+    async fn turn(&mut self) -> Result<Turn, Halt> {
         let so_far = self.so_far();
         if so_far.attempts == 0 && self.last_call.is_none() && self.holds_already().await? {
             return Ok(Turn::End(CallEnd::Done { output: Value::Null, already: true }));
         }
-        let (seen, early_guards) = self.look(&so_far).await?;
-        let probe = self.action.probe(&site, so_far.before.as_ref(), &seen);
+        let (probe, seen, early_guards) = self.look(&so_far).await?;
         if !matches!(probe, Err(Undone::Unknown(_))) {
             self.blind_since = None;
         }
@@ -151,7 +159,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
     }
 
     /// The probe cannot see the state: waits for at most [`SILENCE`]. After that a started call is in doubt, and any other has failed.
-    fn unknown(&mut self, mut why: String, so_far: &CallState, seen: &[Observation]) -> Turn {
+    fn unknown(&mut self, mut why: String, so_far: &CallState, seen: &Observations) -> Turn {
         let now = self.driver.transport.now();
         let since = *self.blind_since.get_or_insert(now);
         if self.has_time() {
@@ -172,7 +180,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         &mut self,
         saw: String,
         so_far: &CallState,
-        seen: &[Observation],
+        seen: &Observations,
         early_guards: Option<EarlyGuards<'d>>,
     ) -> Result<Turn, Halt> {
         if let Some(error) = self.failure.take() {
@@ -206,7 +214,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         &mut self,
         call: Call,
         so_far: &CallState,
-        seen: &[Observation],
+        seen: &Observations,
         early_guards: Option<EarlyGuards<'d>>,
     ) -> Result<Turn, Halt> {
         if self.stops_here() {

@@ -12,10 +12,9 @@ use crate::cluster::observed::Observed;
 use crate::look::{self, Depth, together::together};
 use crate::op::host::HostOp;
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{CallError, Fault, Look, Observation};
+use crate::op::{CallError, Fault, Look, Observation, Observations};
 use crate::plan::build::{Built, Refusal, Request, build, looks_ahead};
 use crate::plan::drift;
-use crate::plan::observations::Known;
 use crate::plan::types::{Baseline, Plan};
 use crate::transport::Transport;
 
@@ -38,7 +37,7 @@ pub type Prepared = Result<Box<Plan>, Vec<Refusal>>;
 /// is not compiled again in each crate that awaits it.
 pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> LocalBoxFuture<'a, Prepared> {
     Box::pin(async move {
-        let mut known = Known::default();
+        let mut known = Observations::default();
         let mut gathering = Gathering::new(request, transport);
         if request.runbook.works_on_hosts() {
             let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
@@ -129,7 +128,7 @@ impl<'a> Gathering<'a> {
 
     /// A host that is slow to answer is most likely down: already starts the looks that the plan needs in that case. The plan itself uses
     /// only actual answers.
-    fn ask_ahead(&mut self, known: &Known) {
+    fn ask_ahead(&mut self, known: &Observations) {
         let late = |look: &&Look| matches!(look, Look::Host { op: HostOp::InspectService(_), .. }) && !known.has(look);
         let late: Vec<&Look> = self.asked.iter().filter(late).collect();
         if late.is_empty() {
@@ -144,13 +143,13 @@ impl<'a> Gathering<'a> {
             let error = CallError::new(Fault::Timeout, "look at the unit", "the host", "no answer yet");
             (look.clone(), Observation::Blind(error))
         });
-        if let Built::Missing(missing) = build(self.request, &known.with(down.chain(guess))) {
+        if let Built::Missing(missing) = build(self.request, &known.all().cloned().chain(down).chain(guess).collect()) {
             self.ask(missing);
         }
     }
 
     /// Only after a first answer: before that, no host is slower than the others.
-    fn begin_guess(&mut self, known: &Known) {
+    fn begin_guess(&mut self, known: &Observations) {
         if !self.has_begun_guess && !known.is_empty() {
             self.has_begun_guess = true;
             let (cluster, transport) = (self.request.cluster, self.transport);
@@ -161,7 +160,7 @@ impl<'a> Gathering<'a> {
     }
 
     /// Waits for an answer, and for others that follow within `AFTER_FIRST_ANSWER`. False: no look is pending.
-    async fn wait_for_answers(&mut self, known: &mut Known) -> bool {
+    async fn wait_for_answers(&mut self, known: &mut Observations) -> bool {
         let Some(first) = self.pending.next().await else {
             return false;
         };
@@ -178,7 +177,7 @@ impl<'a> Gathering<'a> {
         }
     }
 
-    fn keep(&mut self, seen: Seen, known: &mut Known) {
+    fn keep(&mut self, seen: Seen, known: &mut Observations) {
         match seen {
             Seen::For(seen) => {
                 for (look, sight) in seen {
@@ -242,10 +241,10 @@ pub async fn drifted(plan: &Plan, transport: &dyn Transport) -> Vec<String> {
     looks.extend(hosts.iter().map(|host| Look::service(host)));
     let limit = time_limit(&plan.cluster);
     let seen = join_all(looks.iter().map(|one| see(one, &plan.cluster, transport, limit))).await;
-    let known = Known::default().with(looks.into_iter().zip(seen));
+    let known: Observations = looks.into_iter().zip(seen).collect();
     let now = match known.cluster() {
-        Some(observed) => drift::baseline(observed, &known, &hosts),
-        None => Baseline::default(),
+        Ok(observed) => drift::baseline(observed, &known, &hosts),
+        Err(_) => Baseline::default(),
     };
     drift::differences(&plan.baseline, &now)
 }

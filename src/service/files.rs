@@ -7,7 +7,7 @@ use crate::config::{ConfigKind, ConfigText};
 /// Files with more bytes are not configuration.
 const MAX_SIZE: usize = 1024 * 1024;
 
-/// The files of a host. Those that `config.sh` read have their links resolved, those of `inspect.sh` do not.
+/// The files of a host. Those that `read_config.sh` read have their links resolved, those of `inspect_service.sh` do not.
 pub struct Files(Vec<ConfigText>);
 
 impl Files {

@@ -1,7 +1,8 @@
 use super::*;
-use crate::action::membership::tests::site_of;
+use crate::action::membership::tests::{WithAnswers, site_of};
 use crate::cluster::host::Host;
 use crate::config::{Setting, SettingFrom};
+use crate::op::Observation;
 use crate::op::host::{HostAnswer, LogSeen};
 
 #[test]
@@ -41,7 +42,7 @@ fn levels_have_the_names_that_the_old_logger_knows() {
         let mut body = None;
         site_of(|site| {
             let now = Site { attempts, ..*site };
-            body = action.call(&now, &seen).map(|call| match call.to {
+            body = action.called(&now, &seen).map(|call| match call.to {
                 To::Http(request) => request.body.unwrap_or_default(),
                 other => format!("{other:?}"),
             });
@@ -56,23 +57,23 @@ fn levels_have_the_names_that_the_old_logger_knows() {
 }
 
 /// The result of a log search that began at this time.
-fn searched(from: &str, lines: &[&str]) -> Vec<Observation> {
-    vec![Observation::Host(HostAnswer::Log(LogSeen {
+fn searched(from: &str, lines: &[&str]) -> LogSeen {
+    LogSeen {
         lines: lines.iter().map(|line| (*line).to_owned()).collect(),
         from: from.parse().ok(),
         cut: false,
         found: None,
-    }))]
+    }
 }
 
-fn logged(lines: &[&str]) -> Vec<Observation> {
+fn logged(lines: &[&str]) -> LogSeen {
     searched("2025-11-20T12:00:00Z", lines)
 }
 
 #[test]
 fn a_level_that_may_have_been_set_before_the_log_begins_is_not_known() {
     let service = ServiceSeen { started_at: Some(1_763_640_000), ..ServiceSeen::default() };
-    let level = |from: &str| current(&service, &searched(from, &[])).unwrap();
+    let level = |from: &str| current(&service, &searched(from, &[]));
     assert_eq!(level("2025-11-20T12:00:02Z"), Level::Known("INFO".to_owned()));
     let Level::Doubtful(why) = level("2025-11-20T12:17:00Z") else {
         panic!("it was started 17 minutes before");
@@ -90,7 +91,7 @@ fn the_last_level_since_the_start_counts() {
             .map(|time| format!("2025-11-20T{time}.900000Z etcd[1]: globalLogLevel set to \"DEBUG\""))
             .collect();
         let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-        match current(&service, &logged(&lines)).unwrap() {
+        match current(&service, &logged(&lines)) {
             Level::Known(level) => level,
             Level::Doubtful(_) => String::new(),
         }
@@ -100,7 +101,6 @@ fn the_last_level_since_the_start_counts() {
     assert_eq!(set(&["11:59:59"]), "", "either process may have set it");
     assert_eq!(set(&["12:00:01"]), "");
     assert_eq!(set(&[]), "INFO");
-    assert!(current(&service, &[]).is_err());
     let told = |process: u32, time: &str| {
         let service = ServiceSeen { main_pid: Some(process), ..service.clone() };
         let line = format!("2025-11-20T{time}Z etcd[1]: globalLogLevel set to \"DEBUG\"");
@@ -116,5 +116,5 @@ fn the_last_level_since_the_start_counts() {
     assert_eq!(level_set_since(&service_then, None, &later), None, "no member was asked");
     let unread = ServiceSeen { process_unread: Some("cannot be read".to_owned()), ..service };
     let doubtful = Level::Doubtful("cannot be read".to_owned());
-    assert_eq!(current(&unread, &logged(&[])), Ok(doubtful));
+    assert_eq!(current(&unread, &logged(&[])), doubtful);
 }

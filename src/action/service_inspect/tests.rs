@@ -1,9 +1,10 @@
 use super::*;
 use crate::action::Undone;
-use crate::action::membership::tests::site_of;
+use crate::action::membership::tests::{WithAnswers, site_of};
 use crate::cluster::host::Host;
 use crate::config;
 use crate::config::{Setting, SettingFrom};
+use crate::op::Observation;
 use crate::op::host::{HostAnswer, LogSeen};
 
 fn set((key, value): &(&str, &str)) -> (String, Setting) {
@@ -27,10 +28,7 @@ fn says(version: Version, settings: &[(&str, &str)], log: &[&str]) -> String {
         cut: false,
         found: None,
     };
-    let seen =
-        [Observation::Host(HostAnswer::Service(Box::new(service.clone()))), Observation::Host(HostAnswer::Log(log))];
-    let action = ServiceInspect { log_level: true, ..ServiceInspect::default() };
-    summary(&service, "etcd-1", &action.level(&service, &seen))
+    summary(&service, "etcd-1", &level(&service, Some(Ok(&log))))
 }
 
 #[test]
@@ -89,14 +87,14 @@ fn a_process_that_cannot_be_read_has_no_known_level_and_answers_no_question_abou
     };
     assert!(!debug_until_restart(&service));
     let inspect = |process| ServiceInspect { log_level: true, process, by_unit: false };
-    assert!(inspect(false).level(&service, &[]).starts_with("not known"));
+    assert!(level(&service, None).starts_with("not known"));
     let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
     site_of(|site| {
-        let Err(Undone::Unknown(why)) = inspect(true).probe(site, None, &seen) else {
+        let Err(Undone::Unknown(why)) = inspect(true).probed(site, None, &seen) else {
             panic!("what is decided by it must wait");
         };
         assert_eq!(why, "cannot be read");
-        assert!(inspect(false).probe(site, None, &seen).is_ok());
+        assert!(inspect(false).probed(site, None, &seen).is_ok());
     });
 }
 
@@ -108,7 +106,7 @@ fn what_runs_beside_its_unit_could_not_be_stopped() {
         let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
         let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
         let mut found = None;
-        site_of(|site| found = Some(inspect.probe(site, None, &seen)));
+        site_of(|site| found = Some(inspect.probed(site, None, &seen)));
         found.unwrap()
     };
     for good in [judged(true, "active", &[2379, 2380]), judged(true, "inactive", &[]), judged(false, "inactive", &[])] {
@@ -133,7 +131,7 @@ fn a_masked_unit_is_in_the_way_only_while_etcd_runs_in_it() {
     site_of(|site| {
         let probe = |service: &ServiceSeen| {
             let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
-            inspect.probe(site, None, &seen)
+            inspect.probed(site, None, &seen)
         };
         let Err(Undone::Conflict(why)) = probe(&service) else {
             panic!("it could be neither stopped nor fenced");

@@ -10,6 +10,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::commands::{Context, adopt, folders, visited_hosts};
 use crate::event::RunOutcome;
 use crate::look;
+use crate::op::Observations;
 use crate::run::copies::{self, Relation};
 use crate::run::left::{self, Left};
 use crate::run::store::{Store, Stored};
@@ -113,9 +114,9 @@ async fn is_left(stored: &Stored, left: &Left<'_>, cluster: &ClusterConfig, tran
         return true;
     };
     let site = stored.plan.site(left.step, left.proof);
-    let looks = action.looks(&site);
+    let looks = Observations::wanted(|seen| action.probe(&site, None, seen));
     let seen = join_all(looks.iter().map(|look| look::see(look, cluster, transport, BRIEF))).await;
-    match action.probe(&site, None, &seen) {
+    match action.probe(&site, None, &looks.into_iter().zip(seen).collect()) {
         Ok(_) => !left.proof_is_end,
         Err(Undone::NotYet(_) | Undone::Conflict(_)) => left.proof_is_end,
         Err(Undone::Unknown(_)) => true,

@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::action::membership::tests::site_of;
+use crate::condition::tests::WithAnswers;
 use crate::op::host::HostAnswer;
-use crate::op::{self, HostOp, LibraryAnswer};
+use crate::op::{self, HostOp, LibraryAnswer, LibraryOp, Look, Observation};
 
 fn has(free: u64, device: Option<&str>) -> Observation {
     Observation::Host(HostAnswer::Disk(DiskSeen { free, total: 1 << 40, device: device.map(str::to_owned) }))
@@ -33,13 +34,13 @@ fn the_fullest_disk_decides() {
     site_of(|site| {
         let disk = needs(2048.0);
         let has = |free| has(free, None);
-        assert_eq!(disk.looks(site).len(), 2);
-        assert!(disk.judge(site, &[has(4096), has(2048)], None).is_ok());
-        let not = disk.judge(site, &[has(4096), has(1000)], None);
+        assert_eq!(disk.asks(site).len(), 2);
+        assert!(disk.judged(site, &[has(4096), has(2048)]).is_ok());
+        let not = disk.judged(site, &[has(4096), has(1000)]);
         assert!(matches!(not, Err(Unmet::No { saw, .. }) if saw.contains("etcd-2")));
-        let not = disk.judge(site, &[has(40), has(1000)], None);
+        let not = disk.judged(site, &[has(40), has(1000)]);
         assert!(matches!(not, Err(Unmet::No { saw, .. }) if saw.contains("etcd-1") && saw.contains("etcd-2")));
-        assert!(matches!(disk.judge(site, &[], None), Err(Unmet::Unknown(_))));
+        assert!(matches!(disk.judged(site, &[]), Err(Unmet::Unknown(_))));
     });
 }
 
@@ -47,10 +48,10 @@ fn the_fullest_disk_decides() {
 fn this_machine_needs_room_for_backups() {
     site_of(|site| {
         let disk = Disk { library: 5000.0, ..needs(1000.0) };
-        assert_eq!(disk.looks(site).last(), Some(&Look::Library(LibraryOp::Room)));
+        assert_eq!(disk.asks(site).last(), Some(&Look::Library(LibraryOp::Room)));
         let judged = |room| {
             let seen = [has(4096, None), has(4096, None), Observation::Library(LibraryAnswer::Room(room))];
-            disk.judge(site, &seen, None)
+            disk.judged(site, &seen)
         };
         assert!(judged(5000).is_ok());
         assert!(matches!(judged(4999), Err(Unmet::No { saw, .. }) if saw.contains("this machine")));
@@ -73,7 +74,7 @@ fn needs_on_the_same_file_system_are_summed() {
             ..needs(1000.0)
         };
         let paths: Vec<String> = disk
-            .looks(site)
+            .asks(site)
             .into_iter()
             .map(|look| match look {
                 Look::Host { op: HostOp::Disk(op::Disk { path }), .. } => path,
@@ -82,9 +83,9 @@ fn needs_on_the_same_file_system_are_summed() {
             .collect();
         assert_eq!(paths, ["/srv/data", "/srv/log", "/var/lib/etcdops"]);
         let apart = [has(1000, Some("1")), has(500, Some("2")), has(300, Some("3"))];
-        assert!(disk.judge(site, &apart, None).is_ok());
+        assert!(disk.judged(site, &apart).is_ok());
         let together = [has(1499, Some("1")), has(1499, Some("1")), has(300, Some("3"))];
-        let Err(Unmet::No { saw, .. }) = disk.judge(site, &together, None) else {
+        let Err(Unmet::No { saw, .. }) = disk.judged(site, &together) else {
             panic!("1500 are needed");
         };
         assert_eq!(saw, "etcd-1 has only 1.5 KiB free for /srv/data and /srv/log, 1.5 KiB needed");
@@ -102,7 +103,7 @@ fn programs_need_room_where_they_are_installed() {
             Disk { of: vec!["etcd-1".to_owned()], own: 300.0, programs: 200.0, found: vec![found], ..needs(100.0) };
         let judge = |free: [u64; 3], devices: [&str; 3]| {
             let seen: Vec<_> = free.iter().zip(devices).map(|(free, device)| has(*free, Some(device))).collect();
-            disk.judge(site, &seen, None)
+            disk.judged(site, &seen)
         };
         assert!(judge([100, 200, 300], ["1", "2", "3"]).is_ok());
         let Err(Unmet::No { saw, .. }) = judge([100, 199, 300], ["1", "2", "3"]) else {
@@ -121,7 +122,7 @@ fn the_helper_needs_additional_room() {
         let disk = Disk { own: 300.0, helper: Some("etcd-2".to_owned()), helping: 500.0, ..needs(1000.0) };
         let on = |free| has(free, Some("1"));
         let judge =
-            |disk: &Disk, free: &[u64]| disk.judge(site, &free.iter().map(|free| on(*free)).collect::<Vec<_>>(), None);
+            |disk: &Disk, free: &[u64]| disk.judged(site, &free.iter().map(|free| on(*free)).collect::<Vec<_>>());
         assert!(judge(&disk, &[1300, 1300, 1800, 1800]).is_ok());
         let Err(Unmet::No { saw, .. }) = judge(&disk, &[1300, 1300, 1799, 1799]) else {
             panic!("each would fit, and both do not");
@@ -129,7 +130,7 @@ fn the_helper_needs_additional_room() {
         assert!(saw.starts_with("etcd-2 has only"), "{saw}");
         // A helper that is not among the hosts needs room only for uploads and for what it restores.
         let apart = Disk { of: vec!["etcd-1".to_owned()], ..disk };
-        assert_eq!(apart.looks(site).len(), 3);
+        assert_eq!(apart.asks(site).len(), 3);
         assert!(judge(&apart, &[1300, 1300, 800]).is_ok());
         assert!(matches!(judge(&apart, &[1300, 1300, 799]), Err(Unmet::No { .. })));
     });
@@ -151,10 +152,10 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
         ..needs(1000.0)
     };
     site_of(|site| {
-        assert_eq!(disk.looks(site).len(), 5, "what leaves, their disks, and that of the keeper");
+        assert_eq!(disk.asks(site).len(), 5, "what leaves, their disks, and that of the keeper");
         let judge = |disk: &Disk, one: u64, room: u64| {
             let sights = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(room, None)];
-            disk.judge(site, &sights, None)
+            disk.judged(site, &sights)
         };
         assert!(judge(&disk, 400, 1400).is_ok());
         for (one, room, words) in
@@ -173,7 +174,7 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
             ..disk.clone()
         };
         let sights = |room| [old(700, 600), has(400, None), has(room, Some("1")), has(room, Some("1"))];
-        assert!(both.judge(site, &sights(1700), None).is_ok());
-        assert!(matches!(both.judge(site, &sights(1699), None), Err(Unmet::No { .. })));
+        assert!(both.judged(site, &sights(1700)).is_ok());
+        assert!(matches!(both.judged(site, &sights(1699)), Err(Unmet::No { .. })));
     });
 }

@@ -10,9 +10,9 @@ use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::condition::{Condition, Verdict, refuse};
-use crate::op::host::{Command, HostAnswer};
+use crate::op::host::Command;
 use crate::op::http::HttpRequest;
-use crate::op::{self, CallError, Fault, Look, Observation};
+use crate::op::{self, Answered, CallError, Fault, Observations};
 
 /// Seconds that one attempt from another host may take.
 const PATIENCE: &str = "4";
@@ -44,11 +44,7 @@ impl Condition for Dead {
         }
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        self.attempts(site).into_iter().map(|attempt| attempt.look).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let alive = self.alive(site, seen);
         if !alive.is_empty() {
             return refuse(alive.join("; "), LEAVE_OUT.to_owned());
@@ -64,34 +60,35 @@ impl Condition for Dead {
 /// The advice if a host declared dead is alive.
 pub(super) const LEAVE_OUT: &str = "leave it out of --dead: its copy must be read, or its etcd stopped and fenced";
 
-/// One attempt to get an answer from a dead host.
-struct Attempt<'a> {
-    dead: &'a str,
-    look: Look,
-    /// What was tried, for the message: `its peer port, asked from etcd-1,`.
-    what: String,
-}
-
 impl Dead {
-    /// All attempts, from the bastion and from each of the other hosts.
-    fn attempts(&self, site: &Site<'_>) -> Vec<Attempt<'_>> {
-        let mut found = Vec::new();
-        for name in &self.hosts {
-            let Some(host) = site.cluster.host(name) else { continue };
-            let mut add = |look, what: String| found.push(Attempt { dead: name, look, what });
-            let urls = self.urls(site, host);
-            add(Look::service(name), "its shell".to_owned());
-            for (url, what) in &urls {
-                add(Look::Http(HttpRequest::get(url, "/version")), (*what).to_owned());
-            }
-            for (address, port, what) in ports(host, &urls) {
-                for other in &self.asked_from {
-                    let what = format!("{what}, asked from {other},");
-                    add(connect_from(other, &address, port), what);
+    /// What answers on a host that was declared dead, asked from the bastion and from each of the other hosts: `its peer port, asked from etcd-1,`.
+    fn signs_of_life(&self, site: &Site<'_>, seen: &Observations, host: &Host) -> Vec<String> {
+        let mut signs = Vec::new();
+        if has_answered(seen.service(&host.name)) {
+            signs.push("its shell".to_owned());
+        }
+        let urls = self.urls(site, host);
+        let answering = urls.iter().filter(|(url, _)| has_answered(seen.http(HttpRequest::get(url, "/version"))));
+        signs.extend(answering.map(|(_, what)| (*what).to_owned()));
+        for (address, port, what) in ports(host, &urls) {
+            for (other, ran) in seen.ask_each(&self.asked_from, &connect(&address, port)) {
+                // An error of the other host says nothing about this one.
+                if ran.map_or_else(|error| other == host.name && comes_from_host(error), |ran| ran.code == 0) {
+                    signs.push(format!("{what}, asked from {other},"));
                 }
             }
         }
-        found
+        signs
+    }
+
+    /// The messages about dead hosts that answer.
+    fn alive(&self, site: &Site<'_>, seen: &Observations) -> Vec<String> {
+        let hosts = self.hosts.iter().filter_map(|name| site.cluster.host(name));
+        let first_sign = |host: &Host| {
+            let what = self.signs_of_life(site, seen, host).into_iter().next()?;
+            Some(format!("{} is not dead: {what} answers", host.name))
+        };
+        hosts.filter_map(first_sign).collect()
     }
 
     /// The URLs at which the host's etcd would answer, from the inventory or else from the members.
@@ -110,19 +107,6 @@ impl Dead {
         let clients = clients.into_iter().map(|url| (url, "its client port"));
         clients.chain(peers.into_iter().map(|url| (url, "its peer port"))).collect()
     }
-
-    /// The messages about dead hosts that answer.
-    fn alive(&self, site: &Site<'_>, seen: &[Observation]) -> Vec<String> {
-        let attempts = self.attempts(site);
-        let mut found: Vec<String> = Vec::new();
-        for host in &self.hosts {
-            let mut tried = attempts.iter().zip(seen);
-            if let Some((first, _)) = tried.find(|(attempt, sight)| attempt.dead == host && attempt.answered(sight)) {
-                found.push(format!("{host} is not dead: {} answers", first.what));
-            }
-        }
-        found
-    }
 }
 
 /// Whether an address also leads to the host from elsewhere.
@@ -131,10 +115,11 @@ fn is_remote(address: &str) -> bool {
     address != "localhost" && !address.parse().is_ok_and(is_local)
 }
 
-fn connect_from(from: &str, address: &str, port: u16) -> Look {
+/// Tries to connect from a host.
+fn connect(address: &str, port: u16) -> op::RunLook {
     let words = ["timeout", PATIENCE, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", address, &port.to_string()];
     let command = Command::Argv(words.map(str::to_owned).to_vec());
-    Look::on_host(from, op::RunLook { command, become_root: false })
+    op::RunLook { command, become_root: false }
 }
 
 /// The ports of the host: address, number, and name for the message.
@@ -150,18 +135,8 @@ fn ports(host: &Host, urls: &[(String, &'static str)]) -> Vec<(String, u16, &'st
     found
 }
 
-impl Attempt<'_> {
-    /// Whether the dead host has answered. If another host tried it, errors of that host do not count.
-    fn answered(&self, sight: &Observation) -> bool {
-        match sight {
-            Observation::Host(HostAnswer::Ran(ran)) => ran.code == 0,
-            Observation::Host(_) | Observation::Http(_) => true,
-            Observation::Blind(error) => {
-                comes_from_host(error) && !matches!(&self.look, Look::Host { host, .. } if host != self.dead)
-            }
-            _ => false,
-        }
-    }
+fn has_answered<T>(answer: Answered<'_, T>) -> bool {
+    answer.err().is_none_or(comes_from_host)
 }
 
 /// An error that only a running host can cause: ssh or etcd has answered.

@@ -10,13 +10,12 @@ mod tests;
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Unmet, Verdict, refuse};
-use crate::action::{Site, observation};
+use crate::action::Site;
 use crate::base::quote::quote;
 use crate::cluster::member::Member;
 use crate::cluster::model;
 use crate::op::copy::{CopySeen, discount_blank};
-use crate::op::host::HostAnswer;
-use crate::op::{self, Look, Observation};
+use crate::op::{self, CallError, Observations};
 
 pub use dead::Dead;
 pub use ranking::{Absent, Copies, GONE_HINT, UNIT_HINT, could_elect, peer_urls_gone, several};
@@ -230,21 +229,14 @@ impl Condition for Newest {
         text
     }
 
-    fn looks(&self, site: &Site<'_>) -> Vec<Look> {
-        let mut looks = vec![Look::Cluster];
-        looks.extend(self.living().iter().map(|host| copy_on(host)));
-        looks.extend(self.dead().looks(site));
-        looks
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let living = self.living();
-        let counted = without_blank(seen.get(1..).unwrap_or_default(), self.seen);
-        let copies = copies(&living, &counted);
+        let (observed, counted) = (seen.cluster(), CopiesRead::ask(seen, &living).without_blank(self.seen));
+        let (copies, dead) = (counted.copies(), self.dead().judge(site, seen, None));
         if self.forced && copies.on(&self.is).is_some_and(CopySeen::votes_alone) {
             return Ok(format!("{} was forced already: no other member votes", self.is));
         }
-        if let Ok(observed) = observation::cluster(seen) {
+        if let Ok(observed) = observed {
             let knows = observed.members.iter().find(|row| row.leader.is_some());
             if let Some(row) = knows.filter(|_| observed.leader.is_some() || observed.quorum_proved) {
                 let word = row.host.as_deref().unwrap_or(&row.endpoint);
@@ -255,8 +247,8 @@ impl Condition for Newest {
                 );
             }
         }
-        let others = seen.get(1 + living.len()..).unwrap_or_default();
-        if let Err(Unmet::No { saw, .. }) = self.dead().judge(site, others, None) {
+
+        if let Err(Unmet::No { saw, .. }) = dead {
             // A run cannot change the list of dead hosts with which it began.
             let first = if self.forced { format!("etcdops runs abandon {}, then ", site.run) } else { String::new() };
             return refuse(saw, format!("{first}{}", dead::LEAVE_OUT));
@@ -265,36 +257,29 @@ impl Condition for Newest {
     }
 }
 
-/// The look that reads the copy on a host.
-pub fn copy_on(host: &str) -> Look {
-    Look::on_host(host, op::ReadCopy)
-}
+/// The copy on each of some hosts, or why it was not read.
+pub struct CopiesRead<'a>(Vec<(&'a str, Result<CopySeen, &'a CallError>)>);
 
-/// The looks at a backup, and then at the copies on these hosts.
-pub fn backup_and_copies(backup: &str, hosts: &[String]) -> Vec<Look> {
-    let copies = hosts.iter().map(|host| copy_on(host));
-    std::iter::once(Look::backup(backup)).chain(copies).collect()
-}
-
-/// The answers to looks at copies, as they count for a recovery: see [`discount_blank`].
-pub fn without_blank(seen: &[Observation], highest: u64) -> Vec<Observation> {
-    let mut seen = seen.to_vec();
-    let copies = seen.iter_mut().filter_map(|sight| match sight {
-        Observation::Host(HostAnswer::Copy(copy)) => Some(&mut **copy),
-        _ => None,
-    });
-    discount_blank(copies, highest);
-    seen
-}
-
-/// The copies on these hosts; `seen`: the answers to their looks, in the same order.
-pub fn copies<'a>(hosts: &'a [String], seen: &'a [Observation]) -> Copies<'a> {
-    let mut found = Copies::default();
-    for (host, sight) in hosts.iter().zip(seen) {
-        match sight.read::<CopySeen>() {
-            Ok(copy) => found.read.push((host, copy)),
-            Err(error) => found.blind.push((host, error)),
-        }
+impl<'a> CopiesRead<'a> {
+    pub fn ask(seen: &'a Observations, hosts: &'a [String]) -> Self {
+        Self(seen.ask_each(hosts, &op::ReadCopy).into_iter().map(|(host, copy)| (host, copy.cloned())).collect())
     }
-    found
+
+    /// The copies as they count for a recovery: see [`discount_blank`].
+    #[must_use]
+    pub fn without_blank(mut self, highest: u64) -> Self {
+        discount_blank(self.0.iter_mut().filter_map(|(_, copy)| copy.as_mut().ok()), highest);
+        self
+    }
+
+    pub fn copies(&self) -> Copies<'_> {
+        let mut found = Copies::default();
+        for (host, copy) in &self.0 {
+            match copy {
+                Ok(copy) => found.read.push((host, copy)),
+                Err(error) => found.blind.push((host, error)),
+            }
+        }
+        found
+    }
 }

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{copies, copy_on, could_elect, peer_urls_gone, several, unfit, without_blank};
+use super::{CopiesRead, could_elect, peer_urls_gone, several, unfit};
 use crate::action::Site;
 use crate::cluster::model;
 use crate::condition::{Condition, Verdict, refuse};
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 
 /// Enough intact voters on these hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -28,13 +28,9 @@ impl Condition for Startable {
         "enough voters have intact data to make a quorum".to_owned()
     }
 
-    fn looks(&self, _site: &Site<'_>) -> Vec<Look> {
-        self.hosts.iter().map(|host| copy_on(host)).collect()
-    }
-
-    fn judge(&self, site: &Site<'_>, seen: &[Observation], _earlier: Option<&[Observation]>) -> Verdict {
-        let counted = without_blank(seen, self.seen);
-        let copies = copies(&self.hosts, &counted);
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let counted = CopiesRead::ask(seen, &self.hosts).without_blank(self.seen);
+        let copies = counted.copies();
         let clusters = copies.clusters();
         if clusters.len() > 1 {
             return refuse(

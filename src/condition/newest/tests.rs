@@ -8,7 +8,8 @@ use crate::action::Site;
 use crate::action::membership::tests::{observed, site_of, three};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::condition::{Condition, Unmet, Verdict};
+use crate::condition::tests::WithAnswers;
+use crate::condition::{Unmet, Verdict};
 use crate::op::copy::{CopySeen, Part, SetAsideData};
 use crate::op::host::{HostAnswer, RunOutput};
 use crate::op::{CallError, Fault, HttpAnswer, Look, Observation};
@@ -100,11 +101,11 @@ fn newest(is: &str, dead: &[u64]) -> Newest {
 
 /// The verdict when the dead are silent.
 fn judge(site: &Site<'_>, condition: &Newest, copies: Vec<Observation>) -> Verdict {
-    let wanted = condition.looks(site).len();
+    let wanted = condition.asks(site).len();
     let mut seen = vec![no_members()];
     seen.extend(copies);
     seen.resize_with(wanted, || gone(Fault::Connect));
-    condition.judge(site, &seen, None)
+    condition.judged(site, &seen)
 }
 
 #[track_caller]
@@ -221,7 +222,7 @@ fn no_survivor_is_forced_while_a_member_knows_a_leader() {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
         let mut seen = vec![Observation::Cluster(Box::new(observed(three())))];
         seen.push(read(copy(1, 9, (2, 9), 2)));
-        refused(condition.judge(site, &seen, None), "knows a leader");
+        refused(condition.judged(site, &seen), "knows a leader");
     });
 }
 
@@ -235,15 +236,15 @@ fn a_forced_start_may_be_finished() {
             let judged = |forced, copy| {
                 let condition = Newest { forced, ..newest("etcd-1", &[2, 3, 4, 5]) };
                 let mut seen = vec![cluster.clone(), read(copy)];
-                seen.resize_with(condition.looks(site).len(), || gone(Fault::Connect));
-                condition.judge(site, &seen, None)
+                seen.resize_with(condition.asks(site).len(), || gone(Fault::Connect));
+                condition.judged(site, &seen)
             };
             assert!(judged(true, alone()).is_ok());
             assert!(matches!(judged(false, alone()), Err(Unmet::No { .. })), "a cluster of one is not lost");
         }
         let condition = Newest { forced: true, ..newest("etcd-1", &[2, 3, 4, 5]) };
         let others = [serves, read(copy(1, 9, (2, 9), 2))];
-        refused(condition.judge(site, &others, None), "knows a leader");
+        refused(condition.judged(site, &others), "knows a leader");
     });
 }
 
@@ -251,12 +252,12 @@ fn a_forced_start_may_be_finished() {
 fn a_host_that_answers_any_other_host_is_not_dead() {
     on_five(|site| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
-        let looks = condition.looks(site);
+        let looks = condition.asks(site);
         let with = |place: usize, sight: Observation| {
             let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
             seen.resize_with(looks.len(), || gone(Fault::Connect));
             seen[place] = sight;
-            condition.judge(site, &seen, None)
+            condition.judged(site, &seen)
         };
         let place = |wanted: &dyn Fn(&Look) -> bool| looks.iter().position(wanted).unwrap();
         let shell = place(&|look| *look == Look::service("etcd-2"));
@@ -282,7 +283,7 @@ fn too_few_voters_are_not_started() {
         let condition = Startable { hosts: names(&[1, 2, 3]), seen: 0, of_cluster: None };
         let judge = |third: Observation| {
             let seen = [read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), third];
-            condition.judge(site, &seen, None)
+            condition.judged(site, &seen)
         };
         assert!(judge(read(copy(3, 1, (1, 1), 1))).is_ok());
         let wiped = CopySeen { unit: true, ..CopySeen::default() };
@@ -304,7 +305,7 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
         let start = |seen_at: u64, cluster: u64| {
             let of_cluster = Some(Id(cluster).to_string());
             let condition = Startable { hosts: names(&[1, 2, 3, 4, 5]), seen: seen_at, of_cluster };
-            condition.judge(site, &seen, None)
+            condition.judged(site, &seen)
         };
         refused(start(36, 0xc1), "seen at revision 36, and its data comes to 1 on all hosts");
         assert!(start(1, 0xc1).is_ok());
@@ -329,9 +330,9 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
 fn dead_hosts_are_checked_from_all_others() {
     on_five(|site| {
         let condition = Dead { hosts: names(&[5]), asked_from: names(&[1, 2]), quorum: false, members: Vec::new() };
-        let looks = condition.looks(site);
+        let looks = condition.asks(site);
         let silent = || vec![gone(Fault::Connect); looks.len()];
-        let found = |condition: &Dead| match condition.judge(site, &silent(), None) {
+        let found = |condition: &Dead| match condition.judged(site, &silent()) {
             Ok(saw) => saw,
             other => panic!("{other:?}"),
         };
@@ -344,17 +345,17 @@ fn dead_hosts_are_checked_from_all_others() {
         };
         let mut seen = silent();
         seen[asked("etcd-2")] = ran(0);
-        refused(condition.judge(site, &seen, None), "etcd-5 is not dead: its client port, asked from etcd-2");
+        refused(condition.judged(site, &seen), "etcd-5 is not dead: its client port, asked from etcd-2");
         let mut seen = silent();
         seen[asked("etcd-5")] = gone(Fault::Sudo);
-        refused(condition.judge(site, &seen, None), "etcd-5 is not dead: its shell");
+        refused(condition.judged(site, &seen), "etcd-5 is not dead: its shell");
         // If another host cannot be asked, this says nothing about the dead one.
         let mut seen = silent();
         seen[asked("etcd-2")] = gone(Fault::Sudo);
-        assert!(condition.judge(site, &seen, None).is_ok());
+        assert!(condition.judged(site, &seen).is_ok());
         let none = Dead { hosts: Vec::new(), ..condition };
-        assert!(none.looks(site).is_empty());
-        assert!(none.judge(site, &[], None).is_ok());
+        assert!(none.asks(site).is_empty());
+        assert!(none.judged(site, &[]).is_ok());
     });
 }
 
@@ -372,6 +373,6 @@ fn copies_of_several_clusters_are_refused() {
         let verdict = judge(site, &named, copies());
         assert!(matches!(&verdict, Ok(saw) if saw.contains("data of another cluster")), "{verdict:?}");
         let start = Startable { hosts: names(&[1, 2]), seen: 0, of_cluster: None };
-        refused(start.judge(site, &copies(), None), "copies of several clusters");
+        refused(start.judged(site, &copies()), "copies of several clusters");
     });
 }

@@ -145,7 +145,7 @@ impl Builder<'_> {
             self.notes.push(format!("{host} is declared dead: {path} is left out there and is still to do"));
             return false;
         }
-        if let Some(Err(error)) = self.known.service(host) {
+        if let Some(Err(error)) = self.service(host) {
             let why = format!("{host} cannot be worked on: {}", error.message);
             // A host that refuses the login is not lost.
             let hint = Some(match error.fault {
@@ -231,7 +231,7 @@ impl Builder<'_> {
             let mut members = self.observed.members.iter().filter(|seen| seen.member.is_some());
             members.any(|seen| seen.host.as_deref() == Some(*host))
         };
-        let runs = |host: &&str| matches!(self.known.service(host), Some(Ok(service)) if service.is_active());
+        let runs = |host: &&str| matches!(self.service(host), Some(Ok(service)) if service.is_active());
         let votes = |host: &&str| self.model.on_host(host).is_some_and(|member| !member.learner);
         let going = planned.calls.iter().filter(|call| call.takes_member_down);
         let mut going = going.filter_map(|call| call.host.as_deref());

@@ -8,11 +8,11 @@ use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::member::Id;
 use crate::condition::Unmet;
-use crate::condition::newest::copy_on;
+
 use crate::condition::next_start::{NEXT_START, prepares};
 use crate::condition::registry::condition;
 use crate::config::next_start::uses_certificates;
-use crate::op::copy::CopySeen;
+use crate::op;
 use crate::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::service;
 
@@ -26,7 +26,7 @@ impl Builder<'_> {
         }
         for call in &planned.calls {
             let Some(host) = call.host.as_deref() else { continue };
-            let Some(Ok(seen)) = self.known.service(host) else {
+            let Some(Ok(seen)) = self.service(host) else {
                 continue;
             };
             let kind = service::of_kind(seen.kind);
@@ -76,7 +76,7 @@ impl Builder<'_> {
         let starts = planned.calls.iter().filter(|call| call.starts_member());
         for host in starts.filter_map(|call| call.host.as_deref()) {
             // What blocks every change on a host is reported as that.
-            let service = self.known.service(host).and_then(Result::ok);
+            let service = self.service(host).and_then(Result::ok);
             let Some(service) = service.filter(|service| service.config.blocked.is_none()) else {
                 continue;
             };
@@ -102,13 +102,10 @@ impl Builder<'_> {
             return;
         };
         let site = self.site(None, path);
-        let Some(seen) = self.known.all(&condition.looks(&site)) else {
+        let Some(Err(Unmet::No { saw, hint })) = self.known.decide(|seen| condition.judge(&site, seen, None)) else {
             return;
         };
-        let Err(Unmet::No { saw, hint }) = condition.judge(&site, &seen, None) else {
-            return;
-        };
-        let may_accept = condition.may_accept(&site, &seen);
+        let may_accept = condition.may_accept(&site, self.known);
         let found = Checked { text: condition.text(&site), condition: named, saw, accepted: false };
         let is_refused = self.refusals.iter().any(|refusal| refusal.why.contains(&found.saw));
         let is_accepted = self.requires.iter().any(|check| check.accepted && check.saw.contains(&found.saw));
@@ -127,7 +124,7 @@ impl Builder<'_> {
             return;
         };
         for host in planned.calls.iter().filter(starts).filter_map(|call| call.host.as_deref()) {
-            let service = self.known.service(host).and_then(Result::ok);
+            let service = self.service(host).and_then(Result::ok);
             if self.model.on_host(host).is_some() || self.is_prepared(host) {
                 continue;
             }
@@ -148,7 +145,7 @@ impl Builder<'_> {
 
     /// Whether the data on the host is that of a member that this cluster no longer has.
     fn is_of_removed_member(&self, host: &str, cluster: Id) -> bool {
-        let copy = self.known.get(&copy_on(host)).and_then(|seen| seen.read::<CopySeen>().ok());
+        let copy = self.known.ask(host, op::ReadCopy).ok();
         let is_removed = |member: Id| self.observed.by_id(member).is_none();
         copy.is_some_and(|copy| copy.cluster == Some(cluster) && copy.member.is_some_and(is_removed))
     }

@@ -2,11 +2,10 @@
 
 use serde_json::Value;
 
-use crate::action::Named;
-use crate::action::messages;
+use crate::action::{Named, messages};
 use crate::condition::Unmet;
 use crate::condition::registry::{condition, host_fields, is_acceptable};
-use crate::op::{Look, Observation};
+use crate::op::{Look, Observations};
 use crate::plan::bind::Scope;
 use crate::plan::types::Checked;
 use crate::runbook::types::Keyed;
@@ -56,7 +55,7 @@ impl Builder<'_> {
                 continue;
             };
             let checked = Checked { condition: named.clone(), text: condition.text(&site), saw, accepted: false };
-            let may_accept = condition.may_accept(&site, &[]);
+            let may_accept = condition.may_accept(&site, &Observations::default());
             self.unmet(path, checked, hint, may_accept);
         }
         Ok(())
@@ -101,13 +100,15 @@ impl Builder<'_> {
         let verdict = match condition.on_model(&site, &self.model) {
             Some(verdict) if !untouched => verdict,
             _ => {
-                let looks = condition.looks(&site);
-                let Some(seen) = self.known.all(&looks) else {
+                let judge = |seen: &Observations| condition.judge(&site, seen, None);
+                let Some(verdict) = self.known.decide(judge) else {
                     return Ok(());
                 };
-                blind = self.beyond_reach(&looks, &seen);
-                may_accept = condition.may_accept(&site, &seen);
-                condition.judge(&site, &seen, None)
+                if matches!(verdict, Err(Unmet::Unknown(_))) {
+                    blind = self.beyond_reach(&Observations::wanted(judge));
+                }
+                may_accept = condition.may_accept(&site, self.known);
+                verdict
             }
         };
         let (saw, hint) = match verdict {
@@ -128,10 +129,11 @@ impl Builder<'_> {
     }
 
     /// The advice for hosts that did not answer.
-    fn beyond_reach(&self, looks: &[Look], seen: &[Observation]) -> Option<String> {
+    fn beyond_reach(&self, looks: &[Look]) -> Option<String> {
         let mut hosts: Vec<&str> = Vec::new();
-        for (look, sight) in looks.iter().zip(seen) {
-            if let (Look::Host { host, .. }, Observation::Blind(_)) = (look, sight)
+        for look in looks {
+            if let Look::Host { host, .. } = look
+                && self.known.has_failed(look)
                 && !hosts.contains(&host.as_str())
             {
                 hosts.push(host);

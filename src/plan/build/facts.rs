@@ -36,7 +36,7 @@ impl Builder<'_> {
     /// The advice for hosts that do not answer: how to run the command without them, or with another host.
     fn other_host(&self, fact: &Fact, scope: &Scope) -> Option<String> {
         let hosts = bind::names(scope.value(fact.hosts.as_ref()?).ok()?).ok()?;
-        let mute = hosts.iter().filter(|host| matches!(self.known.service(host), Some(Err(_))));
+        let mute = hosts.iter().filter(|host| matches!(self.service(host), Some(Err(_))));
         let mute: Vec<&str> = mute.map(String::as_str).collect();
         let first = *mute.first()?;
         let chosen = &self.request.runbook.parameters;
@@ -98,7 +98,7 @@ impl Builder<'_> {
         let mut all = Vec::new();
         let mut skipped = 0;
         for host in &hosts {
-            if fact.unreachable == Unreachable::Skip && matches!(self.known.service(host), Some(Err(_))) {
+            if fact.unreachable == Unreachable::Skip && matches!(self.service(host), Some(Err(_))) {
                 skipped += 1;
             } else if let Some(Value::Object(mut output)) = self.fact_on(fact, scope, Some(host))? {
                 output.insert("host".to_owned(), Value::from(host.as_str()));
@@ -120,11 +120,8 @@ impl Builder<'_> {
         let named = self.named(&fact.action, scope)?;
         let action = registry::action(&named)?;
         let site = self.site(host, "facts");
-        let Some(seen) = self.known.all(&action.looks(&site)) else {
-            return Ok(None);
-        };
-        match action.probe(&site, None, &seen) {
-            Ok(value) => Ok(Some(value)),
+        match self.known.decide(|seen| action.probe(&site, None, seen)).transpose() {
+            Ok(value) => Ok(value),
             Err(Undone::NotYet(why) | Undone::Conflict(why) | Undone::Unknown(why)) => Err(why),
         }
     }

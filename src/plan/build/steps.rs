@@ -91,7 +91,7 @@ impl<'a> Builder<'a> {
     /// The hosts that answer. A note for each of the others says that its part is still to do.
     fn answering(&mut self, hosts: Vec<String>, path: &str) -> Vec<String> {
         let (mute, answering): (Vec<String>, Vec<String>) =
-            hosts.into_iter().partition(|host| matches!(self.known.service(host), Some(Err(_))));
+            hosts.into_iter().partition(|host| matches!(self.service(host), Some(Err(_))));
         for host in mute {
             self.notes.push(format!("{host} does not answer: {path} is left out there and is still to do"));
         }
@@ -192,7 +192,7 @@ impl<'a> Builder<'a> {
         if earlier.any(|call| call.host.as_deref() == Some(host) && call.action.name.starts_with("service.")) {
             return None;
         }
-        let what = hold.already_holds(self.known.service(host)?.ok()?)?;
+        let what = hold.already_holds(self.service(host)?.ok()?)?;
         Some(format!("{host}: {what}"))
     }
 

@@ -7,12 +7,12 @@ use jiff::Timestamp;
 use super::{Attempt, LONGEST_PAUSE, SHORTEST_PAUSE, Turn, later};
 use crate::event::CallEnd;
 use crate::op::host::{DetachedState, HostAnswer};
-use crate::op::{self, Call, CallError, Fault, Look, Observation, To};
+use crate::op::{self, Call, CallError, Fault, Look, Observation, Observations, To};
 use crate::run::driver::Halt;
 
 impl Attempt<'_, '_, '_> {
     /// The call has failed, and the probe reports "not yet".
-    pub(super) fn after_failure(&mut self, error: &CallError, saw: &str, seen: &[Observation]) -> Turn {
+    pub(super) fn after_failure(&mut self, error: &CallError, saw: &str, seen: &Observations) -> Turn {
         let again = error.maybe_done || self.action.is_temporary(error);
         if again && self.has_time() {
             self.waiting(&format!("{error}; {saw}"));

@@ -8,7 +8,7 @@ use super::Attempt;
 use super::holding::{Conditions, Refusal};
 use crate::action::explain::missing_data_dir;
 use crate::action::registry::action_kind;
-use crate::action::{Named, ReleaseWhen, Risk, observation};
+use crate::action::{Named, Probe, ReleaseWhen, Risk};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
@@ -16,12 +16,13 @@ use crate::condition::next_start::{self, NEXT_START};
 use crate::condition::registry::is_acceptable;
 use crate::config::next_start::Outcome;
 use crate::event::{CallEnd, EventKind};
-use crate::op::{Look, Observation};
+use crate::op::{Look, Observation, Observations};
 use crate::plan::types::{HoldRole, PlannedCall};
 use crate::run::driver::{Driver, Halt};
 use crate::run::guard;
 use crate::run::lock::Lost;
 use crate::run::state::CallState;
+use crate::service::ServiceSeen;
 
 /// The time limit for a guard to become true, for example after a leader change or the start of a member.
 const PATIENCE: Span = Span::seconds(15);
@@ -35,32 +36,29 @@ pub(super) struct Guards<'d> {
     model: Option<(&'d Model, Vec<String>)>,
 }
 
-impl Guards<'_> {
-    fn looks(&self) -> Vec<Look> {
-        let mut looks = self.own.looks.clone();
-        looks.extend(self.model.is_some().then_some(Look::Cluster));
-        looks
-    }
-}
-
 /// Guards whose looks were made together with those of the probe, so that one look at the cluster serves both. The lock is still being
 /// read.
 pub(super) struct EarlyGuards<'d> {
     guards: Guards<'d>,
-    seen: Vec<Observation>,
+    seen: Observations,
     lost: LocalBoxFuture<'d, Option<Lost>>,
 }
 
 impl<'d> Attempt<'d, '_, '_> {
-    /// Makes the looks of the probe. In the first turn, after which a call nearly always follows, also those of the guards.
-    pub(super) async fn look(&self, so_far: &CallState) -> Result<(Vec<Observation>, Option<EarlyGuards<'d>>), Halt> {
-        let probed = self.action.looks(&self.site());
+    /// The probe, with its observations. In the first turn, after which a call nearly always follows, the looks of the guards are made together with its own.
+    pub(super) async fn look(
+        &self,
+        so_far: &CallState,
+    ) -> Result<(Probe, Observations, Option<EarlyGuards<'d>>), Halt> {
+        let ask = |seen: &Observations| self.ask(so_far.before.as_ref(), seen);
         let begins = so_far.attempts == 0 && self.last_call.is_none() && self.action.risk() > Risk::Look;
         if !begins {
-            return Ok((self.driver.see(&probed).await, None));
+            let (probe, seen) = self.driver.observe(ask).await;
+            return Ok((probe, seen, None));
         }
         let guards = self.guards_to_look_at()?;
-        let looks: Vec<Look> = probed.iter().cloned().chain(guards.looks()).collect();
+        let (probed, guarded) = (Observations::wanted(ask), Observations::wanted(|seen| self.refusal(&guards, seen)));
+        let looks = [&probed[..], &guarded].concat();
         let driver: &'d Driver<'_, '_> = self.driver;
         // The lock is read only before the first change. Later, copying the journal to the hosts proves it.
         let first = !driver.recorder.with_state(|state| state.changes_began);
@@ -70,28 +68,27 @@ impl<'d> Attempt<'d, '_, '_> {
             Either::Left((seen, lost)) => (seen, lost),
             Either::Right((lost, seeing)) => (seeing.await, ready(lost).boxed_local()),
         };
-        let early = EarlyGuards { guards, seen: seen.split_off(probed.len()), lost };
-        Ok((seen, Some(early)))
+        let early = EarlyGuards { guards, seen: guarded.into_iter().zip(seen.split_off(probed.len())).collect(), lost };
+        let (probe, seen) = driver.complete(probed.into_iter().zip(seen).collect(), ask).await;
+        Ok((probe, seen, Some(early)))
     }
 
     /// Waits until all guards hold. `Some`: one still does not after [`PATIENCE`].
     pub(super) async fn guards(&mut self, mut early: Option<EarlyGuards<'d>>) -> Result<Option<Refusal>, Halt> {
         let until = self.driver.deadline(PATIENCE);
         loop {
-            let (guards, seen, lost) = if let Some(early) = early.take() {
-                (early.guards, early.seen, early.lost.await)
+            let ((refusal, _), lost) = if let Some(EarlyGuards { guards, seen, lost }) = early.take() {
+                tokio::join!(self.driver.complete(seen, |seen| self.refusal(&guards, seen)), lost)
             } else {
                 let guards = self.guards_to_look_at()?;
-                let looks = guards.looks();
-                let (seen, lost) = tokio::join!(self.driver.see(&looks), self.driver.lost());
-                (guards, seen, lost)
+                tokio::join!(self.driver.observe(|seen| self.refusal(&guards, seen)), self.driver.lost())
             };
             match lost {
                 None => {}
                 Some(Lost::Other(why)) => return Ok(Some(why.into())),
                 Some(Lost::Adopted(why) | Lost::Gone(why)) => return Err(Halt::Taken(why)),
             }
-            let Some(refusal) = self.refusal(&guards, &seen) else {
+            let Some(refusal) = refusal else {
                 return Ok(None);
             };
             if self.driver.transport.now() >= until {
@@ -124,9 +121,9 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// Refuses to start an etcd that had data and has none: its host may have come back without its disk since the plan was made.
-    pub(super) async fn check_data(&self, seen: &[Observation]) -> Result<Option<Refusal>, Halt> {
-        let is_empty = observation::service(seen).is_ok_and(|service| missing_data_dir(service, false).is_some());
-        if !self.call.starts_member() || !is_empty || !self.had_data() {
+    pub(super) async fn check_data(&self, seen: &Observations) -> Result<Option<Refusal>, Halt> {
+        let is_empty = self.service_to_start(seen).is_some_and(|service| missing_data_dir(service, false).is_some());
+        if !is_empty || !self.had_data() {
             return Ok(None);
         }
         let bootstrap = Named { name: BOOTSTRAP.to_owned(), with: json!({ "none_on": [self.place()] }) };
@@ -163,12 +160,17 @@ impl<'d> Attempt<'d, '_, '_> {
         }
     }
 
+    /// The service on the host, if the call starts its member.
+    pub(super) fn service_to_start<'s>(&self, seen: &'s Observations) -> Option<&'s ServiceSeen> {
+        seen.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?).ok()
+    }
+
     /// Refuses to start etcd with settings that forbid it: they may have changed since the plan was made.
-    pub(super) fn check_settings(&self, seen: &[Observation]) -> Option<Refusal> {
-        let service = observation::service(seen).ok().filter(|_| self.call.starts_member())?;
+    pub(super) fn check_settings(&self, seen: &Observations) -> Option<Refusal> {
+        let service = self.service_to_start(seen)?;
         // This action sets the override that forces a new cluster itself.
         let own = self.call.action.name == "etcd.force_new_cluster";
-        let around = next_start::around(observation::cluster(seen).ok(), &self.place());
+        let around = next_start::around(seen.peek(&Look::Cluster), &self.place());
         let trouble = next_start::refused(service, &around, own)?;
         let accepted = self.driver.plan.accepted.iter().any(|name| name == NEXT_START);
         if accepted && trouble.outcome != Outcome::Forces {
@@ -194,20 +196,17 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// The first guard that does not hold.
-    fn refusal(&self, guards: &Guards<'_>, seen: &[Observation]) -> Option<Refusal> {
-        let (own, cluster) = seen.split_at(guards.own.looks.len());
+    fn refusal(&self, guards: &Guards<'_>, seen: &Observations) -> Option<Refusal> {
+        let own = guards.own.judge(&self.site(), seen, None);
         let begun = self.step.model_after.as_ref().filter(|_| self.so_far().attempts > 0);
         let is_between =
             |before: &Model, observed: &Observed| begun.is_some_and(|after| guard::is_between(before, after, observed));
-        let differs = guards.model.as_ref().and_then(|(model, down)| match cluster.first() {
-            Some(Observation::Cluster(observed)) if is_between(model, observed) => None,
-            Some(Observation::Cluster(observed)) => {
-                guard::differs(model, observed, down).or_else(|| self.costs_quorum(model, observed))
-            }
-            Some(Observation::Blind(error)) => Some(error.to_string()),
-            _ => None,
+        let differs = guards.model.as_ref().and_then(|(model, down)| match seen.cluster() {
+            Ok(observed) if is_between(model, observed) => None,
+            Ok(observed) => guard::differs(model, observed, down).or_else(|| self.costs_quorum(model, observed)),
+            Err(error) => Some(error.to_string()),
         });
-        differs.map(Refusal::from).or_else(|| guards.own.judge(&self.site(), own, None).err())
+        differs.map(Refusal::from).or(own.err())
     }
 
     /// Why the call would cost the quorum, although the operator has agreed to no outage.
@@ -218,7 +217,7 @@ impl<'d> Attempt<'d, '_, '_> {
 
     fn guards_to_look_at(&self) -> Result<Guards<'d>, Halt> {
         let own = self.conditions(&self.own_guards()?)?;
-        Ok(Guards { own: Conditions::new(own, &self.site()), model: self.expected_model() })
+        Ok(Guards { own: Conditions(own), model: self.expected_model() })
     }
 
     /// The step works on a host on which the plan has stopped etcd: a restart of the host may have started it again.
@@ -241,7 +240,7 @@ impl<'d> Attempt<'d, '_, '_> {
         let mut kept: Vec<Named> = self.needs_stopped().into_iter().collect();
         for guard in &self.call.guard {
             let is_accepted = is_acceptable(&guard.name) && accepted.contains(&guard.name);
-            if !is_accepted || !self.condition(guard)?.may_accept(&self.site(), &[]) {
+            if !is_accepted || !self.condition(guard)?.may_accept(&self.site(), &Observations::default()) {
                 kept.push(guard.clone());
             }
         }
@@ -297,8 +296,8 @@ impl<'d> Attempt<'d, '_, '_> {
     /// The difference between the cluster and the model; `None` also if they cannot be compared.
     pub(super) async fn model_differs(&self) -> Option<String> {
         let guards = Guards { own: Conditions::default(), model: Some(self.expected_model()?) };
-        let seen = self.driver.see(&guards.looks()).await;
-        self.refusal(&guards, &seen).map(|refusal| refusal.saw)
+        let (refusal, _) = self.driver.observe(|seen| self.refusal(&guards, seen)).await;
+        refusal.map(|refusal| refusal.saw)
     }
 
     /// The operator has agreed to an outage in this step, or to one that began in an earlier step and still lasts.

@@ -11,7 +11,7 @@ use crate::action::{Named, SAYS, Site};
 use crate::base::duration::Span;
 use crate::condition::{Condition, Unmet, registry};
 use crate::event::CallEnd;
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 use crate::run::driver::Halt;
 use crate::run::state::field;
 
@@ -57,23 +57,24 @@ impl Attempt<'_, '_, '_> {
         self.output = output;
         self.pause = BETWEEN_POLLS;
         let site = self.site();
-        let conditions = Conditions::new(self.conditions(&self.call.expect)?, &site);
-        let needed = conditions.all.iter().map(|(condition, _)| condition.polls()).max().unwrap_or(0);
+        let conditions = Conditions(self.conditions(&self.call.expect)?);
+        let needed = conditions.0.iter().map(|condition| condition.polls()).max().unwrap_or(0);
         let (mut in_a_row, mut earlier, mut found) = (0, None, Vec::new());
         while in_a_row < needed {
             if earlier.is_some() {
                 self.pause().await?;
             }
-            let seen = if earlier.is_some() {
-                self.driver.see(&conditions.looks).await
+            let judge = |seen: &Observations| conditions.judge(&site, seen, earlier.as_ref());
+            let (verdict, seen) = if earlier.is_some() {
+                self.driver.observe(judge).await
             } else {
                 // Fresh observations of the step before are reused.
-                self.driver.see_or_recall(&conditions.looks).await
+                self.driver.observe_or_recall(judge).await
             };
-            match conditions.judge(&site, &seen, earlier.as_deref()) {
+            match verdict {
                 Err(Refusal { saw: why, .. }) => {
                     in_a_row = 0;
-                    match self.check_progress(&mut patience, &conditions, &seen, earlier.as_deref()).await {
+                    match self.check_progress(&mut patience, &conditions, &seen, earlier.as_ref()).await {
                         Ok(progress) => self.waiting(&format!("{why}{progress}")),
                         Err(given_up) => {
                             return Ok(CallEnd::Failed {
@@ -117,40 +118,19 @@ impl Attempt<'_, '_, '_> {
     /// What the conditions see now.
     pub(super) async fn judge(&self, list: &[Named]) -> Result<Found, Halt> {
         let site = self.site();
-        let conditions = Conditions::new(self.conditions(list)?, &site);
-        let seen = self.driver.see(&conditions.looks).await;
-        Ok(conditions.judge(&site, &seen, None))
+        let conditions = Conditions(self.conditions(list)?);
+        Ok(self.driver.observe(|seen| conditions.judge(&site, seen, None)).await.0)
     }
 }
 
-/// Conditions, and the looks of all of them in the same order.
+/// Conditions that must all hold.
 #[derive(Default)]
-pub(super) struct Conditions {
-    /// Each condition with the number of its looks.
-    pub(super) all: Vec<(Box<dyn Condition>, usize)>,
-    pub(super) looks: Vec<Look>,
-}
+pub(super) struct Conditions(pub(super) Vec<Box<dyn Condition>>);
 
 impl Conditions {
-    pub(super) fn new(conditions: Vec<Box<dyn Condition>>, site: &Site<'_>) -> Self {
-        let (mut all, mut looks) = (Vec::new(), Vec::new());
-        for condition in conditions {
-            let own = condition.looks(site);
-            all.push((condition, own.len()));
-            looks.extend(own);
-        }
-        Self { all, looks }
-    }
-
-    /// `seen`: the answers to `looks`.
-    pub(super) fn judge(&self, site: &Site<'_>, seen: &[Observation], earlier: Option<&[Observation]>) -> Found {
-        let mut from = 0;
-        let judged = self.all.iter().map(|(condition, count)| {
-            let own = from..from + count;
-            from += count;
-            let before = earlier.and_then(|earlier| earlier.get(own.clone()));
-            condition.judge(site, &seen[own], before).map_err(Refusal::from)
-        });
-        judged.collect()
+    /// Judges every one, also after a refusal, so that all of them ask in the same round.
+    pub(super) fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Found {
+        let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(site, seen, earlier)).collect();
+        verdicts.into_iter().map(|verdict| verdict.map_err(Refusal::from)).collect()
     }
 }

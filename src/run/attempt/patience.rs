@@ -10,7 +10,7 @@ use super::holding::{Conditions, Refusal};
 use super::{Attempt, later};
 use crate::base::duration::Span;
 use crate::condition::Progress;
-use crate::op::{Look, Observation};
+use crate::op::Observations;
 
 /// A crashed etcd counts as ended only after this time, in which systemd may restart it.
 const GRACE: Duration = Duration::from_secs(15);
@@ -32,7 +32,7 @@ pub(super) struct Patience {
     /// Since when the expected state cannot be reached.
     ended_since: Option<Timestamp>,
     /// The last additional observations, with their time.
-    watched: (Vec<Observation>, Timestamp),
+    watched: (Observations, Timestamp),
 }
 
 /// The unmet conditions: the index of each, and its progress if it reports any.
@@ -46,7 +46,7 @@ impl Patience {
             highest: BTreeMap::new(),
             last_growth: now,
             ended_since: None,
-            watched: (Vec::new(), now),
+            watched: (Observations::default(), now),
         }
     }
 
@@ -101,30 +101,20 @@ impl Attempt<'_, '_, '_> {
         &self,
         patience: &mut Patience,
         conditions: &Conditions,
-        seen: &[Observation],
-        earlier: Option<&[Observation]>,
+        seen: &Observations,
+        earlier: Option<&Observations>,
     ) -> Result<String, Refusal> {
         let now = self.driver.transport.now();
         let site = self.site();
         // Most waits end in the first seconds, and need no additional looks.
         if now >= later(patience.watched.1, WATCH_EVERY) {
-            let looks: Vec<Look> = conditions.all.iter().flat_map(|(one, _)| one.watched(&site)).collect();
-            patience.watched = (self.driver.see(&looks).await, now);
+            let watch =
+                |watched: &Observations| conditions.0.iter().for_each(|one| drop(one.progress(&site, seen, watched)));
+            patience.watched = (self.driver.observe(watch).await.1, now);
         }
-        let mut reports = Reports::new();
-        // Where the next condition's observations begin, in `seen` and in the additional ones.
-        let (mut from, mut from_watched) = (0, 0);
-        for (place, (condition, count)) in conditions.all.iter().enumerate() {
-            let own = from..from + count;
-            let additional = from_watched..from_watched + condition.watched(&site).len();
-            (from, from_watched) = (own.end, additional.end);
-            let before = earlier.and_then(|earlier| earlier.get(own.clone()));
-            let observations = &seen[own];
-            let watched = patience.watched.0.get(additional).unwrap_or_default();
-            if condition.judge(&site, observations, before).is_err() {
-                reports.push((place, condition.progress(&site, observations, watched)));
-            }
-        }
+        let unmet = conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&site, seen, earlier).is_err());
+        let reports: Reports =
+            unmet.map(|(place, one)| (place, one.progress(&site, seen, &patience.watched.0))).collect();
         let says: Vec<String> =
             reports.iter().filter_map(|(_, one)| Some(format!("; {}", one.as_ref()?.says.as_ref()?))).collect();
         patience.give_up(now, &reports).map_or(Ok(says.concat()), Err)

@@ -34,8 +34,8 @@ pub(in crate::run) async fn give_back(driver: &Driver<'_, '_>, step: &PlannedSte
     };
     let site = attempt.site();
     while attempt.has_time() {
-        let seen = driver.see(&attempt.action.looks(&site)).await;
-        if attempt.action.probe(&site, None, &seen).is_ok() {
+        let (probe, seen) = driver.observe(|seen| attempt.ask(None, seen)).await;
+        if probe.is_ok() {
             return true;
         }
         if let Some(next) = attempt.action.call(&site, &seen) {
@@ -48,8 +48,7 @@ pub(in crate::run) async fn give_back(driver: &Driver<'_, '_>, step: &PlannedSte
 
 impl Attempt<'_, '_, '_> {
     async fn probe(&self) -> Probe {
-        let site = self.site();
-        let seen = self.driver.see(&self.action.looks(&site)).await;
-        self.action.probe(&site, self.so_far().before.as_ref(), &seen)
+        let (site, before) = (self.site(), self.so_far().before);
+        self.driver.observe(|seen| self.action.probe(&site, before.as_ref(), seen)).await.0
     }
 }

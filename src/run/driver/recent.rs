@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::Driver;
 use crate::look::{self, together::together};
 use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation, To};
+use crate::op::{Call, Look, Observation, Observations, To};
 use crate::run::lock::Lost;
 
 /// An observation of a unit is reused for this time. A look takes half as long, so a new one would hardly be fresher.
@@ -55,6 +55,36 @@ impl Driver<'_, '_> {
         let answered = units.filter(|(_, sight)| !matches!(sight, Observation::Blind(_)));
         self.recent.units().extend(answered.map(|(host, sight)| (host.clone(), (began, sight.clone()))));
         seen
+    }
+
+    /// The result of `read`, with all looks that it asks for made now.
+    pub(in crate::run) async fn observe<T>(&self, read: impl Fn(&Observations) -> T) -> (T, Observations) {
+        self.complete(Observations::default(), read).await
+    }
+
+    /// The same, but fresh observations of units are reused.
+    pub(in crate::run) async fn observe_or_recall<T>(&self, read: impl Fn(&Observations) -> T) -> (T, Observations) {
+        let looks = Observations::wanted(&read);
+        let seen = self.see_or_recall(&looks).await;
+        self.complete(looks.into_iter().zip(seen).collect(), read).await
+    }
+
+    /// The result of `read`, after the looks that `seen` lacks for it.
+    pub(in crate::run) async fn complete<T>(
+        &self,
+        mut seen: Observations,
+        read: impl Fn(&Observations) -> T,
+    ) -> (T, Observations) {
+        loop {
+            let result = read(&seen);
+            let missing = seen.take_missing();
+            if missing.is_empty() {
+                return (result, seen);
+            }
+
+            let answers = self.see(&missing).await;
+            std::iter::zip(missing, answers).for_each(|(look, observation)| seen.add(look, observation));
+        }
     }
 
     /// As `see`, but fresh observations of units are reused: right after a step they are still valid.

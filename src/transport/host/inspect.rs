@@ -14,7 +14,7 @@ use crate::cluster::version::Version;
 use crate::config::{self, ConfigSeen, Doubt};
 use crate::service::{self, ServiceSeen, leases, titled};
 
-/// Reads the records of `inspect.sh`.
+/// Reads the records of `inspect_service.sh`.
 pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
     let mut service = ServiceSeen::default();
     read_versions(&mut service, frame);
@@ -38,7 +38,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
     service
 }
 
-/// The configuration alone, from the records of `config.sh`.
+/// The configuration alone, from the records of `read_config.sh`.
 pub(super) fn read_config(host: &Host, frame: &Frame) -> ConfigSeen {
     let service = read(host, frame);
     let masked = service.why_masked();

@@ -13,22 +13,22 @@ const CLEARING: Duration = Duration::from_secs(10);
 
 /// Packs the data on one host and stores it on the other. The archive gets its name when its digest is that of the bytes that were
 /// sent.
-pub(super) async fn send(send: &op::SendData, from: &Request<'_>, to: &Request<'_>) -> Result<HostAnswer, CallError> {
-    let pack = send.pack(&from.state.host);
+pub(super) async fn send(data: &op::SendData, from: &Request<'_>, to: &Request<'_>) -> Result<HostAnswer, CallError> {
+    let pack = data.pack(&from.state.host);
     // These are queries: until the archive has its name, nothing has changed anywhere.
     let reading = from.query(from.state, "pack what is sent");
     let writing = to.query(to.state, "take in what is sent");
-    let (sha256, size) = match stream((&reading, &pack), (&writing, &send.receive("take_in"))).await {
+    let (sha256, size) = match stream((&reading, &pack), (&writing, &data.receive("take_in"))).await {
         Ok(sent) => sent,
         Err(error) => {
             // An incomplete archive only takes up space. If this fails, the next attempt removes it.
             let clearing = Request { deadline: Instant::now() + CLEARING, ..to.query(to.state, "clear what arrived") };
-            let script = clearing.scripts().step(&send.receive("let_go"), Feed::Bytes(Vec::new()));
+            let script = clearing.scripts().step(&data.receive("let_go"), Feed::Bytes(Vec::new()));
             let _ = clearing.exchange(script).await;
             return Err(error);
         }
     };
-    let keep = send.receive("keep_archive").with("sha256", sha256).with("size", size);
+    let keep = data.receive("keep_archive").with("sha256", sha256).with("size", size);
     to.run(to.scripts().step(&keep, Feed::Bytes(Vec::new()))).await?;
     Ok(HostAnswer::Done)
 }

@@ -17,7 +17,7 @@ fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
         assert!(judge(site, &newest("etcd-1", dead), vec![blank(1), blank(2)]).is_ok(), "it never had any key");
 
         let start = |seen, copies: &[Observation]| {
-            Startable { hosts: names(&[1, 2, 3]), seen, of_cluster: None }.judge(site, copies, None)
+            Startable { hosts: names(&[1, 2, 3]), seen, of_cluster: None }.judged(site, copies)
         };
         refused(start(0, &[blank(1), full(2), full(3)]), "2 of 5 voters, 3 are needed; etcd on etcd-1 began again");
         refused(start(90, &[blank(1), blank(2), blank(3)]), "to start it as it is: etcdops start etcd-1 etcd-2 etcd-3");
@@ -33,7 +33,7 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
         let full = || read(CopySeen { revision: 36, ..copy(3, 40, (1, 40), 1) });
         let judged = |on: &[u64], third: Observation| {
             let condition = OldCopies { on: names(on), among: names(&[1, 2, 3]), ..OldCopies::default() };
-            condition.judge(site, &[aside(1), aside(2), third], None)
+            condition.judged(site, &[aside(1), aside(2), third])
         };
         assert!(judged(&[1, 2], full()).is_ok(), "a host that is not named has the third copy");
         refused(judged(&[1, 2], blank(false)), "not enough of them");
@@ -42,7 +42,7 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
 
         let with_new_data = |running| {
             let condition = OldCopies { on: names(&[1, 2, 3]), among: names(&[1, 2, 3, 4]), ..OldCopies::default() };
-            condition.judge(site, &[aside(1), aside(2), aside(3), blank(running)], None)
+            condition.judged(site, &[aside(1), aside(2), aside(3), blank(running)])
         };
         assert!(with_new_data(false).is_ok(), "etcd is stopped on the fourth host");
         refused(with_new_data(true), "not enough of them");
@@ -76,7 +76,7 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
                     last_cluster: last.map(str::to_owned),
                 };
                 let seen: Vec<Observation> = beside.into_iter().map(aside).chain([read(in_use)]).collect();
-                condition.judge(site, &seen, None)
+                condition.judged(site, &seen)
             };
         let nothing = CopySeen::default;
         let found = |verdict: Verdict| verdict.unwrap_or_else(|unmet| panic!("{unmet:?}"));

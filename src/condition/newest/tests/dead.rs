@@ -15,7 +15,7 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
         let mut members = copy(1, 9, (2, 9), 2).members;
         members[1].client_urls = vec!["http://localhost:2379".to_owned(), "http://0.0.0.0:2379".to_owned()];
         let condition = Newest { members, forced: true, ..newest("etcd-1", &[2, 3]) };
-        let looks = condition.looks(site);
+        let looks = condition.asks(site);
         let with = |port: &str, sight: Observation| {
             let knocks = |look: &Look| {
                 let command = |command: &Command| matches!(command, Command::Argv(words) if words.ends_with(&["etcd-2".to_owned(), port.to_owned()]));
@@ -24,7 +24,7 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
             let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
             seen.resize_with(looks.len(), || gone(Fault::Connect));
             seen[looks.iter().position(knocks).unwrap()] = sight;
-            condition.judge(site, &seen, None)
+            condition.judged(site, &seen)
         };
         let told = refused(with("2380", ran(0)), "etcd-2 is not dead: its peer port, asked from etcd-1");
         assert!(told.contains(&format!("etcdops runs abandon {}, then", site.run)), "{told}");
@@ -32,6 +32,6 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
         let home = |look: &Look| format!("{look:?}").contains("localhost") || format!("{look:?}").contains("0.0.0.0");
         assert!(!looks.iter().any(home), "a host that asks localhost gets its own answer: {looks:?}");
         let unknown = Dead { hosts: names(&[2]), asked_from: names(&[1]), quorum: false, members: Vec::new() };
-        assert_eq!(unknown.looks(site).len(), 2, "its shell, from here and from there");
+        assert_eq!(unknown.asks(site).len(), 2, "its shell, from here and from there");
     });
 }
