@@ -1,5 +1,6 @@
 //! Several looks at once.
 
+use std::cell::Cell;
 use std::future::Future;
 
 use futures_util::future::{Either, join_all, select};
@@ -7,10 +8,14 @@ use futures_util::future::{Either, join_all, select};
 use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerSeen};
 use crate::op::{self, Look, Observation};
 
+/// A host listens at most this many times for one proof, 5 s each.
+const MOST_LISTENERS: u32 = 12;
+
 /// Carries out all looks in parallel, each by `one`; equal looks are carried out once.
 ///
 /// A host that listens to test its peer port may be unable to count the connections. It is not waited for after all other hosts have
-/// connected: its answer follows from theirs.
+/// connected: its answer follows from theirs. Until then it listens again whenever its few seconds are over, because a host under load
+/// may begin late.
 pub async fn together<'a, F>(looks: &'a [Look], one: impl Fn(&'a Look) -> F) -> Vec<Observation>
 where
     F: Future<Output = Observation>,
@@ -19,8 +24,24 @@ where
     let places: Vec<Option<usize>> = looks.iter().map(first).collect();
     let distinct = (0..looks.len()).filter(|place| places[*place] == Some(*place));
     let (listeners, others): (Vec<usize>, Vec<usize>) = distinct.partition(|place| listens_without_end(&looks[*place]));
-    let all = |places: &[usize]| Box::pin(join_all(places.iter().map(|place| one(&looks[*place]))));
-    let (heard, answers) = match select(all(&listeners), all(&others)).await {
+    let have_answered = Cell::new(false);
+    let listen = async |look: &'a Look| {
+        let mut answer = one(look).await;
+        for _ in 1..MOST_LISTENERS {
+            if have_answered.get() || !has_listened(&answer) {
+                break;
+            }
+            answer = one(look).await;
+        }
+        answer
+    };
+    let listening = Box::pin(join_all(listeners.iter().map(|place| listen(&looks[*place]))));
+    let asking = Box::pin(async {
+        let answers = join_all(others.iter().map(|place| one(&looks[*place]))).await;
+        have_answered.set(true);
+        answers
+    });
+    let (heard, answers) = match select(listening, asking).await {
         Either::Left((heard, answers)) => (heard, answers.await),
         Either::Right((answers, heard)) => match answer_of_listener(looks, &others, &answers) {
             Some(answer) => (vec![answer; listeners.len()], answers),
@@ -43,6 +64,11 @@ where
 fn listens_without_end(look: &Look) -> bool {
     let Look::Host { op, .. } = look else { return false };
     matches!(op, HostOp::PeerListen(op::PeerListen { connections: None, .. }))
+}
+
+/// Whether our own listener had the port, and has ended by its time limit.
+fn has_listened(answer: &Observation) -> bool {
+    matches!(answer.read(), Ok(PeerSeen { proof: PeerProof::Tcp | PeerProof::Tls, trouble: None, .. }))
 }
 
 /// The listener's answer, if all hosts have connected to it. `None`: at least one has not.
@@ -131,5 +157,29 @@ mod tests {
         assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words")), peer(PeerProof::Tls, why)]);
         let seen = together(&looks[..1], |look| reported(look, None, tokio::task::yield_now())).await;
         assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words"))]);
+    }
+
+    #[tokio::test]
+    async fn a_host_that_begins_late_still_finds_a_listener() {
+        let looks = [listen(), reach("a")];
+        let pass = async |seconds: u32| {
+            for _ in 0..seconds {
+                tokio::task::yield_now().await;
+            }
+        };
+        let (is_listening, listeners) = (Cell::new(false), Cell::new(0));
+        let seen = together(&looks, async |look| {
+            if !listens_without_end(look) {
+                pass(17).await;
+                return peer(PeerProof::Tcp, (!is_listening.get()).then_some("Connection refused"));
+            }
+            listeners.set(listeners.get() + 1);
+            is_listening.set(true);
+            pass(5).await;
+            is_listening.set(false);
+            peer(PeerProof::Tcp, None)
+        });
+        assert_eq!(seen.await, [peer(PeerProof::Tcp, None), peer(PeerProof::Tcp, None)]);
+        assert_eq!(listeners.get(), 4);
     }
 }
