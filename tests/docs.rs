@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
-use etcdops::base::yaml::{Source, render};
+use etcdops::base::yaml::{SourceFile, render};
 use etcdops::cluster::inventory::Inventory;
 use etcdops::runbook::catalogue::Catalogue;
 use etcdops::runbook::check::check;
@@ -38,13 +38,13 @@ fn pages() -> Vec<Page> {
 
 impl Page {
     /// The indented block whose first line begins with `first`.
-    fn block(&self, first: &str) -> Source {
+    fn block(&self, first: &str) -> SourceFile {
         let lines = self.text.lines();
         let lines = lines.skip_while(|line| !line.starts_with(&format!("    {first}")));
         let block = lines.take_while(|line| line.is_empty() || line.starts_with("    "));
         let text: Vec<&str> = block.map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
         assert!(!text.is_empty(), "{}: no block `{first}`", self.path.display());
-        Source::new(self.path.display().to_string(), text.join("\n"))
+        SourceFile::new(self.path.display().to_string(), text.join("\n"))
     }
 
     /// Targets of links to other files of this repository.

@@ -33,7 +33,7 @@ use etcdops::op::{Call, HostOp, To, Unwatched, Watch};
 use etcdops::plan::build::Request;
 use etcdops::plan::types::Plan;
 use etcdops::run::begin::{RunContext, begin, resume};
-use etcdops::run::consent::{Answer, Ask, Question, obtain};
+use etcdops::run::consent::{Ask, OperatorAnswer, Question, obtain};
 use etcdops::run::driver::Ending;
 use etcdops::run::interrupt::Interrupt;
 use etcdops::run::journal::{Journal, JournalError, Record};
@@ -45,8 +45,8 @@ use etcdops::transport::{self, Transport};
 struct Nobody;
 
 impl Ask for Nobody {
-    fn ask<'a>(&'a self, _question: &'a Question) -> Pin<Box<dyn Future<Output = Answer> + Send + 'a>> {
-        Box::pin(async { Answer::NoTerminal })
+    fn ask<'a>(&'a self, _question: &'a Question) -> Pin<Box<dyn Future<Output = OperatorAnswer> + Send + 'a>> {
+        Box::pin(async { OperatorAnswer::NoTerminal })
     }
 }
 

@@ -30,7 +30,7 @@ use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, Port, USUAL};
 
 pub fn configured(endpoints: Vec<String>, tls: TlsFiles) -> ClusterConfig {
-    ClusterConfig { endpoints, tls, ..etcdops::cluster::inventory::Entry::empty("test").config }
+    ClusterConfig { endpoints, tls, ..etcdops::cluster::inventory::ClusterEntry::empty("test").config }
 }
 
 pub fn cluster_of(etcds: &Etcds) -> ClusterConfig {

@@ -7,7 +7,7 @@ use std::time::Instant;
 use etcdops::base::clock::now;
 use etcdops::snapshot::bolt::Writer;
 use etcdops::snapshot::key_value::{KeyValue, Revision};
-use etcdops::snapshot::{Content, Form, How, Manifest, READER, Source, Verified, blake3_of, manifest};
+use etcdops::snapshot::{BackupContent, BackupSource, Form, How, Manifest, READER, Verified, blake3_of, manifest};
 
 use crate::backups_boot::serving;
 use crate::backups_memory::most;
@@ -68,8 +68,8 @@ fn keep(cli: &Cli, name: &str) {
         sha256: String::new(),
         blake3: Some(blake3_of(&file).unwrap()),
         reader: Some(READER),
-        source: Source::default(),
-        content: Content::default(),
+        source: BackupSource::default(),
+        content: BackupContent::default(),
         v2_data: false,
         forced: None,
         extracted: None,

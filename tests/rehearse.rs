@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use etcdops::base::draft::Draft;
+use etcdops::base::draft::FolderDraft;
 use etcdops::playground::{self, Options};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -130,7 +130,7 @@ fn however_a_rehearsal_ends_nothing_of_it_stays() {
 fn its_cluster_answers_only_with_its_own_certificate() {
     let parent = tempfile::tempdir().unwrap();
     // Its lock tells other rehearsals, of tests beside this one, that the cluster is in use.
-    let place = Draft::begin(parent.path(), "rehearsal").unwrap();
+    let place = FolderDraft::begin(parent.path(), "rehearsal").unwrap();
     let root = place.folder().join("cluster");
     let options = Options { members: Some(1), spare: None, etcd: Some(programs(USUAL)), tls: true, patience: SOON };
     let runtime = tokio::runtime::Runtime::new().unwrap();

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use etcdops::base::yaml::{Source, render};
+use etcdops::base::yaml::{SourceFile, render};
 use etcdops::runbook::catalogue::Catalogue;
 use etcdops::runbook::check::check;
 use etcdops::runbook::embedded::EMBEDDED;
@@ -18,7 +18,7 @@ fn folder(name: &str) -> PathBuf {
 }
 
 fn told(name: &str, text: &str) -> String {
-    let source = Source::new(name, text);
+    let source = SourceFile::new(name, text);
     let found = match parse(source.clone()) {
         Err(found) => found,
         Ok(document) => check(&document, &Catalogue::embedded()),
@@ -107,7 +107,7 @@ fn the_schema_file_is_current() {
         etcdops::base::files::write_private(&path, text.as_bytes()).unwrap();
     }
     let is_current = std::fs::read_to_string(&path).unwrap_or_default() == text;
-    assert!(is_current, "write runbooks/schema.json anew: ETCDOPS_BLESS=1 cargo test --test main schema_file");
+    assert!(is_current, "write runbooks/schema.json again: ETCDOPS_BLESS=1 cargo test --test main schema_file");
 }
 
 #[test]
@@ -171,7 +171,7 @@ proptest! {
         for (kind, at, length, put) in changes {
             text = mutated(&text, kind, at, length, &put);
         }
-        let source = Source::new("x.yaml", text);
+        let source = SourceFile::new("x.yaml", text);
         let found = match parse(source.clone()) {
             Err(found) => {
                 prop_assert!(!found.is_empty());

@@ -8,7 +8,7 @@ use std::process::Command;
 use etcd_client::{Client, DeleteOptions};
 use etcdops::snapshot::file::content_of;
 use etcdops::snapshot::source::ReadAt;
-use etcdops::snapshot::{Content, Damage, Form, Inspected, Wanted, inspect};
+use etcdops::snapshot::{BackupContent, Damage, Form, Inspected, WantedDigests, inspect};
 use proptest::prelude::*;
 use serde_json::Value;
 
@@ -59,7 +59,7 @@ fn write(path: &Path, content: &[u8]) {
 }
 
 fn read(path: &Path) -> Result<Inspected, Damage> {
-    inspect(File::open(path).unwrap(), Wanted::Both)
+    inspect(File::open(path).unwrap(), WantedDigests::Both)
 }
 
 /// The output of etcd's own tool of this version.
@@ -76,7 +76,7 @@ fn status(version: &str, path: &Path) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn as_etcd_says(version: &str, content: &Content) -> Value {
+fn as_etcd_says(version: &str, content: &BackupContent) -> Value {
     let new_rule = version >= "3.6";
     let mut told = serde_json::json!({
         "hash": u32::from_str_radix(&content.hash, 16).unwrap(),
@@ -130,7 +130,7 @@ fn every_flipped_bit_and_every_cut_is_seen() {
         flipped[bit / 8] ^= 1 << (bit % 8);
         write(&broken, &flipped);
         assert!(read(&broken).is_err(), "bit {bit} of {} was flipped", whole.len() * 8);
-        let quick = inspect(File::open(&broken).unwrap(), Wanted::Blake3);
+        let quick = inspect(File::open(&broken).unwrap(), WantedDigests::Blake3);
         assert!(!quick.is_ok_and(|found| found.blake3 == known), "bit {bit} of {} was flipped", whole.len() * 8);
     }
     for cut in [0, 1, 31, 32, 511, 4096, 8192, 12_288, whole.len() / 2, whole.len() - 32, whole.len() - 1] {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Service, ServiceKind, Shell};
 use etcdops::cluster::member::Id;
-use etcdops::op::copy::{CopySeen, Part};
+use etcdops::op::copy::{CopySeen, MemberRole};
 use etcdops::op::host::HostAnswer;
 use etcdops::op::{self, Unwatched};
 use etcdops::transport::host::Hosts;
@@ -36,7 +36,7 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
     let config = ClusterConfig {
         endpoints: cluster.urls(),
         hosts: (0..cluster.nodes.len()).map(host).collect(),
-        ..etcdops::cluster::inventory::Entry::empty("c").config
+        ..etcdops::cluster::inventory::ClusterEntry::empty("c").config
     };
     Hosts::new(Arc::new(config), None)
 }
@@ -102,7 +102,7 @@ async fn the_copies_of_killed_members_are_read_on_every_version() {
             let copy = read(&hosts, name).await;
             assert!(copy.intact() && !copy.running, "{version} {name}: {copy:?}");
             assert_eq!(copy.member, Some(*id), "{version} {name}");
-            assert_eq!((copy.part, copy.voters.len()), (Part::Voter, 3), "{version} {name}: {copy:?}");
+            assert_eq!((copy.part, copy.voters.len()), (MemberRole::Voter, 3), "{version} {name}: {copy:?}");
             assert!(copy.last_index >= copy.committed() && copy.last_term <= copy.term, "{version} {name}: {copy:?}");
             assert!(!copy.v2_data && copy.sound_database, "{version} {name}: {copy:?}");
             let own = copy.own().unwrap_or_else(|| panic!("{version} {name}: {copy:?}"));

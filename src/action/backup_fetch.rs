@@ -8,7 +8,7 @@ use super::backup_take::{name, output};
 use super::{Action, Deferred, Kind, Probe, Site, conflict, not_yet};
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
-use crate::snapshot::{Form, Source};
+use crate::snapshot::{BackupSource, Form};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -60,7 +60,7 @@ impl Action for BackupFetch {
             sha256: stat.sha256.clone()?,
             form: if self.database_of.is_some() { Form::Database } else { Form::DataDir },
             taken: stat.modified.and_then(|at| Timestamp::from_second(at).ok()),
-            source: Source {
+            source: BackupSource {
                 cluster_id: observed.and_then(|observed| observed.cluster_id).or(own),
                 member_id: member.and_then(|seen| seen.member.as_ref()).map(|member| member.id),
                 host: Some(site.host_name().to_owned()),

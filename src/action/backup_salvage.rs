@@ -8,7 +8,7 @@ use super::{Action, Kind, Probe, Site, conflict, not_yet};
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
 use crate::service::ServiceSeen;
-use crate::snapshot::Source;
+use crate::snapshot::BackupSource;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -58,11 +58,11 @@ impl Action for BackupSalvage {
         let salvage = Salvage {
             name: name(site),
             from: from.collect(),
-            source: Source {
+            source: BackupSource {
                 cluster_id: self.cluster_id.as_ref().and_then(|id| id.parse().ok()),
                 host: self.from.first().cloned(),
                 version: services.iter().find_map(|(_, service)| service.version),
-                ..Source::default()
+                ..BackupSource::default()
             },
             run: Some(site.run.clone()),
             step: Some(site.step.to_owned()),

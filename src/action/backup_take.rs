@@ -9,7 +9,7 @@ use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
-use crate::op::library::Take;
+use crate::op::library::TakeSnapshot;
 use crate::op::{Call, CallError, Fault, LibraryOp, Observations, To};
 use crate::snapshot::StoredBackup;
 
@@ -103,7 +103,7 @@ impl Action for BackupTake {
 }
 
 fn take(site: &Site<'_>, endpoint: &str, host: Option<&str>) -> Call {
-    let take = Take {
+    let take = TakeSnapshot {
         name: name(site),
         endpoint: endpoint.to_owned(),
         host: host.map(str::to_owned),

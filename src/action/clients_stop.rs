@@ -19,12 +19,12 @@ pub struct ClientsStart {}
 
 /// One of the two commands.
 #[derive(Clone, Copy)]
-enum Wanted {
+enum ClientsGoal {
     Stopped,
     Started,
 }
 
-impl Wanted {
+impl ClientsGoal {
     fn command(self, clients: &Clients) -> &str {
         match self {
             Self::Stopped => &clients.stop,
@@ -110,7 +110,7 @@ macro_rules! clients {
 
 clients!(
     ClientsStop,
-    Wanted::Stopped,
+    ClientsGoal::Stopped,
     Some((ReleaseWhen::OnSuccess, Named { name: "clients.start".to_owned(), with: json!({}) },))
 );
-clients!(ClientsStart, Wanted::Started, None);
+clients!(ClientsStart, ClientsGoal::Started, None);

@@ -37,7 +37,7 @@ fn described(site: &Site<'_>, verb: &str, more: &str) -> String {
 }
 
 /// The state of configuration management on the host.
-struct State {
+struct FreezeState {
     /// `None`: no command reports it.
     frozen: Option<bool>,
     /// Our last call on this host has succeeded.
@@ -49,14 +49,14 @@ struct State {
 }
 
 /// `waits`: whether a run of the agent matters.
-fn read(site: &Site<'_>, seen: &Observations, waits: bool) -> State {
+fn read(site: &Site<'_>, seen: &Observations, waits: bool) -> FreezeState {
     let (host, freeze) = (site.host_name(), commands(site));
     let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| seen.ask(host, op::FreezeCheck));
     let busy = freeze.filter(|_| waits).and_then(Freeze::busy_command);
     let busy = busy.map(|busy| seen.ask(host, op::RunLook { command: Command::Script(busy), become_root: true }));
     let last = freeze.and_then(|_| observation::last_call(site, seen));
     let error = last.and_then(Result::err).or(busy.and_then(Result::err)).or(frozen.and_then(Result::err));
-    State {
+    FreezeState {
         frozen: frozen.and_then(Result::ok).copied(),
         succeeded: last.is_some() && observation::last_call_succeeded(site, seen),
         busy: matches!(busy, Some(Ok(ran)) if ran.code == 0),

@@ -208,21 +208,22 @@ mod tests {
             defrag_left: left,
             ..ServiceSeen::default()
         })));
-        let sights = [seen(1000, Some(1)), unit];
+        let answers = [seen(1000, Some(1)), unit];
         let known = EtcdDefragment { host: Some("etcd-2".to_owned()), ..action(0) };
         site_of(|site| {
             assert_eq!(known.asks(site), [Look::Cluster], "nothing is left before the call");
             let after = Site { attempts: 1, ..*site };
             assert_eq!(known.asks(&after), [Look::Cluster, Look::service("etcd-2")]);
-            let hint = known.left_behind(&after, &error(false), &answering(known.asks(&after), &sights)).unwrap();
+            let hint = known.left_behind(&after, &error(false), &answering(known.asks(&after), &answers)).unwrap();
             assert!(hint.contains("62 MiB") && hint.contains("on etcd-2, while no"), "{hint}");
             assert!(hint.ends_with(&format!(": rm {path}")), "{hint}");
             // Without its host, etcd's answer names the file.
-            let hint =
-                action(0).left_behind(&after, &error(false), &answering(action(0).asks(&after), &sights[..1])).unwrap();
+            let hint = action(0)
+                .left_behind(&after, &error(false), &answering(action(0).asks(&after), &answers[..1]))
+                .unwrap();
             assert!(hint.contains("on http://etcd-1:2379, ") && hint.ends_with(&format!(": rm {path}")), "{hint}");
             assert_eq!(
-                known.left_behind(&after, &error(true), &answering(known.asks(&after), &sights)),
+                known.left_behind(&after, &error(true), &answering(known.asks(&after), &answers)),
                 None,
                 "it may still run"
             );

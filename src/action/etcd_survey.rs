@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Action, Kind, Probe, Risk, SAYS, Site};
 use crate::cluster::member::Id;
-use crate::op::copy::{CopySeen, Part, SetAsideData};
+use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -110,7 +110,7 @@ fn output(site: &Site<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read
         "fenced": copy.fenced,
         "cluster_id": copy.cluster.map(|id| id.to_string()).unwrap_or_default(),
         "member_id": copy.member.map(|id| id.to_string()).unwrap_or_default(),
-        "voter": copy.part == Part::Voter,
+        "voter": copy.part == MemberRole::Voter,
         "voters": copy.voters.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "term": copy.term,
         "commit": copy.committed(),
@@ -154,10 +154,10 @@ fn says(copy: &CopySeen, why: &str) -> String {
         text.push_str(&format!(", revision {}", copy.revision));
     }
     match copy.part {
-        Part::Voter => {}
-        Part::Learner => text.push_str(", a learner"),
-        Part::Removed => text.push_str(", removed from the cluster"),
-        Part::Unknown => text.push_str(", not known to vote"),
+        MemberRole::Voter => {}
+        MemberRole::Learner => text.push_str(", a learner"),
+        MemberRole::Removed => text.push_str(", removed from the cluster"),
+        MemberRole::Unknown => text.push_str(", not known to vote"),
     }
     if copy.running {
         text.push_str("; etcd runs, so this is a moment old");

@@ -30,13 +30,13 @@ pub struct EtcdSwap {
 }
 
 /// One directory that takes the place of another.
-pub(super) struct Place<'a> {
+pub(super) struct DirectorySwap<'a> {
     path: &'a str,
     new: &'a str,
     pub(super) old: String,
 }
 
-impl<'a> Place<'a> {
+impl<'a> DirectorySwap<'a> {
     pub(super) fn new(site: &Site<'_>, path: &'a str, new: &'a str) -> Self {
         let old = format!("{}.etcdops-{}.old", path.trim_end_matches('/'), site.run);
         Self { path, new, old }
@@ -64,12 +64,12 @@ impl<'a> Place<'a> {
 
 impl EtcdSwap {
     /// The log comes first: the step is done when the data directory is in place.
-    fn places<'a>(&'a self, site: &Site<'_>) -> Vec<Place<'a>> {
+    fn places<'a>(&'a self, site: &Site<'_>) -> Vec<DirectorySwap<'a>> {
         let wal = self.wal_dir.as_deref().zip(self.new_wal.as_deref());
         // A log inside the data directory is moved with it.
         let wal = wal.filter(|(path, _)| inside(path, self.data_dir.trim_end_matches('/')).is_none());
         let data = (self.data_dir.as_str(), self.new.as_str());
-        wal.into_iter().chain([data]).map(|(path, new)| Place::new(site, path, new)).collect()
+        wal.into_iter().chain([data]).map(|(path, new)| DirectorySwap::new(site, path, new)).collect()
     }
 }
 

@@ -8,7 +8,7 @@ use super::upgrade_path::install;
 use super::{Action, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::host::Install;
-use crate::cluster::upgrade::Wanted;
+use crate::cluster::upgrade::WantedVersion;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 
@@ -54,7 +54,7 @@ impl Action for EtcdUpgrade {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let Ok(wanted) = self.version.parse::<Wanted>() else {
+        let Ok(wanted) = self.version.parse::<WantedVersion>() else {
             return conflict(format!("`{}` is not a version of etcd", self.version));
         };
         let (service, observed) = (observation::unit(site, seen), seen.cluster());

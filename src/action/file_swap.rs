@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::etcd_swap::Place;
+use super::etcd_swap::DirectorySwap;
 use super::{Action, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::op::{Call, Observations};
@@ -18,8 +18,8 @@ pub struct FileSwap {
 }
 
 impl FileSwap {
-    fn place(&self, site: &Site<'_>) -> Place<'_> {
-        Place::new(site, &self.path, &self.new)
+    fn place(&self, site: &Site<'_>) -> DirectorySwap<'_> {
+        DirectorySwap::new(site, &self.path, &self.new)
     }
 }
 

@@ -166,8 +166,10 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn site_of(test: impl FnOnce(&Site<'_>)) {
-        let cluster =
-            ClusterConfig { hosts: (1..=4).map(host).collect(), ..crate::cluster::inventory::Entry::empty("c").config };
+        let cluster = ClusterConfig {
+            hosts: (1..=4).map(host).collect(),
+            ..crate::cluster::inventory::ClusterEntry::empty("c").config
+        };
         let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1);
         test(&Site {
             cluster: &cluster,

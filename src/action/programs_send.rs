@@ -8,7 +8,7 @@ use super::{Action, Probe, Site, Undone, conflict, not_yet, observation, unknown
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
-use crate::cluster::upgrade::Wanted;
+use crate::cluster::upgrade::WantedVersion;
 use crate::op::host::{Command, HostOp};
 use crate::op::{self, Call, Observations};
 
@@ -112,7 +112,8 @@ impl Action for SendPrograms {
         };
         let version = said.stdout.lines().find_map(|line| line.strip_prefix("etcd Version:"));
         let fits = version.and_then(|version| version.trim().parse().ok());
-        let fits = fits.is_some_and(|version| self.version.parse().is_ok_and(|wanted: Wanted| wanted.is(version)));
+        let fits =
+            fits.is_some_and(|version| self.version.parse().is_ok_and(|wanted: WantedVersion| wanted.is(version)));
         if fits {
             return Ok(json!({}));
         }

@@ -12,7 +12,7 @@ use super::{Action, Kind, Probe, Risk, SAYS, Site, Undone, membership, observati
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberSeen, Observed};
-use crate::cluster::upgrade::{Wanted, path_down, path_up};
+use crate::cluster::upgrade::{WantedVersion, path_down, path_up};
 use crate::cluster::version::Version;
 use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
@@ -88,7 +88,7 @@ impl UpgradePath {
         &self,
         site: &Site<'_>,
         seen: &Observations,
-        to: Wanted,
+        to: WantedVersion,
     ) -> Result<Option<Vec<Version>>, String> {
         match install(self.from.as_ref(), site)? {
             Install::Command(_) => Ok(None),
@@ -132,7 +132,8 @@ impl UpgradePath {
     }
 
     fn path(&self, site: &Site<'_>, seen: &Observations) -> Result<Value, String> {
-        let to: Wanted = self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
+        let to: WantedVersion =
+            self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
         let (units, observed) = (seen.ask_each(&self.hosts, &op::InspectService), seen.cluster());
         let _asked = self.offers(site, seen);
         let old = || self.hosts.iter().filter(|_| self.old);
@@ -144,7 +145,7 @@ impl UpgradePath {
         let units = units.into_iter().map(|(host, unit)| Ok((host, unit?)));
         let units = units.collect::<Result<BTreeMap<&str, &ServiceSeen>, String>>()?;
         // If all members run this version already, nothing is installed, and no source of programs is needed.
-        let is_there = running.iter().all(|version| to == Wanted::exactly(*version));
+        let is_there = running.iter().all(|version| to == WantedVersion::exactly(*version));
         let available = if is_there { None } else { self.available_versions(site, seen, to)? };
         let (lowest, highest) = (running.iter().min(), running.iter().max());
         let (Some(lowest), Some(highest)) = (lowest.copied(), highest.copied()) else {
@@ -166,7 +167,7 @@ impl UpgradePath {
             has_v2_keys: has_v2_keys.unwrap_or_else(|| copies.iter().any(|copy| copy.v2_data)),
         };
         let details = path.check(&units, &copies)?;
-        let versions: Vec<String> = steps.iter().map(Wanted::to_string).collect();
+        let versions: Vec<String> = steps.iter().map(WantedVersion::to_string).collect();
         let last = versions.last().cloned().unwrap_or_else(|| lowest.to_string());
         let sent = match install(self.from.as_ref(), site) {
             Ok(Install::Binaries(folder)) if !is_there => Some(programs_in(folder, seen)?),

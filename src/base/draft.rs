@@ -22,7 +22,7 @@ const QUIET: SignedDuration = SignedDuration::from_hours(3);
 
 /// A folder being made. Dropped before `finish`, it is gone with all that is in it.
 #[derive(Debug)]
-pub struct Draft {
+pub struct FolderDraft {
     folder: PathBuf,
     goal: PathBuf,
     /// Held while a process works in it.
@@ -30,7 +30,7 @@ pub struct Draft {
     finished: bool,
 }
 
-impl Draft {
+impl FolderDraft {
     /// Creates the folder `name` in `parent`, which is also created if missing. The remains of a killed process are deleted.
     pub fn begin(parent: &Path, name: &str) -> Result<Self, FileError> {
         create_private_dir(parent)?;
@@ -78,7 +78,7 @@ impl Draft {
     }
 }
 
-impl Drop for Draft {
+impl Drop for FolderDraft {
     fn drop(&mut self) {
         if !self.finished {
             // Best effort: the error that ended the work is reported; the next draft deletes the rest.
@@ -201,10 +201,10 @@ mod tests {
     fn nothing_is_visible_before_the_end_and_nothing_stays_after_a_failure() {
         let root = tempfile::tempdir().unwrap();
         let parent = root.path().join("a/b");
-        let draft = Draft::begin(&parent, "x").unwrap();
+        let draft = FolderDraft::begin(&parent, "x").unwrap();
         write_private(&draft.folder().join("file"), b"1").unwrap();
         assert_eq!(names(&parent), [".x.part"]);
-        assert!(Draft::begin(&parent, "x").unwrap_err().to_string().contains("another etcdops"));
+        assert!(FolderDraft::begin(&parent, "x").unwrap_err().to_string().contains("another etcdops"));
         sweep(&parent);
         assert_eq!(names(draft.folder()), ["file"], "nobody sweeps what is worked on");
         assert!(is_in_use(draft.folder()));
@@ -212,7 +212,7 @@ mod tests {
         assert!(names(&parent).is_empty());
         discard(&parent.join(".x.part")).unwrap();
         assert!(discard(&parent).is_err() && parent.exists(), "it has no mark");
-        let draft = Draft::begin(&parent, "x").unwrap();
+        let draft = FolderDraft::begin(&parent, "x").unwrap();
         write_private(&draft.folder().join("file"), b"2").unwrap();
         let path = draft.finish().unwrap();
         assert_eq!((names(&parent), names(&path)), (vec!["x".to_owned()], vec!["file".to_owned()]));
@@ -231,7 +231,7 @@ mod tests {
             long_ago(&folder);
         }
         long_ago(&root.path().join(".y.part/half"));
-        let draft = Draft::begin(root.path(), "x").unwrap();
+        let draft = FolderDraft::begin(root.path(), "x").unwrap();
         assert!(names(draft.folder()).is_empty());
         sweep(root.path());
         assert_eq!(names(root.path()), [".x.part", ".z.part"], "another machine may be writing in the last one");
@@ -246,7 +246,7 @@ mod tests {
         std::fs::create_dir(&foreign).unwrap();
         long_ago(&foreign);
         sweep(root.path());
-        let refused = Draft::begin(root.path(), "mine").unwrap_err().to_string();
+        let refused = FolderDraft::begin(root.path(), "mine").unwrap_err().to_string();
         assert!(refused.contains("etcdops has not made it") && foreign.exists(), "{refused}");
     }
 }

@@ -48,9 +48,9 @@ impl ExprError {
 
 /// A value as expressions read it: brought into the engine's form once. Clones share it.
 #[derive(Clone, Debug)]
-pub struct Seen(Arc<(Value, OnceLock<Computed>)>);
+pub struct EngineValue(Arc<(Value, OnceLock<Computed>)>);
 
-impl Seen {
+impl EngineValue {
     pub fn value(&self) -> &Value {
         &self.0.0
     }
@@ -61,7 +61,7 @@ impl Seen {
     }
 }
 
-impl From<Value> for Seen {
+impl From<Value> for EngineValue {
     fn from(value: Value) -> Self {
         Self(Arc::new((value, OnceLock::new())))
     }
@@ -118,7 +118,7 @@ impl Expr {
     }
 
     /// The value as these names see it. Reading what is not there is an error.
-    pub fn eval_with(&self, names: &[(&str, Seen)]) -> Result<Value, ExprError> {
+    pub fn eval_with(&self, names: &[(&str, EngineValue)]) -> Result<Value, ExprError> {
         let Parsed { text, compiled, .. } = &*self.0;
         let names = names.iter().map(|(name, seen)| (*name, seen.computed()));
         let computed = compiled.eval(Computed::from_pairs(names)).map_err(|error| explain(&error, text))?;
@@ -133,7 +133,7 @@ impl Expr {
     }
 
     /// The value at a path such as `host.data_dir`. `None`: there is none, or it must be computed.
-    pub fn lookup<'s>(&self, names: &'s [(&str, Seen)]) -> Option<&'s Value> {
+    pub fn lookup<'s>(&self, names: &'s [(&str, EngineValue)]) -> Option<&'s Value> {
         let [path] = self.references() else { return None };
         if path != self.as_str().trim() {
             return None;

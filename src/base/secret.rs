@@ -53,7 +53,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Secret<T> {
 
 /// The source of a secret: records contain it instead of the value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
+pub enum SecretSource {
     /// A variable of this process's environment.
     Variable(String),
     File(PathBuf),
@@ -61,7 +61,7 @@ pub enum Source {
     Asked(String),
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for SecretSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Variable(name) => write!(f, "env:{name}"),
@@ -71,7 +71,7 @@ impl fmt::Display for Source {
     }
 }
 
-impl FromStr for Source {
+impl FromStr for SecretSource {
     /// It names no place. The text may be the secret itself, so that no message may hold it.
     type Err = ();
 
@@ -95,10 +95,10 @@ pub fn is_name(text: &str) -> bool {
 const SHORTEST: usize = 6;
 
 /// The secrets of this process. Whatever it was given by one way may come back by another.
-static KNOWN: RwLock<Vec<(Option<Source>, Secret<String>)>> = RwLock::new(Vec::new());
+static KNOWN: RwLock<Vec<(Option<SecretSource>, Secret<String>)>> = RwLock::new(Vec::new());
 
 /// From now on this secret is hidden in everything that is shown or recorded.
-pub fn keep(source: Option<Source>, secret: &Secret<String>) {
+pub fn keep(source: Option<SecretSource>, secret: &Secret<String>) {
     let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
     if !known.iter().any(|(from, kept)| *from == source && kept == secret) {
         known.retain(|(from, _)| from.is_none() || *from != source);
@@ -109,7 +109,7 @@ pub fn keep(source: Option<Source>, secret: &Secret<String>) {
 }
 
 /// The secret from this source, once it was read.
-pub fn known(source: &Source) -> Option<Secret<String>> {
+pub fn known(source: &SecretSource) -> Option<Secret<String>> {
     let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
     let found = known.iter().find(|(from, _)| from.as_ref() == Some(source));
     found.map(|(_, secret)| secret.clone())
@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn a_known_secret_is_hidden_in_every_form() {
-        let source: Source = "env:API_TOKEN".parse().unwrap();
+        let source: SecretSource = "env:API_TOKEN".parse().unwrap();
         assert_eq!(known(&source), None);
         keep(Some(source.clone()), &Secret::new("Zwiebel\"kuchen".to_owned()));
         keep(None, &Secret::new("Zwiebel".to_owned()));
@@ -187,10 +187,10 @@ mod tests {
     #[test]
     fn a_source_is_read_as_it_is_written() {
         for text in ["env:API_TOKEN", "file:/etc/api token", "asked:token"] {
-            assert_eq!(text.parse::<Source>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<SecretSource>().unwrap().to_string(), text);
         }
         for text in ["hunter2", "env:", "env:a b", "env:2", "file:", "http://x", ""] {
-            assert!(text.parse::<Source>().is_err(), "{text}");
+            assert!(text.parse::<SecretSource>().is_err(), "{text}");
         }
     }
 

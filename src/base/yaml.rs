@@ -12,12 +12,12 @@ mod lookalike;
 mod positions;
 mod typed;
 
-pub use diagnostic::{Diagnostic, Source, render};
+pub use diagnostic::{Diagnostic, SourceFile, render};
 pub use positions::Positions;
 pub use typed::parse;
 
 /// Reads a document without reporting duplicate keys, of which the last counts; for readers that report them from [`Positions`].
-pub fn parse_unchecked<T: DeserializeOwned>(source: &Source) -> Option<T> {
+pub fn parse_unchecked<T: DeserializeOwned>(source: &SourceFile) -> Option<T> {
     serde_yaml::from_str(&source.text).ok()
 }
 

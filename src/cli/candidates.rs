@@ -9,12 +9,12 @@ use clap_complete::engine::{CompletionCandidate, PathCompleter, ValueCompleter};
 use crate::base::clock;
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Route};
-use crate::cluster::inventory::Entry;
+use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::Member;
 use crate::commands::folders;
 use crate::commands::settings::{self, GlobalOptions, Surroundings};
 use crate::look::losses::LookResult;
-use crate::look::record::Record;
+use crate::look::record::LastKnown;
 use crate::look::{Depth, observe};
 use crate::run::store::Store;
 use crate::runbook::catalogue::Catalogue;
@@ -121,12 +121,12 @@ impl CompletionSource {
         names.chain(files).collect()
     }
 
-    fn inventory(&self) -> Vec<Entry> {
+    fn inventory(&self) -> Vec<ClusterEntry> {
         settings::load(&self.global, &self.surroundings).unwrap_or_default().inventory.clusters
     }
 
     /// The cluster that the line names; all of them if it names none.
-    fn entries(&self) -> Vec<Entry> {
+    fn entries(&self) -> Vec<ClusterEntry> {
         let environment = self.surroundings.environment.get("ETCDOPS_CLUSTER");
         let named = self.global.cluster.as_deref().or(environment);
         let mut entries = self.inventory();
@@ -139,7 +139,9 @@ impl CompletionSource {
     }
 
     fn hosts(&self) -> Vec<(String, String)> {
-        let of = |entry: Entry| entry.config.hosts.into_iter().map(move |host| (host.name, entry.config.name.clone()));
+        let of = |entry: ClusterEntry| {
+            entry.config.hosts.into_iter().map(move |host| (host.name, entry.config.name.clone()))
+        };
         self.entries().into_iter().flat_map(of).collect()
     }
 
@@ -151,7 +153,7 @@ impl CompletionSource {
         for entry in entries {
             let record = [folders::records(), folders::cache()]
                 .iter()
-                .find_map(|folder| Record::read(folder, &entry.config.name));
+                .find_map(|folder| LastKnown::read(folder, &entry.config.name));
             let members = match record {
                 Some(record) => record.members,
                 None if only => ask(&entry.config),
@@ -172,7 +174,8 @@ impl CompletionSource {
     }
 
     fn endpoints(&self) -> Vec<(String, String)> {
-        let of = |entry: Entry| entry.config.endpoints.into_iter().map(move |url| (url, entry.config.name.clone()));
+        let of =
+            |entry: ClusterEntry| entry.config.endpoints.into_iter().map(move |url| (url, entry.config.name.clone()));
         self.entries().into_iter().flat_map(of).collect()
     }
 
@@ -185,7 +188,7 @@ impl CompletionSource {
     /// Newest first, with size and revision.
     fn backups(&self) -> Vec<(String, String)> {
         let entries = self.entries();
-        let of = |entry: &Entry| {
+        let of = |entry: &ClusterEntry| {
             let mut config = entry.config.clone();
             config.backups.store.get_or_insert_with(folders::backups);
             let found = config.library().and_then(|folder| library::list(&folder).ok());
@@ -268,7 +271,7 @@ fn ask(cluster: &ClusterConfig) -> Vec<Member> {
         let observed = found?;
         if observed.member_list_known {
             let seen = LookResult { cluster, observed: &observed, keys: None, now: clock::now() };
-            let _ = Record::of(&seen).write(&folders::cache());
+            let _ = LastKnown::of(&seen).write(&folders::cache());
         }
         Some(observed.members.into_iter().filter_map(|seen| seen.member).collect())
     };

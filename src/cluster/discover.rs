@@ -22,7 +22,7 @@ use crate::base::duration::Span;
 
 /// The content of the records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct Discovered {
     /// URLs, best priority first.
     pub endpoints: Vec<String>,
     /// The name of the records used.
@@ -35,13 +35,17 @@ pub struct Found {
 ///
 /// # Errors
 /// Why no endpoint was found.
-pub async fn endpoints(discovery: &Discovery, resolver: Option<SocketAddr>, bound: Duration) -> Result<Found, String> {
+pub async fn endpoints(
+    discovery: &Discovery,
+    resolver: Option<SocketAddr>,
+    bound: Duration,
+) -> Result<Discovered, String> {
     let [ssl, plain] = [true, false].map(|is_ssl| discovery.record_name("client", is_ssl));
     let resolver = make_resolver(resolver, bound)?;
     let query = async {
         let secure = lookup(&resolver, &ssl, true).await?;
         if !secure.is_empty() {
-            return Ok(Found { endpoints: secure, records: ssl.clone(), note: None });
+            return Ok(Discovered { endpoints: secure, records: ssl.clone(), note: None });
         }
         let insecure = lookup(&resolver, &plain, false).await?;
         if insecure.is_empty() {
@@ -51,7 +55,7 @@ pub async fn endpoints(discovery: &Discovery, resolver: Option<SocketAddr>, boun
                 discovery.domain
             ));
         }
-        Ok(Found {
+        Ok(Discovered {
             endpoints: insecure,
             records: plain.clone(),
             note: Some(format!("{ssl} does not exist: the records of {plain} are used, without TLS")),

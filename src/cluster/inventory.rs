@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use crate::base::duration::Span;
 use crate::base::nearest::nearest;
-use crate::base::yaml::{self, Diagnostic, Positions, Source};
+use crate::base::yaml::{self, Diagnostic, Positions, SourceFile};
 use crate::cluster::host::{ClusterConfig, Host};
-use crate::cluster::upgrade::Wanted;
+use crate::cluster::upgrade::WantedVersion;
 
 pub mod address;
 mod backups;
@@ -25,7 +25,7 @@ mod resolve;
 pub use super::host::Discovery;
 pub use origin::{Origin, Origins};
 
-use reader::{Node, Reader};
+use reader::{InventoryReader, Node};
 
 /// The default time limit of each etcd call.
 pub const DEFAULT_CALL_TIMEOUT: Span = Span::seconds(5);
@@ -35,7 +35,7 @@ pub const DEFAULT_KEEP_RUNS: u32 = 1000;
 
 /// A cluster of the inventory, with what the configuration itself does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct ClusterEntry {
     /// The file that contains it.
     pub file: String,
     pub config: ClusterConfig,
@@ -50,11 +50,11 @@ pub struct Entry {
     /// The number of members that the cluster shall have.
     pub want_members: Option<u32>,
     /// The version that its members shall have.
-    pub want_version: Option<Wanted>,
+    pub want_version: Option<WantedVersion>,
     pub origins: Origins,
 }
 
-impl Entry {
+impl ClusterEntry {
     /// A cluster of which nothing is configured.
     pub fn empty(name: &str) -> Self {
         Self {
@@ -86,18 +86,18 @@ impl Entry {
 /// All clusters of a file, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
-    pub clusters: Vec<Entry>,
+    pub clusters: Vec<ClusterEntry>,
 }
 
 impl Inventory {
     /// Reads a file. Paths with `~/` are those of `home`.
-    pub fn load_with_home(source: &Source, home: Option<PathBuf>) -> Result<Self, Vec<Diagnostic>> {
+    pub fn load_with_home(source: &SourceFile, home: Option<PathBuf>) -> Result<Self, Vec<Diagnostic>> {
         let positions = Positions::of(source).map_err(|problem| vec![*problem])?;
         // Duplicate keys do not end the reading: the reader reports them together with all other problems.
         let Some(value) = yaml::parse_unchecked::<Value>(source) else {
             return Err(yaml::parse::<Value>(source).err().unwrap_or_default());
         };
-        let reader = Reader::new(source, positions, home);
+        let reader = InventoryReader::new(source, positions, home);
         let root = Node::root(&value);
         let mut found = Self::default();
         let fields = reader.fields(&root, &["clusters"]);
@@ -125,11 +125,11 @@ impl Inventory {
     }
 
     /// Reads a file, with the home folder of the environment.
-    pub fn load(source: &Source) -> Result<Self, Vec<Diagnostic>> {
+    pub fn load(source: &SourceFile) -> Result<Self, Vec<Diagnostic>> {
         Self::load_with_home(source, std::env::var_os("HOME").map(PathBuf::from))
     }
 
-    pub fn cluster(&self, name: &str) -> Option<&Entry> {
+    pub fn cluster(&self, name: &str) -> Option<&ClusterEntry> {
         self.clusters.iter().find(|entry| entry.config.name == name)
     }
 

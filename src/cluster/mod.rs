@@ -36,5 +36,5 @@ macro_rules! kept_as_text {
 kept_as_text! {
     member::Id: member::NoId,
     version::Version: version::NoVersion,
-    upgrade::Wanted: version::NoVersion,
+    upgrade::WantedVersion: version::NoVersion,
 }

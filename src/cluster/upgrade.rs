@@ -10,13 +10,13 @@ use super::version::{NoVersion, Version};
 /// A version that is wanted: `3.6.16`, or `3.6` for any of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-pub struct Wanted {
+pub struct WantedVersion {
     pub major: u16,
     pub minor: u16,
     pub patch: Option<u16>,
 }
 
-impl Wanted {
+impl WantedVersion {
     pub fn exactly(version: Version) -> Self {
         Self { patch: Some(version.patch), ..Self::any_patch(version) }
     }
@@ -41,14 +41,14 @@ impl Wanted {
     }
 }
 
-impl fmt::Display for Wanted {
+impl fmt::Display for WantedVersion {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}.{}", self.major, self.minor)?;
         self.patch.map_or(Ok(()), |patch| write!(out, ".{patch}"))
     }
 }
 
-impl FromStr for Wanted {
+impl FromStr for WantedVersion {
     type Err = NoVersion;
 
     fn from_str(text: &str) -> Result<Self, NoVersion> {
@@ -77,10 +77,10 @@ fn required_before(next: Version) -> Option<Version> {
 }
 
 /// The newest available release that satisfies `wanted`, on the way to `to`. The error lists the available versions.
-fn newest(wanted: Wanted, to: Wanted, available: Option<&[Version]>) -> Result<Wanted, String> {
+fn newest(wanted: WantedVersion, to: WantedVersion, available: Option<&[Version]>) -> Result<WantedVersion, String> {
     let Some(available) = available else { return Ok(wanted) };
     let found = available.iter().copied().filter(|version| wanted.is(*version)).max();
-    found.map(Wanted::exactly).ok_or_else(|| {
+    found.map(WantedVersion::exactly).ok_or_else(|| {
         let mut sorted = available.to_vec();
         sorted.sort_unstable();
         let known: Vec<String> = sorted.iter().map(ToString::to_string).collect();
@@ -93,7 +93,7 @@ fn newest(wanted: Wanted, to: Wanted, available: Option<&[Version]>) -> Result<W
 ///
 /// # Errors
 /// etcd does not support the upgrade, or a version that it needs is not available.
-pub fn path_up(from: Version, to: Wanted, available: Option<&[Version]>) -> Result<Vec<Wanted>, String> {
+pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) -> Result<Vec<WantedVersion>, String> {
     let goal = to.version();
     if goal.major != from.major {
         return Err(format!("etcdops knows no way from etcd {from} to {to}: choose a version of etcd {}", from.major));
@@ -104,8 +104,8 @@ pub fn path_up(from: Version, to: Wanted, available: Option<&[Version]>) -> Resu
     if (Version::new(3, 5, 0)..SAFE_3_5).contains(&goal) {
         return Err(format!("etcd {to} can lose acknowledged writes in a crash: choose {SAFE_3_5} or newer"));
     }
-    let choose = |minor: Version, required: Option<Version>| -> Result<Wanted, String> {
-        let wanted = if minor.series() == goal.series() { to } else { Wanted::any_patch(minor) };
+    let choose = |minor: Version, required: Option<Version>| -> Result<WantedVersion, String> {
+        let wanted = if minor.series() == goal.series() { to } else { WantedVersion::any_patch(minor) };
         let found = newest(wanted, to, available)?;
         match required.filter(|required| found.version() < *required) {
             None => Ok(found),
@@ -140,7 +140,11 @@ pub fn path_up(from: Version, to: Wanted, available: Option<&[Version]>) -> Resu
 ///
 /// # Errors
 /// etcd does not support the downgrade, or a version that it needs is not available.
-pub fn path_down(from: Version, to: Wanted, available: Option<&[Version]>) -> Result<Vec<Wanted>, String> {
+pub fn path_down(
+    from: Version,
+    to: WantedVersion,
+    available: Option<&[Version]>,
+) -> Result<Vec<WantedVersion>, String> {
     let goal = to.version();
     if goal.series() > from.series() || to.patch.is_some() && goal > from {
         return Err(format!("members run etcd {from}: etcdops upgrade --to {to}"));
@@ -164,7 +168,7 @@ pub fn path_down(from: Version, to: Wanted, available: Option<&[Version]>) -> Re
     while minor > goal.minor || steps.is_empty() {
         minor = minor.saturating_sub(1).max(goal.minor);
         let series = Version::new(from.major, minor, 0);
-        let wanted = if minor == goal.minor { to } else { Wanted::any_patch(series) };
+        let wanted = if minor == goal.minor { to } else { WantedVersion::any_patch(series) };
         steps.push(newest(wanted, to, available)?);
     }
     Ok(steps)
@@ -180,8 +184,8 @@ mod tests {
         texts.iter().map(|text| text.parse().unwrap()).collect()
     }
 
-    fn shown(steps: Result<Vec<Wanted>, String>) -> String {
-        let steps = steps.map(|steps| steps.iter().map(Wanted::to_string).collect::<Vec<_>>().join(" "));
+    fn shown(steps: Result<Vec<WantedVersion>, String>) -> String {
+        let steps = steps.map(|steps| steps.iter().map(WantedVersion::to_string).collect::<Vec<_>>().join(" "));
         steps.unwrap_or_else(|why| why)
     }
 

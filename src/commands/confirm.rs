@@ -1,7 +1,7 @@
 //! The question of a command that has no plan to agree to.
 
 use super::{Context, Exit, Failure};
-use crate::run::consent::{Answer, Ask, Question, QuestionKind};
+use crate::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
 use crate::ui::prompt::Prompt;
 
 /// Asks for a yes or no, unless `yes` was given; see [`confirm`].
@@ -22,10 +22,14 @@ pub(super) async fn confirm(context: &Context, question: &Question, yes: bool, u
         return Ok(());
     }
     match Prompt::new(&context.ui).ask(question).await {
-        Answer::Yes => Ok(()),
-        Answer::No | Answer::Unanswered => Err(Failure::new(Exit::Declined, format!("declined; {undone}"))),
-        Answer::NoTerminal => Err(Failure::refused("this needs confirmation, and there is no terminal to ask on")
-            .cause(undone)
-            .hint("`--yes` agrees without being asked")),
+        OperatorAnswer::Yes => Ok(()),
+        OperatorAnswer::No | OperatorAnswer::Unanswered => {
+            Err(Failure::new(Exit::Declined, format!("declined; {undone}")))
+        }
+        OperatorAnswer::NoTerminal => {
+            Err(Failure::refused("this needs confirmation, and there is no terminal to ask on")
+                .cause(undone)
+                .hint("`--yes` agrees without being asked"))
+        }
     }
 }

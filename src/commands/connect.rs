@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
-use crate::base::secret::{Secret, Source, keep, known};
+use crate::base::secret::{Secret, SecretSource, keep, known};
 use crate::cluster::host::{Credentials, Route};
 use crate::transport::real::RealTransport;
 use crate::transport::tls::TlsError;
@@ -94,7 +94,7 @@ impl Context {
 
     /// The same question is asked only once.
     pub(super) async fn ask_secret(&self, question: &str) -> Option<Secret<String>> {
-        let source = Source::Asked(question.to_owned());
+        let source = SecretSource::Asked(question.to_owned());
         if let Some(typed) = known(&source) {
             return Some(typed);
         }

@@ -8,7 +8,7 @@ use super::upgrade::InstallOptions;
 use super::{Context, Exit, Failure, choose, inventory_change};
 use crate::base::counted::counted;
 use crate::cluster::observed::{MemberSeen, Observed};
-use crate::cluster::upgrade::Wanted;
+use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::look::{Depth, observe};
 use crate::transport::Transport;
@@ -21,7 +21,7 @@ pub struct ConvergeArgs {
     pub members: Option<u32>,
     /// The version, such as 3.6 or 3.6.16 (default: `want.version` of the inventory)
     #[arg(long, value_name = "VERSION")]
-    pub to: Option<Wanted>,
+    pub to: Option<WantedVersion>,
     #[command(flatten)]
     pub install: InstallOptions,
     /// Skip the backup that is taken first; recorded with the run
@@ -122,7 +122,7 @@ async fn size(context: &Context, args: &ConvergeArgs, settings: &Settings, now: 
 }
 
 /// How the cluster differs from what is declared. Empty: it does not, or its members are not known.
-fn differences(seen: &Observed, members: Option<u32>, version: Option<Wanted>) -> Vec<String> {
+fn differences(seen: &Observed, members: Option<u32>, version: Option<WantedVersion>) -> Vec<String> {
     if !seen.member_list_known {
         return Vec::new();
     }
@@ -165,7 +165,7 @@ fn not_as_declared(cluster: &str, found: &[String], refused: Failure) -> Failure
 }
 
 /// Whether the version is older than that of a member. `None`: all have it.
-async fn direction(settings: &Settings, transport: &dyn Transport, wanted: Wanted) -> Option<bool> {
+async fn direction(settings: &Settings, transport: &dyn Transport, wanted: WantedVersion) -> Option<bool> {
     let seen = observe(&settings.cluster, transport, settings.look_timeout(), Depth::Brief).await;
     let versions: Vec<Version> = seen.members.iter().filter_map(|member| member.version).collect();
     if !versions.is_empty() && versions.iter().all(|version| wanted.is(*version)) {
@@ -195,7 +195,7 @@ mod tests {
         let seen = observed(three());
         let judged = |found: &[String]| not_as_declared("c", found, refused());
         assert_eq!(judged(&differences(&seen, Some(3), None)), refused());
-        let wanted: Wanted = "3.9".parse().unwrap();
+        let wanted: WantedVersion = "3.9".parse().unwrap();
         let failure = judged(&differences(&seen, Some(3), Some(wanted)));
         assert_eq!(failure.exit, Exit::Differs);
         let causes = failure.causes.join("\n");

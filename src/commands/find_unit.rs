@@ -13,7 +13,7 @@ use crate::transport::Transport;
 const FIND_UNIT: &str = include_str!("find_unit.sh");
 
 /// What is known of the etcd that is searched.
-pub(super) struct Wanted<'a> {
+pub(super) struct WantedEtcd<'a> {
     pub(super) host: &'a str,
     /// Those of its member. Empty: any etcd is right.
     pub(super) ports: &'a BTreeSet<u16>,
@@ -22,7 +22,11 @@ pub(super) struct Wanted<'a> {
 }
 
 /// The name of the unit; `None` if there is none, or the host does not answer.
-pub(super) async fn find(wanted: &Wanted<'_>, cluster: &ClusterConfig, transport: &dyn Transport) -> Option<String> {
+pub(super) async fn find(
+    wanted: &WantedEtcd<'_>,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+) -> Option<String> {
     let ports: Vec<String> = wanted.ports.iter().map(u16::to_string).collect();
     let stopped = if wanted.stopped { "yes" } else { "no" };
     let script = format!("ports='{}' stopped={stopped}\n{FIND_UNIT}", ports.join(" "));

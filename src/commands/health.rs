@@ -251,7 +251,7 @@ async fn look_and_ask(
     hosts: &[&Host],
     transport: &dyn Transport,
     bound: Span,
-) -> (Evidence, Option<Vec<leftovers::Found>>) {
+) -> (Evidence, Option<Vec<leftovers::LeftOnHost>>) {
     let late = LATE.min(bound.0 / 3);
     let mut look = std::pin::pin!(observe_with_evidence(cluster, transport, bound, Depth::Thorough));
     tokio::select! {
@@ -283,7 +283,7 @@ fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &He
         Format::Json => health_view::health_json(ui, cluster, observed, &health, again),
         Format::Nagios => ui.data(&health_view::nagios_line(cluster, observed, &health, nagios(&health))),
         Format::Prometheus => {
-            let row = fleet_view::Row { cluster: cluster.name.clone(), observed: observed.clone(), health };
+            let row = fleet_view::ClusterRow { cluster: cluster.name.clone(), observed: observed.clone(), health };
             ui.data(&fleet_view::prometheus(&[row], context.now()));
         }
         Format::Table if again => {

@@ -6,7 +6,7 @@ mod hosts;
 mod start;
 mod write;
 
-use self::draft::{Draft, common_name};
+use self::draft::{ClusterDraft, common_name};
 use self::hosts::FoundHost;
 use super::confirm::confirm_yes_no;
 use super::connect::Secrets;
@@ -92,7 +92,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
 async fn members(
     context: &Context,
     args: &InitArgs,
-    draft: &mut Draft,
+    draft: &mut ClusterDraft,
     secrets: &Secrets,
     host: Option<String>,
 ) -> Result<Observed, Failure> {
@@ -110,7 +110,7 @@ async fn members(
     let is_closed = |kind: CauseKind| matches!(kind, CauseKind::Connect | CauseKind::Timeout);
     let mut causes = observed.members.iter().filter_map(|seen| seen.cause.as_ref());
     if !observed.member_list_known && causes.clone().all(|cause| is_closed(cause.kind)) {
-        let through = Draft { through_ssh: true, ..draft.clone() };
+        let through = ClusterDraft { through_ssh: true, ..draft.clone() };
         let again = look(&through, secrets).await?;
         if again.member_list_known {
             *draft = through;
@@ -131,14 +131,19 @@ async fn members(
     })
 }
 
-async fn look(draft: &Draft, secrets: &Secrets) -> Result<Observed, Failure> {
+async fn look(draft: &ClusterDraft, secrets: &Secrets) -> Result<Observed, Failure> {
     let cluster = draft.cluster().map_err(refused)?;
     let transport = secrets.connect(&cluster)?;
     Ok(observe(&cluster, &transport, BOUND, Depth::Brief).await)
 }
 
 /// The endpoints and the name, from what the members say.
-fn set_endpoints_and_name(context: &Context, draft: &mut Draft, observed: &Observed, place: &write::InventoryFile) {
+fn set_endpoints_and_name(
+    context: &Context,
+    draft: &mut ClusterDraft,
+    observed: &Observed,
+    place: &write::InventoryFile,
+) {
     let members = observed.members.iter().filter_map(|seen| seen.member.as_ref());
     if draft.discovery.is_none() {
         let advertised = members.clone().filter_map(|member| member.client_urls.first());
@@ -240,7 +245,7 @@ fn show(context: &Context, found: &[FoundHost]) {
 }
 
 /// The first look with the new inventory.
-async fn show_health(context: &Context, place: &write::InventoryFile, draft: &Draft) -> Result<Exit, Failure> {
+async fn show_health(context: &Context, place: &write::InventoryFile, draft: &ClusterDraft) -> Result<Exit, Failure> {
     let global = GlobalOptions {
         config: place.is_named.then(|| place.file.clone()),
         cluster: place.has_others().then(|| draft.name.clone()),

@@ -20,7 +20,7 @@ const BRIEF: Span = Span::seconds(2);
 
 /// What the inventory should say differently.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Change {
+struct InventoryChange {
     /// Client URLs that have left the cluster.
     gone: Vec<String>,
     /// Client URLs that have joined it.
@@ -61,8 +61,10 @@ pub(super) async fn after(
         return unknown(context, file, write, "no member gives the member list".to_owned());
     }
     let after = seen.model();
-    let change =
-        Change { lost: lost_hosts(plan, &after, transport).await, ..change(cluster, &plan.baseline.model, &after) };
+    let change = InventoryChange {
+        lost: lost_hosts(plan, &after, transport).await,
+        ..change(cluster, &plan.baseline.model, &after)
+    };
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,
         Err(error) => return unknown(context, file, write, format!("{file} cannot be read: {error}")),
@@ -116,7 +118,7 @@ fn unknown(context: &Context, file: &str, write: bool, why: String) -> Result<()
 }
 
 /// The text of the inventory with all changes.
-fn edited(text: &str, cluster: &str, change: &Change) -> Result<String, String> {
+fn edited(text: &str, cluster: &str, change: &InventoryChange) -> Result<String, String> {
     let mut text = edit::endpoints(text, cluster, &change.gone, &change.new)?;
     for (host, url) in &change.peers {
         text = edit::peer_url(&text, cluster, host, url)?;
@@ -144,7 +146,7 @@ fn urls(cluster: &ClusterConfig, member: &ModelMember) -> Vec<String> {
     written.into_iter().chain(member.client_urls.clone()).collect()
 }
 
-fn change(cluster: &ClusterConfig, before: &Model, after: &Model) -> Change {
+fn change(cluster: &ClusterConfig, before: &Model, after: &Model) -> InventoryChange {
     let all =
         |model: &Model| -> Vec<String> { model.members.iter().flat_map(|member| urls(cluster, member)).collect() };
     let (was, is) = (all(before), all(after));
@@ -165,7 +167,7 @@ fn change(cluster: &ClusterConfig, before: &Model, after: &Model) -> Change {
             gone.push(url);
         }
     }
-    Change {
+    InventoryChange {
         new: new.collect(),
         gone,
         lost: Vec::new(),
@@ -185,7 +187,7 @@ fn peer(cluster: &ClusterConfig, member: &ModelMember) -> Option<(String, String
 
 #[cfg(test)]
 mod tests {
-    use super::{Change, change, edited, nothing_to_write};
+    use super::{InventoryChange, change, edited, nothing_to_write};
     use crate::cluster::host::{ClusterConfig, Discovery, Host};
     use crate::cluster::model::{Model, ModelMember};
 
@@ -195,17 +197,20 @@ mod tests {
             peer_url: Some(format!("http://etcd-{number}:2380")),
             ..Host::named(&format!("etcd-{number}"))
         };
-        ClusterConfig { hosts: (1..=4).map(host).collect(), ..crate::cluster::inventory::Entry::empty("c").config }
+        ClusterConfig {
+            hosts: (1..=4).map(host).collect(),
+            ..crate::cluster::inventory::ClusterEntry::empty("c").config
+        }
     }
 
     #[test]
     fn all_changes_are_made_together() {
         let text = "clusters:\n  c:\n    endpoints: [http://a:1, http://b:1]\n    hosts:\n      b: {}\n      d: {}\n";
-        let change = Change {
+        let change = InventoryChange {
             gone: vec!["http://b:1".to_owned()],
             new: vec!["http://d:1".to_owned()],
             lost: vec!["b".to_owned(), "unlisted".to_owned()],
-            ..Change::default()
+            ..InventoryChange::default()
         };
         let edited = edited(text, "c", &change).unwrap();
         assert_eq!(edited, text.replace("//b:", "//d:").replace("      b: {}\n", ""));
@@ -241,7 +246,7 @@ mod tests {
         assert_eq!(found.new, ["http://etcd-4:2379"]);
         assert_eq!(found.gone, ["http://etcd-3:2379", "http://10.0.0.3:2379"]);
         let all = model(&[1, 2, 3, 4]);
-        assert_eq!(change(&cluster(), &all, &all), Change::default());
+        assert_eq!(change(&cluster(), &all, &all), InventoryChange::default());
         let later = change(&cluster(), &model(&[1, 2]), &model(&[1, 2, 4]));
         assert_eq!(later.gone, ["http://etcd-3:2379"], "it left in an earlier run");
         let mut learning = model(&[1, 2, 4]);

@@ -51,7 +51,7 @@ pub struct LogsArgs {
 
 /// One line of one host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Record {
+struct LogLine {
     at: Option<Timestamp>,
     host: String,
     text: String,
@@ -220,7 +220,7 @@ impl LogStream {
     }
 
     /// The lines that have not been shown yet.
-    fn new_lines(&mut self, host: &str, lines: &[String], now: Timestamp) -> Vec<Record> {
+    fn new_lines(&mut self, host: &str, lines: &[String], now: Timestamp) -> Vec<LogLine> {
         let again = self.read.insert(host.to_owned(), now).is_some();
         self.reported.remove(host);
         let shown = self.shown.entry(host.to_owned()).or_default();
@@ -242,7 +242,7 @@ impl LogStream {
                 continue;
             }
             *known += 1;
-            records.push(Record { at: last, host: host.to_owned(), text: text.to_owned() });
+            records.push(LogLine { at: last, host: host.to_owned(), text: text.to_owned() });
         }
         while shown.len() > MAX_SEARCHED_LINES as usize {
             shown.pop_first();
@@ -264,7 +264,7 @@ fn split_time(line: &str) -> (Option<Timestamp>, &str) {
     line.split_once(' ').and_then(|(time, text)| Some((Some(time.parse().ok()?), text))).unwrap_or((None, line))
 }
 
-fn show(context: &Context, record: &Record) {
+fn show(context: &Context, record: &LogLine) {
     let ui = &context.ui;
     if ui.is_json() {
         let document = json!({

@@ -2,7 +2,7 @@
 
 use super::{Context, Failure};
 use crate::base::id::RunId;
-use crate::look::leftovers::{self, Found};
+use crate::look::leftovers::{self, LeftOnHost};
 use crate::look::verdict::{Health, Problem, Severity};
 use crate::op::host::Marker;
 use crate::run::other::{OtherRun, Progress};
@@ -53,7 +53,7 @@ pub(super) struct MarkedRun {
 }
 
 /// The runs that have a marker on one of these hosts.
-pub(super) async fn find(context: &Context, left: &[Found], transport: &dyn Transport) -> Vec<MarkedRun> {
+pub(super) async fn find(context: &Context, left: &[LeftOnHost], transport: &dyn Transport) -> Vec<MarkedRun> {
     let store = context.runs();
     let mut found = Vec::new();
     for (marker, hosts) in leftovers::markers(left) {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Context, Exit, Failure, remembered, settings};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Observed;
-use crate::playground::{self, Answer, Options, PlaygroundError, Status, Up, UpKind, default_root, layout};
+use crate::playground::{self, MemberAnswer, Options, PlaygroundError, Status, Up, UpKind, default_root, layout};
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
 use crate::ui::text::{count, wrap};
@@ -169,8 +169,9 @@ async fn status(context: &Context, root: &Path) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-fn verdict(observed: &Observed, answers: &[(String, Answer)]) -> Exit {
-    let whole = answers.iter().all(|(_, answer)| matches!(answer, Answer::Healthy { .. } | Answer::NoMember));
+fn verdict(observed: &Observed, answers: &[(String, MemberAnswer)]) -> Exit {
+    let whole =
+        answers.iter().all(|(_, answer)| matches!(answer, MemberAnswer::Healthy { .. } | MemberAnswer::NoMember));
     match (observed.quorum_proved, whole) {
         (true, true) => Exit::Done,
         (true, false) => Exit::Degraded,
@@ -178,7 +179,7 @@ fn verdict(observed: &Observed, answers: &[(String, Answer)]) -> Exit {
     }
 }
 
-fn status_table(status: &Status, answers: &[(String, Answer)]) -> Table {
+fn status_table(status: &Status, answers: &[(String, MemberAnswer)]) -> Table {
     let mut table = Table::new([
         Column::Name("HOST"),
         Column::Name("PROCESS"),
@@ -189,10 +190,10 @@ fn status_table(status: &Status, answers: &[(String, Answer)]) -> Table {
     ]);
     for (host, (_, answer)) in status.hosts.iter().zip(answers) {
         let (member, version, tone) = match answer {
-            Answer::Healthy { role, version } => (format!("healthy, {role}"), version.as_str(), Tone::Good),
-            Answer::Ill(why) => (why.clone(), "", Tone::Bad),
-            Answer::NoProcess => ("does not run".to_owned(), "", Tone::Bad),
-            Answer::NoMember => ("none (spare)".to_owned(), "", Tone::Plain),
+            MemberAnswer::Healthy { role, version } => (format!("healthy, {role}"), version.as_str(), Tone::Good),
+            MemberAnswer::Ill(why) => (why.clone(), "", Tone::Bad),
+            MemberAnswer::NoProcess => ("does not run".to_owned(), "", Tone::Bad),
+            MemberAnswer::NoMember => ("none (spare)".to_owned(), "", Tone::Plain),
         };
         table.row([
             Cell::new(&host.host),
@@ -206,13 +207,13 @@ fn status_table(status: &Status, answers: &[(String, Answer)]) -> Table {
     table
 }
 
-fn status_json(root: &Path, status: &Status, answers: &[(String, Answer)]) -> Value {
+fn status_json(root: &Path, status: &Status, answers: &[(String, MemberAnswer)]) -> Value {
     let hosts = status.hosts.iter().zip(answers).map(|(host, (_, answer))| {
         let (healthy, role, cause) = match answer {
-            Answer::Healthy { role, .. } => (Some(true), Some(role), None),
-            Answer::Ill(why) => (Some(false), None, Some(why.as_str())),
-            Answer::NoProcess => (Some(false), None, Some("its process does not run")),
-            Answer::NoMember => (None, None, None),
+            MemberAnswer::Healthy { role, .. } => (Some(true), Some(role), None),
+            MemberAnswer::Ill(why) => (Some(false), None, Some(why.as_str())),
+            MemberAnswer::NoProcess => (Some(false), None, Some("its process does not run")),
+            MemberAnswer::NoMember => (None, None, None),
         };
         json!({
             "host": host.host, "process": host.process, "pid": host.pid, "endpoint": host.client_url,

@@ -51,7 +51,7 @@ pub(super) fn refusals_failure(refusals: &[Refusal]) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
     use crate::commands::Exit;
 
     fn refusal(why: &str, hint: Option<&str>) -> Refusal {
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn an_unknown_guard_is_a_usage_error() {
-        let cluster = Entry::empty("c").config;
+        let cluster = ClusterEntry::empty("c").config;
         let accepting =
             |name: &str| check_names(&ActOptions { accept: vec![name.to_owned()], ..ActOptions::default() }, &cluster);
         assert_eq!(accepting("quorum"), Ok(()));

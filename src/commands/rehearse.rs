@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use self::choice::Chosen;
+use self::choice::Rehearsed;
 use self::place::Workspace;
 use super::act::ActOptions;
 use super::settings::Settings;
@@ -80,7 +80,7 @@ fn words(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
     Ok(words)
 }
 
-fn headline(context: &Context, settings: &Settings, chosen: &Chosen) -> String {
+fn headline(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
     let manifest = &chosen.kept.manifest;
     format!(
         "A recovery of {} from backup {} (taken {} ago), on this machine: {}, etcd {}. {} itself is not touched.",
@@ -93,7 +93,7 @@ fn headline(context: &Context, settings: &Settings, chosen: &Chosen) -> String {
     )
 }
 
-fn plan(context: &Context, settings: &Settings, chosen: &Chosen) -> String {
+fn plan(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
     let width = context.ui.screen.prose_width();
     let mut lines = vec![wrap("", &headline(context, settings, chosen), width), String::new()];
     let steps = [
@@ -115,7 +115,7 @@ fn plan(context: &Context, settings: &Settings, chosen: &Chosen) -> String {
     lines.join("\n")
 }
 
-async fn rehearse(context: &Context, settings: &Settings, chosen: &Chosen) -> Result<Exit, Failure> {
+async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) -> Result<Exit, Failure> {
     let ui = &context.ui;
     let width = ui.screen.talk_width();
     ui.say(&wrap("", &headline(context, settings, chosen), width));

@@ -6,7 +6,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
 use crate::look::losses::{LookResult, Lost};
-use crate::look::record::Record;
+use crate::look::record::LastKnown;
 use crate::run::store::Stored;
 
 /// Actions that bring a cluster back with other data, or with fewer members.
@@ -24,12 +24,12 @@ pub(super) fn compare(
     settings: &Settings,
     observed: &Observed,
     keys: Option<u64>,
-) -> Option<Record> {
+) -> Option<LastKnown> {
     let seen = LookResult { cluster: &settings.cluster, observed, keys, now: context.now() };
     let before = last_record(&settings.cluster.name);
     // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
-    let is_explained = |before: &Record, lost: &Lost| settings.file.is_none() || is_explained(context, before, lost);
-    let record = Record::after(before.as_ref(), &seen, &is_explained)?;
+    let is_explained = |before: &LastKnown, lost: &Lost| settings.file.is_none() || is_explained(context, before, lost);
+    let record = LastKnown::after(before.as_ref(), &seen, &is_explained)?;
     if before.is_none_or(|before| !record.says_the_same(&before)) {
         write(context, &record);
     }
@@ -40,8 +40,8 @@ pub(super) fn compare(
 pub(super) fn after_run(context: &Context, cluster: &ClusterConfig, observed: &Observed) {
     let seen = LookResult { cluster, observed, keys: None, now: context.now() };
     let before = last_record(&cluster.name);
-    let lost_nothing = |_: &Record, lost: &Lost| matches!(lost, Lost::Members { .. });
-    if let Some(record) = before.and_then(|before| Record::after(Some(&before), &seen, &lost_nothing))
+    let lost_nothing = |_: &LastKnown, lost: &Lost| matches!(lost, Lost::Members { .. });
+    if let Some(record) = before.and_then(|before| LastKnown::after(Some(&before), &seen, &lost_nothing))
         && record.findings.is_empty()
     {
         write(context, &record);
@@ -53,20 +53,20 @@ pub(super) fn accept(context: &Context, settings: &Settings, observed: &Observed
     let is_known = observed.member_list_known && observed.cluster_id.is_some();
     if is_known {
         let seen = LookResult { cluster: &settings.cluster, observed, keys, now: context.now() };
-        write(context, &Record::of(&seen));
+        write(context, &LastKnown::of(&seen));
     }
     is_known
 }
 
-fn write(context: &Context, record: &Record) {
+fn write(context: &Context, record: &LastKnown) {
     if let Err(error) = record.write(&folders::records()) {
         context.ui.detail(&format!("what was seen is not kept: {error}"));
     }
 }
 
 /// The last known state of the cluster on this machine.
-pub(super) fn last_record(cluster: &str) -> Option<Record> {
-    Record::read(&folders::records(), cluster)
+pub(super) fn last_record(cluster: &str) -> Option<LastKnown> {
+    LastKnown::read(&folders::records(), cluster)
 }
 
 /// The last known ID of the cluster.
@@ -76,11 +76,11 @@ pub(super) fn known_id(cluster: &str) -> Option<Id> {
 
 /// Forgets a deleted cluster: the next one of this name must not be compared with it.
 pub(super) fn forget(cluster: &str) {
-    Record::remove(&folders::records(), cluster);
+    LastKnown::remove(&folders::records(), cluster);
 }
 
 /// Whether a run of this machine since that record explains the loss.
-fn is_explained(context: &Context, before: &Record, lost: &Lost) -> bool {
+fn is_explained(context: &Context, before: &LastKnown, lost: &Lost) -> bool {
     let store = context.runs();
     let Ok(since) = before.at.parse::<jiff::Timestamp>() else {
         return false;

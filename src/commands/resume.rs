@@ -21,7 +21,7 @@ use crate::run::operator;
 use crate::run::state::State;
 use crate::run::store::Stored;
 use crate::transport::Transport;
-use crate::ui::runs_view::{self, Row, Standing as RunStanding};
+use crate::ui::runs_view::{self, RunRow, Standing as RunStanding};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ResumeArgs {
@@ -136,9 +136,9 @@ async fn find_own(context: &Context, args: &ResumeArgs) -> Result<Stored, Failur
         let why = row.problem.as_deref().unwrap_or_default();
         context.ui.warn(&format!("run {} is passed over: {why}", row.id));
     }
-    let mut open: Vec<&Row> = rows.iter().filter(|row| row.resumable || row.state == RunStanding::Running).collect();
+    let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == RunStanding::Running).collect();
     let has_replaced =
-        |row: &Row| load(&row.id).is_ok_and(|run| left::may_have_changed_cluster_id(&run.plan, &run.state));
+        |row: &RunRow| load(&row.id).is_ok_and(|run| left::may_have_changed_cluster_id(&run.plan, &run.state));
     open.retain(|row| {
         let recovery = recovery_since(&rows, row, has_replaced);
         if let Some(recovery) = recovery {
@@ -156,21 +156,22 @@ async fn find_own(context: &Context, args: &ResumeArgs) -> Result<Stored, Failur
 }
 
 /// The recovery that has replaced the run's cluster since the run began. `rows`: newest first.
-fn recovery_since<'r>(rows: &'r [Row], run: &Row, has_replaced: impl Fn(&Row) -> bool) -> Option<&'r Row> {
-    let is_recovery = |row: &Row| row.runbook.as_ref().is_some_and(|name| name.starts_with("recover-"));
+fn recovery_since<'r>(rows: &'r [RunRow], run: &RunRow, has_replaced: impl Fn(&RunRow) -> bool) -> Option<&'r RunRow> {
+    let is_recovery = |row: &RunRow| row.runbook.as_ref().is_some_and(|name| name.starts_with("recover-"));
     let mut later = rows.iter().take_while(|row| row.id != run.id);
     later.find(|row| row.cluster == run.cluster && is_recovery(row) && has_replaced(row))
 }
 
-fn newest<'r>(open: &[&'r Row], chosen: Option<&str>) -> Result<&'r Row, Failure> {
-    let is_chosen = |row: &&&Row| chosen.is_none() || row.cluster.as_deref() == chosen;
+fn newest<'r>(open: &[&'r RunRow], chosen: Option<&str>) -> Result<&'r RunRow, Failure> {
+    let is_chosen = |row: &&&RunRow| chosen.is_none() || row.cluster.as_deref() == chosen;
     let found = open.iter().find(is_chosen);
     let other = open.iter().find(|row| found.is_none_or(|found| found.cluster != row.cluster));
     match (found, other) {
         (Some(found), None) => Ok(found),
         (Some(found), Some(_)) if chosen.is_some() => Ok(found),
         (_, Some(_)) => {
-            let of = |row: &&Row| format!("{} of {}", row.id, row.cluster.as_deref().unwrap_or("an unknown cluster"));
+            let of =
+                |row: &&RunRow| format!("{} of {}", row.id, row.cluster.as_deref().unwrap_or("an unknown cluster"));
             let text = chosen.map_or_else(
                 || "runs of several clusters are unfinished".to_owned(),
                 |chosen| format!("no run of {chosen} is unfinished"),
@@ -324,12 +325,13 @@ mod tests {
 
     #[test]
     fn without_a_name_only_a_run_of_the_chosen_cluster_is_resumed() {
-        let row = |id: &str, cluster: &str| Row { cluster: Some(cluster.to_owned()), ..runs_view::unreadable(id, "") };
+        let row =
+            |id: &str, cluster: &str| RunRow { cluster: Some(cluster.to_owned()), ..runs_view::unreadable(id, "") };
         let (prod, lab, old) = (row("3", "prod"), row("2", "lab"), row("1", "lab"));
-        let newest = |open: &[&Row], chosen| newest(open, chosen).map(|row| row.id.clone());
+        let newest = |open: &[&RunRow], chosen| newest(open, chosen).map(|row| row.id.clone());
         assert_eq!(newest(&[&prod, &lab, &old], Some("lab")), Ok("2".to_owned()));
         assert_eq!(newest(&[&lab, &old], None), Ok("2".to_owned()));
-        let refused = |open: &[&Row], chosen| newest(open, chosen).unwrap_err().what;
+        let refused = |open: &[&RunRow], chosen| newest(open, chosen).unwrap_err().what;
         assert_eq!(refused(&[&prod], Some("lab")), "no run of lab is unfinished");
         assert_eq!(refused(&[&prod, &lab], None), "runs of several clusters are unfinished");
         assert_eq!(refused(&[], Some("lab")), "no run to resume");
@@ -337,7 +339,7 @@ mod tests {
 
     #[test]
     fn a_run_from_before_a_recovery_is_not_the_newest_to_resume() {
-        let row = |id: &str, cluster: &str, runbook: &str| Row {
+        let row = |id: &str, cluster: &str, runbook: &str| RunRow {
             cluster: Some(cluster.to_owned()),
             runbook: Some(runbook.to_owned()),
             ..runs_view::unreadable(id, "")
@@ -351,7 +353,7 @@ mod tests {
             row("1", "prod", "start"),
         ];
         let since = |run: usize, replaced: &[&str]| {
-            let has_replaced = |row: &Row| replaced.contains(&row.id.as_str());
+            let has_replaced = |row: &RunRow| replaced.contains(&row.id.as_str());
             recovery_since(&rows, &rows[run], has_replaced).map(|row| row.id.clone())
         };
         let all = ["3", "4"];

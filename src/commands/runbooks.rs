@@ -9,15 +9,15 @@ use super::{Context, Exit, Failure, folders};
 use crate::action::registry::ACTIONS;
 use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::nearest::nearest;
-use crate::base::yaml::{Diagnostic, Source, render};
+use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::condition::registry::CONDITIONS;
-use crate::runbook::catalogue::{CatalogueError, Entry};
+use crate::runbook::catalogue::{CatalogueEntry, CatalogueError};
 use crate::runbook::check::check;
 use crate::runbook::parse::parse;
 use crate::runbook::reference::{self, Page};
 use crate::runbook::schema::json_schema;
 use crate::runbook::types::ParameterType;
-use crate::ui::runbook_view::Row;
+use crate::ui::runbook_view::RunbookRow;
 use crate::ui::text;
 
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -54,7 +54,7 @@ pub enum RunbooksCommand {
 pub fn run(context: &Context, what: &RunbooksCommand) -> Result<Exit, Failure> {
     match what {
         RunbooksCommand::List => {
-            let rows: Vec<Row> = catalogue()?.entries().map(Row::of).collect();
+            let rows: Vec<RunbookRow> = catalogue()?.entries().map(RunbookRow::of).collect();
             context.ui.runbooks(&rows);
             Ok(Exit::Done)
         }
@@ -139,7 +139,7 @@ fn schema_text() -> String {
     format!("{:#}\n", json_schema())
 }
 
-fn report(context: &Context, checked: &[(&Entry, Vec<Diagnostic>)]) {
+fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {
     let ui = &context.ui;
     if ui.is_json() {
         let runbooks: Vec<_> = checked
@@ -215,7 +215,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
 
 /// The options needed to plan it: ` --set host=HOST`.
 fn needed(text: &str) -> String {
-    let Ok(document) = parse(Source::new("", text)) else {
+    let Ok(document) = parse(SourceFile::new("", text)) else {
         return String::new();
     };
     let parameters = document.runbook.parameters.iter();

@@ -22,7 +22,7 @@ use crate::ui::json_events::JsonEvents;
 use crate::ui::lines::Lines;
 use crate::ui::plan_view::{self, View};
 use crate::ui::report::{self, Form};
-use crate::ui::runs_view::{self, Row, Standing};
+use crate::ui::runs_view::{self, RunRow, Standing};
 
 /// Names the form of `runs list -o json`.
 pub const SCHEMA: &str = "etcdops/runs/v1";
@@ -89,14 +89,14 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let store = context.runs();
     let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
     // Hosts may know more about these runs.
-    let load = |row: &Row| store.load(&row.id.parse().ok()?).ok();
+    let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
     let open: Vec<Option<Stored>> = rows.iter().map(|row| current::is_open(row).then(|| load(row)).flatten()).collect();
     let connections = current::Connections::of(context, open.iter().flatten()).await;
     let rows = rows.into_iter().zip(&open).map(async |(row, stored)| match stored {
         Some(stored) => connections.row(stored).await,
         None => row,
     });
-    let rows: Vec<Row> = join_all(rows).await;
+    let rows: Vec<RunRow> = join_all(rows).await;
     let ui = &context.ui;
     if ui.is_json() {
         ui.json(&json!({"schema": SCHEMA, "runs": rows}));

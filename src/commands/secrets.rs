@@ -10,7 +10,7 @@ use super::act::Parameters;
 use super::{Context, Exit, Failure};
 use crate::action::Named;
 use crate::base::files::read_private_secret;
-use crate::base::secret::{Secret, Source, keep, known};
+use crate::base::secret::{Secret, SecretSource, keep, known};
 use crate::plan::types::Plan;
 use crate::runbook::types::{ParameterType, Runbook};
 
@@ -27,8 +27,8 @@ pub(super) async fn load_for_runbook(
     for (name, declared) in declared {
         let given = parameters.get(name).or(declared.default.as_ref());
         let source = match given.map(|value| value.as_str().unwrap_or_default().parse()) {
-            None => Source::Asked(name.clone()),
-            Some(Ok(Source::File(path))) => Source::File(absolute(&path)?),
+            None => SecretSource::Asked(name.clone()),
+            Some(Ok(SecretSource::File(path))) => SecretSource::File(absolute(&path)?),
             Some(Ok(source)) => source,
             // The plan refuses it.
             Some(Err(())) => continue,
@@ -58,12 +58,12 @@ pub(super) async fn load_for_plan(context: &Context, plan: &Plan, foreign: bool)
         let conditions = call.guard.iter().chain(&call.done_when).chain(&call.expect);
         conditions.chain([&call.action])
     });
-    let named = |part: &Named| -> Vec<Source> {
+    let named = |part: &Named| -> Vec<SecretSource> {
         let secrets = part.with.get("secrets").and_then(Value::as_object);
         let texts = secrets.into_iter().flat_map(|secrets| secrets.values()).filter_map(Value::as_str);
         texts.filter_map(|text| text.parse().ok()).collect()
     };
-    let sources: BTreeSet<Source> = parts.flat_map(named).collect();
+    let sources: BTreeSet<SecretSource> = parts.flat_map(named).collect();
     for source in &sources {
         load(context, source, foreign).await?;
     }
@@ -75,7 +75,7 @@ fn reads_secrets(keyed: &BTreeMap<String, Value>) -> bool {
 }
 
 /// Reads the secret or asks for it, unless it is known already.
-async fn load(context: &Context, source: &Source, foreign: bool) -> Result<(), Failure> {
+async fn load(context: &Context, source: &SecretSource, foreign: bool) -> Result<(), Failure> {
     if known(source).is_some() {
         return Ok(());
     }
@@ -92,26 +92,26 @@ async fn load(context: &Context, source: &Source, foreign: bool) -> Result<(), F
     Ok(())
 }
 
-fn unknown_secret(source: &Source, foreign: bool) -> Failure {
+fn unknown_secret(source: &SecretSource, foreign: bool) -> Failure {
     let failure = Failure::refused(format!("the secret from {source} is not known"));
     let failure = failure.cause("there is no terminal to ask on; nothing was changed");
     match source {
         _ if foreign => failure.hint("run it on a terminal, or on the machine that started the run"),
-        Source::Variable(name) => failure.hint(format!("set {name}, then run the same command again")),
-        Source::Asked(name) => failure.hint(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH")),
-        Source::File(_) => failure,
+        SecretSource::Variable(name) => failure.hint(format!("set {name}, then run the same command again")),
+        SecretSource::Asked(name) => failure.hint(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH")),
+        SecretSource::File(_) => failure,
     }
 }
 
 /// `None`: it has to be asked for.
-fn read(source: &Source) -> Result<Option<Secret<String>>, Failure> {
+fn read(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
     match source {
-        Source::Asked(_) => Ok(None),
-        Source::File(path) => {
+        SecretSource::Asked(_) => Ok(None),
+        SecretSource::File(path) => {
             let secret = read_private_secret(path).map_err(|error| Failure::of(Exit::Usage, &error))?;
             Ok(Some(secret))
         }
-        Source::Variable(name) => {
+        SecretSource::Variable(name) => {
             let value = std::env::var(name).ok().filter(|value| !value.is_empty());
             if value.as_ref().is_some_and(|value| value.contains('\n')) {
                 return Err(Failure::usage(format!("${name} has more than one line: a secret has one")));

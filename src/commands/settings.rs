@@ -9,8 +9,8 @@ use crate::base::duration::Span;
 use crate::base::quote;
 use crate::cluster::discover;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::inventory::{Discovery, Entry, Inventory, Origin, Origins};
-use crate::cluster::upgrade::Wanted;
+use crate::cluster::inventory::{ClusterEntry, Discovery, Inventory, Origin, Origins};
+use crate::cluster::upgrade::WantedVersion;
 use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::screen::ColorWhen;
 use crate::ui::{Format, OutputOptions};
@@ -181,7 +181,7 @@ pub struct Settings {
     /// The number of members that the inventory declares.
     pub want_members: Option<u32>,
     /// The version that the inventory declares.
-    pub want_version: Option<Wanted>,
+    pub want_version: Option<WantedVersion>,
     /// Notes for the operator.
     pub notes: Vec<String>,
 }
@@ -247,7 +247,7 @@ pub(super) async fn resolve_in(
 }
 
 async fn discover_endpoints(
-    entry: &mut Entry,
+    entry: &mut ClusterEntry,
     surroundings: &Surroundings,
     timeout: Option<Span>,
     notes: &mut Vec<String>,

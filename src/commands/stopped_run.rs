@@ -5,7 +5,7 @@ use super::Context;
 use super::marked_runs::MarkedRun;
 use crate::look::verdict::{Problem, Severity};
 use crate::run::other::{OtherRun, Progress};
-use crate::ui::runs_view::{self, Row, Standing};
+use crate::ui::runs_view::{self, RunRow, Standing};
 
 /// The newest such run of the cluster. `marked`: runs that are reported because of their markers.
 pub(super) fn problem(context: &Context, cluster: &str, marked: &[MarkedRun]) -> Option<Problem> {
@@ -24,13 +24,13 @@ pub(super) fn problem(context: &Context, cluster: &str, marked: &[MarkedRun]) ->
 
 /// The runs of the cluster that may have stopped in the middle, the newest first, as in `rows`. A later run of the same runbook, or a recovery,
 /// has made up for those before it.
-fn stopped<'r>(rows: &'r [Row], cluster: &str) -> Vec<&'r Row> {
-    let own: Vec<&Row> = rows.iter().filter(|row| row.cluster.as_deref() == Some(cluster)).collect();
-    let makes_up = |later: &Row, row: &Row| {
+fn stopped<'r>(rows: &'r [RunRow], cluster: &str) -> Vec<&'r RunRow> {
+    let own: Vec<&RunRow> = rows.iter().filter(|row| row.cluster.as_deref() == Some(cluster)).collect();
+    let makes_up = |later: &RunRow, row: &RunRow| {
         let is_recovery = later.runbook.as_ref().is_some_and(|name| name.starts_with("recover-"));
         later.state == Standing::Done && (is_recovery || later.runbook == row.runbook)
     };
-    let is_stopped = |row: &Row| matches!(row.state, Standing::Stopped | Standing::Failed | Standing::Crashed);
+    let is_stopped = |row: &RunRow| matches!(row.state, Standing::Stopped | Standing::Failed | Standing::Crashed);
     let is_open = |at: usize| is_stopped(own[at]) && !own[..at].iter().any(|later| makes_up(later, own[at]));
     (0..own.len()).filter(|at| is_open(*at)).map(|at| own[at]).collect()
 }
@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn a_run_is_open_until_another_one_has_made_up_for_it() {
-        let row = |id: &str, cluster: &str, runbook: &str, state: Standing| Row {
+        let row = |id: &str, cluster: &str, runbook: &str, state: Standing| RunRow {
             cluster: Some(cluster.to_owned()),
             runbook: Some(runbook.to_owned()),
             state,

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::backups::keys::{SelectionArgs, open, unreadable};
 use super::settings::Settings;
 use super::{Context, Exit, Failure, backups};
-use crate::base::draft::{self, Draft};
+use crate::base::draft::{self, FolderDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::op::{Call, EtcdOp, To, Unwatched};
@@ -74,12 +74,12 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
 }
 
 /// A snapshot of the cluster, in a folder that is deleted when it is dropped; after a kill by the next command that uses the library.
-async fn snapshot(context: &Context, settings: &Settings) -> Result<Draft, Failure> {
+async fn snapshot(context: &Context, settings: &Settings) -> Result<FolderDraft, Failure> {
     let transport = context.connect(settings).await?;
     let near = settings.cluster.library().filter(|folder| folder.is_dir());
     let near = near.unwrap_or_else(std::env::temp_dir);
     draft::sweep(&near);
-    let folder = Draft::begin(&near, &format!("top-{}", RunId::new(context.now())));
+    let folder = FolderDraft::begin(&near, &format!("top-{}", RunId::new(context.now())));
     let folder = folder.map_err(|error| Failure::of(Exit::Refused, &error))?;
     let path = folder.folder().join(FILE).display().to_string();
     let mut failure = Failure::usage(format!("{} has no endpoints", settings.cluster.name)).hint("etcdops config show");

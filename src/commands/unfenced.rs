@@ -13,7 +13,7 @@ use crate::base::id::RunId;
 use crate::base::quote::{join, quote};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Observed, OwnList, Standing};
-use crate::look::leftovers::Found;
+use crate::look::leftovers::LeftOnHost;
 use crate::look::verdict::{Problem, Severity};
 use crate::plan::types::Plan;
 use crate::run::left;
@@ -108,7 +108,7 @@ pub(super) fn hosts(cluster: &str) -> Vec<String> {
 }
 
 /// The remaining warnings; settled ones are deleted. A host that was removed from the inventory is permanently lost.
-pub(super) fn problems(settings: &Settings, observed: &Observed, left: &[Found]) -> Vec<Problem> {
+pub(super) fn problems(settings: &Settings, observed: &Observed, left: &[LeftOnHost]) -> Vec<Problem> {
     let cluster = settings.cluster.name.as_str();
     let before = read(cluster);
     let whole = is_whole(observed);

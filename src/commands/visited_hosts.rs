@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::folders;
-use crate::look::leftovers::{Found, is_clean};
+use crate::look::leftovers::{LeftOnHost, is_clean};
 use crate::plan::types::{Plan, PlannedCall};
 
 fn path(cluster: &str) -> PathBuf {
@@ -35,7 +35,7 @@ pub(super) fn forget_departed(plan: &Plan) {
 }
 
 /// Removes the hosts that were found clean.
-pub(super) fn forget_clean(cluster: &str, found: &[Found]) {
+pub(super) fn forget_clean(cluster: &str, found: &[LeftOnHost]) {
     remove(cluster, |name| {
         let of = found.iter().find(|(host, _)| host == name);
         of.is_some_and(|(_, left)| left.as_ref().is_ok_and(is_clean))

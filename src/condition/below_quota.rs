@@ -125,9 +125,9 @@ mod tests {
             for member in &mut members {
                 (member.db_size, member.db_size_in_use, member.db_quota) = (Some(size), Some(size - 4096), quota);
             }
-            let sights = seen(members);
+            let answers = seen(members);
             let mut said = None;
-            site_of(|site| said = Some(BelowQuota { needed: true, defragmented }.judged(site, &sights)));
+            site_of(|site| said = Some(BelowQuota { needed: true, defragmented }.judged(site, &answers)));
             said.unwrap()
         };
         let judged = |size: u64, quota: Option<u64>| judge(size, quota, false);

@@ -90,13 +90,13 @@ mod tests {
             trouble: trouble.map(str::to_owned),
             ..CertificateSeen::default()
         };
-        let sight = Observation::Host(HostAnswer::Certificates(CertificatesSeen {
+        let observation = Observation::Host(HostAnswer::Certificates(CertificatesSeen {
             now: now.parse().unwrap(),
             files: vec![peer],
         }));
         let condition = Certificates { of: vec!["etcd-1".to_owned()], needed: false };
         let mut verdict = None;
-        site_of(|site| verdict = Some(condition.judged(site, &[sight])));
+        site_of(|site| verdict = Some(condition.judged(site, &[observation])));
         verdict.unwrap()
     }
 

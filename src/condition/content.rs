@@ -124,9 +124,9 @@ mod tests {
             let store = StoreSeen { hash, keys, revision, compacted };
             (host.clone(), Ok(store))
         });
-        let sight = Observation::Hashes(seen.collect());
+        let observation = Observation::Hashes(seen.collect());
         let mut verdict = None;
-        site_of(|site| verdict = Some(content.judged(site, std::slice::from_ref(&sight))));
+        site_of(|site| verdict = Some(content.judged(site, std::slice::from_ref(&observation))));
         verdict.unwrap()
     }
 

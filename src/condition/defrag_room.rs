@@ -89,12 +89,12 @@ mod tests {
         for member in &mut members {
             (member.db_size, member.db_size_in_use) = (Some(60 << 20), in_use);
         }
-        let sights: Vec<Observation> = seen(members).into_iter().chain(units).collect();
+        let answers: Vec<Observation> = seen(members).into_iter().chain(units).collect();
         let room = DefragRoom { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
         let mut verdict = None;
         site_of(|site| {
-            assert_eq!(room.asks(site).len(), sights.len());
-            verdict = Some(room.judged(site, &sights));
+            assert_eq!(room.asks(site).len(), answers.len());
+            verdict = Some(room.judged(site, &answers));
         });
         verdict.unwrap()
     }

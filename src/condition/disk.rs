@@ -34,7 +34,7 @@ pub struct Disk {
     /// Default: the host's data directory.
     pub path: Option<String>,
     /// The output of `service.inspect`, as `${{ facts.….all }}`: places of data and log (default: those of the inventory).
-    pub found: Vec<Found>,
+    pub found: Vec<HostPaths>,
     /// Hosts whose old data leaves them before: what it takes counts as free there.
     pub leaving: Vec<String>,
     /// The host to which it goes: it needs room for all of it.
@@ -51,7 +51,7 @@ pub struct Disk {
 
 /// The places of a host's data, log and programs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
-pub struct Found {
+pub struct HostPaths {
     pub host: String,
     #[serde(default)]
     pub data_dir: Option<String>,
@@ -62,7 +62,7 @@ pub struct Found {
 }
 
 /// A path that needs space.
-struct Wanted {
+struct SpaceWanted {
     path: String,
     bytes: f64,
     /// The space that becomes free there first.
@@ -80,7 +80,7 @@ struct Need {
 type Leaving<'a> = BTreeMap<&'a str, &'a OldDataSeen>;
 
 /// The paths of one host, each with its disk.
-type Disks<'a> = Vec<(Wanted, Answered<'a, DiskSeen>)>;
+type Disks<'a> = Vec<(SpaceWanted, Answered<'a, DiskSeen>)>;
 
 impl Disk {
     /// All hosts to check. The host that keeps old data and the helper come last, unless they are among the named ones.
@@ -103,7 +103,7 @@ impl Disk {
 
     /// The paths on a host that need space.
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn paths(&self, site: &Site<'_>, host: &str, leaving: &Leaving<'_>) -> Vec<Wanted> {
+    fn paths(&self, site: &Site<'_>, host: &str, leaving: &Leaving<'_>) -> Vec<SpaceWanted> {
         let known = site.cluster.host(host);
         let found = self.found.iter().find(|found| found.host == host);
         let absolute = |path: &Option<String>| path.clone().filter(|path| path.starts_with('/'));
@@ -134,7 +134,7 @@ impl Disk {
             // The folder is also checked while the size is unknown.
             all.push((Some(folder.to_owned()), packed.max(1.0), 0.0));
         }
-        let wanted = all.into_iter().filter_map(|(path, bytes, freed)| Some(Wanted { path: path?, bytes, freed }));
+        let wanted = all.into_iter().filter_map(|(path, bytes, freed)| Some(SpaceWanted { path: path?, bytes, freed }));
         wanted.filter(|wanted| wanted.bytes > 0.0).collect()
     }
 
@@ -168,7 +168,7 @@ impl Disk {
         leaving: &Leaving<'_>,
     ) -> Vec<(&'a str, Disks<'a>)> {
         let of_host = |host| {
-            let with_disk = |wanted: Wanted| {
+            let with_disk = |wanted: SpaceWanted| {
                 let disk = seen.ask(host, op::Disk { path: wanted.path.clone() });
                 (wanted, disk)
             };

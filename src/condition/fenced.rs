@@ -88,7 +88,7 @@ mod tests {
         site_of(|site| {
             assert_eq!(condition.asks(site).len(), 1);
             assert!(condition.text(site).contains("NOT fenced, because declared dead: etcd-2"));
-            let judge = |sight| condition.judged(site, &[sight]);
+            let judge = |observation| condition.judged(site, &[observation]);
             assert!(judge(service(true, "inactive")).is_ok());
             assert!(matches!(judge(service(true, "active")), Err(Unmet::No { .. })));
             assert!(matches!(judge(service(false, "inactive")), Err(Unmet::No { .. })));

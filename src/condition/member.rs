@@ -6,7 +6,7 @@ use super::{Condition, Progress, Unmet, Verdict, refuse, words_of};
 use crate::action::{Deferred, Site, observation};
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
-use crate::cluster::upgrade::Wanted;
+use crate::cluster::upgrade::WantedVersion;
 use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -121,7 +121,7 @@ impl MemberIs {
         if self.voter && found.role == Some(Role::Learner) {
             return Some(format!("{who} is a learner"));
         }
-        if let Some(wanted) = self.version.as_ref().and_then(|version| version.parse::<Wanted>().ok())
+        if let Some(wanted) = self.version.as_ref().and_then(|version| version.parse::<WantedVersion>().ok())
             && let Some(version) = found.version.filter(|version| !wanted.is(*version))
         {
             return Some(format!("{who} runs etcd {version}"));

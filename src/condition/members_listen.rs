@@ -11,12 +11,12 @@ use crate::op::{self, Observations};
 #[serde(deny_unknown_fields)]
 pub struct MembersListen {
     /// The output of `service.inspect` for their hosts, as `${{ facts.….all }}`.
-    pub found: Vec<Found>,
+    pub found: Vec<HostMember>,
 }
 
 /// A host, and its member as `name=peer-url,…`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
-pub struct Found {
+pub struct HostMember {
     pub host: String,
     pub as_member: String,
 }

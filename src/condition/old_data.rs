@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::disk::Found;
+use super::disk::HostPaths;
 use super::{Condition, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
@@ -18,7 +18,7 @@ pub struct OldData {
     pub of: Vec<String>,
     /// The output of `service.inspect`, as `${{ facts.….all }}`: places of data and log (default: those of the inventory).
     #[serde(default)]
-    pub found: Vec<Found>,
+    pub found: Vec<HostPaths>,
     /// The host that keeps it.
     pub on: String,
     /// An absolute folder there.
@@ -30,7 +30,7 @@ pub struct OldData {
 pub(super) fn ask<'s>(
     site: &Site<'_>,
     seen: &'s Observations,
-    found: &[Found],
+    found: &[HostPaths],
     host: &str,
 ) -> Option<Answered<'s, OldDataSeen>> {
     let (data_dir, wal_dir) = places(site, found, host);
@@ -38,7 +38,7 @@ pub(super) fn ask<'s>(
 }
 
 /// The places of a host's data, and of a separate log.
-fn places(site: &Site<'_>, found: &[Found], host: &str) -> (Option<String>, Option<String>) {
+fn places(site: &Site<'_>, found: &[HostPaths], host: &str) -> (Option<String>, Option<String>) {
     let known = site.cluster.host(host);
     let found = found.iter().find(|found| found.host == host);
     let data = found.and_then(|found| found.data_dir.clone());
@@ -152,10 +152,10 @@ mod tests {
 
     #[test]
     fn unsuitable_folders_and_data_are_refused() {
-        let found = |host: &str| Found {
+        let found = |host: &str| HostPaths {
             host: host.to_owned(),
             data_dir: Some("/var/lib/etcd".to_owned()),
-            ..Found::default()
+            ..HostPaths::default()
         };
         let condition = OldData {
             of: vec!["etcd-1".to_owned(), "etcd-2".to_owned()],
@@ -174,7 +174,7 @@ mod tests {
             let linked = [stat("dir"), holds(Some("/var/lib/etcd is a symbolic link")), holds(None)];
             let dead = ["etcd-4".to_owned()];
             let without = &Site { dead: &dead, ..*site };
-            for (site, condition, sights, words) in [
+            for (site, condition, answers, words) in [
                 (site, &condition, &[stat("")][..], "etcd-4:/srv/old does not exist"),
                 (site, &condition, &[stat("file")][..], "is not a folder"),
                 (site, &condition, &[stat("link")][..], "is a symbolic link"),
@@ -184,7 +184,7 @@ mod tests {
                 (site, &at("/srv/../var"), &good, "not an absolute path"),
                 (site, &at("/var/lib/etcd/old"), &good, "etcd's own directory"),
             ] {
-                let Err(Unmet::No { saw, .. }) = condition.judged(site, sights) else {
+                let Err(Unmet::No { saw, .. }) = condition.judged(site, answers) else {
                     panic!("{words}: it passed");
                 };
                 assert!(saw.contains(words), "{saw}");

@@ -72,10 +72,10 @@ mod tests {
     }
 
     fn judged(set: Option<&str>, above: u64) -> Verdict {
-        let sight = Observation::Host(HostAnswer::Service(Box::new(service_with(set))));
+        let observation = Observation::Host(HostAnswer::Service(Box::new(service_with(set))));
         let quota = Quota { of: vec!["etcd-1".to_owned()], above };
         let mut verdict = None;
-        site_of(|site| verdict = Some(quota.judged(site, std::slice::from_ref(&sight))));
+        site_of(|site| verdict = Some(quota.judged(site, std::slice::from_ref(&observation))));
         verdict.unwrap()
     }
 

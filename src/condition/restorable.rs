@@ -161,7 +161,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::op::{LibraryAnswer, Observation};
 
-    fn sight(tools: &[(&str, &str)], etcd: &str) -> Observation {
+    fn observation(tools: &[(&str, &str)], etcd: &str) -> Observation {
         let service = ServiceSeen {
             exists: true,
             version: etcd.parse().ok(),
@@ -187,17 +187,17 @@ mod tests {
             lent: false,
         };
         let bumped = Restorable { version: Some("3.4.23".to_owned()), bump: 7, ..plain.clone() };
-        assert!(judged(&[sight(&[("etcdutl", "3.7.3")], "3.7.3")], &plain).is_ok());
+        assert!(judged(&[observation(&[("etcdutl", "3.7.3")], "3.7.3")], &plain).is_ok());
         // Run: a snapshot of 3.6 on 3.5.35.
         let of_3_6 = Restorable { version: Some("3.6.0".to_owned()), ..plain.clone() };
-        assert!(judged(&[sight(&[("etcdutl", "3.5.35")], "3.5.35")], &of_3_6).is_ok());
+        assert!(judged(&[observation(&[("etcdutl", "3.5.35")], "3.5.35")], &of_3_6).is_ok());
         for (tools, etcd, condition, words) in [
             (&[][..], "3.7.3", &plain, "neither etcdutl nor etcdctl: install etcdutl there, of version 3.7"),
             (&[("etcdctl", "3.6.16")], "3.6.16", &plain, "no etcdutl"),
             (&[("etcdutl", "3.6.16")], "3.6.16", &plain, "cannot run on it"),
             (&[("etcdctl", "3.4.23")], "3.4.23", &bumped, "cannot raise the revision"),
         ] {
-            let Err(Unmet::No { saw, .. }) = judged(&[sight(tools, etcd)], condition) else {
+            let Err(Unmet::No { saw, .. }) = judged(&[observation(tools, etcd)], condition) else {
                 panic!("{words}: it passed")
             };
             assert!(saw.contains(words) && saw.contains("etcd-1"), "{saw}");
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn hosts_that_could_not_be_restored_are_reported() {
         let host = |name: &str, tools: &[(&str, &str)], etcd: &str| {
-            let Observation::Host(HostAnswer::Service(service)) = sight(tools, etcd) else { panic!("a service") };
+            let Observation::Host(HostAnswer::Service(service)) = observation(tools, etcd) else { panic!("a service") };
             (name.to_owned(), *service)
         };
         let old = host("etcd-1", &[("etcdctl", "3.4.23")], "3.4.23");
@@ -235,8 +235,8 @@ mod tests {
             helper: Some("etcd-2".to_owned()),
             lent: false,
         };
-        let bare = sight(&[], "3.5.30");
-        let Ok(said) = judged(&[bare.clone(), sight(&[("etcdutl", "3.5.16")], "3.5.16")], &condition) else {
+        let bare = observation(&[], "3.5.30");
+        let Ok(said) = judged(&[bare.clone(), observation(&[("etcdutl", "3.5.16")], "3.5.16")], &condition) else {
             panic!("etcd-2 can");
         };
         assert_eq!(said, "etcd-1: etcd-2 restores for it with etcdutl 3.5.16");
@@ -245,7 +245,7 @@ mod tests {
             ("etcdctl", "3.4.23", "on etcd-2 cannot raise the revision"),
             ("etcdctl", "3.6.16", "etcd-2 has no etcdutl"),
         ] {
-            let helper = sight(&[(tool, version)], version);
+            let helper = observation(&[(tool, version)], version);
             let Err(Unmet::No { saw, .. }) = judged(&[bare.clone(), helper], &condition) else {
                 panic!("{words}: it passed")
             };
@@ -264,7 +264,7 @@ mod tests {
             };
             Observation::Library(LibraryAnswer::Tool(Some(tool)))
         };
-        let pod = sight(&[], "3.6.4");
+        let pod = observation(&[], "3.6.4");
         let Ok(said) = judged(&[pod.clone(), lent("3.6.16")], &condition(7)) else {
             panic!("it fits");
         };

@@ -103,10 +103,10 @@ mod tests {
             let setting = Setting { value: (8_u64 << 30).to_string(), from: SettingFrom::Flag };
             let settings = [(SETTING.to_owned(), setting)].into();
             let unit = ServiceSeen { exists, settings, ..ServiceSeen::default() };
-            let mut sights = seen(vec![member]);
-            sights.push(Observation::Host(HostAnswer::Service(Box::new(unit))));
+            let mut answers = seen(vec![member]);
+            answers.push(Observation::Host(HostAnswer::Service(Box::new(unit))));
             let mut verdict = None;
-            site_of(|site| verdict = Some(Room { more: 1 << 30 }.judged(site, &sights)));
+            site_of(|site| verdict = Some(Room { more: 1 << 30 }.judged(site, &answers)));
             verdict.unwrap()
         };
         assert!(judged(true).is_ok());

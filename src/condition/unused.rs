@@ -10,12 +10,12 @@ use crate::op::Observations;
 #[serde(deny_unknown_fields)]
 pub struct Unused {
     /// The output of `etcd.survey` for them, as `${{ facts.….all }}`.
-    pub found: Vec<Found>,
+    pub found: Vec<HostData>,
 }
 
 /// The data on a host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
-pub struct Found {
+pub struct HostData {
     pub host: String,
     /// The host answered.
     pub read: bool,
@@ -31,7 +31,7 @@ pub struct Found {
     pub why: String,
 }
 
-impl Found {
+impl HostData {
     fn used(&self) -> Option<String> {
         let Self { host, why, .. } = self;
         if self.empty {
@@ -57,7 +57,7 @@ impl Condition for Unused {
     }
 
     fn judge(&self, _site: &Site<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let used: Vec<String> = self.found.iter().filter_map(Found::used).collect();
+        let used: Vec<String> = self.found.iter().filter_map(HostData::used).collect();
         if used.is_empty() {
             return Ok("none".to_owned());
         }
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn only_data_of_a_fresh_installation_counts_as_unused() {
-        let found = |empty, reaches, members: usize, why: &str| Found {
+        let found = |empty, reaches, members: usize, why: &str| HostData {
             host: "etcd-1".to_owned(),
             read: true,
             empty,
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(found(true, 0, 0, "no data in /var/lib/etcd").used(), None);
         assert_eq!(found(false, 1, 1, "").used(), None);
         assert!(found(false, 2, 1, "").used().unwrap().contains("revision 2"));
-        let old = Found { v2_data: true, ..found(false, 1, 1, "") };
+        let old = HostData { v2_data: true, ..found(false, 1, 1, "") };
         assert!(old.used().unwrap().contains("v2 API"), "a revision counts only keys of the v3 API");
         assert!(found(false, 1, 3, "").used().unwrap().contains("3 members"));
         assert!(found(false, 1, 1, "a page is damaged").used().unwrap().contains("judged"));

@@ -114,11 +114,11 @@ mod tests {
             version: joiner.map(|version| version.parse().unwrap()),
             ..ServiceSeen::default()
         };
-        let mut sights = seen(members);
-        sights.insert(0, Observation::Host(HostAnswer::Service(Box::new(service))));
+        let mut answers = seen(members);
+        answers.insert(0, Observation::Host(HostAnswer::Service(Box::new(service))));
         let condition = VersionIs { of: Some("etcd-4".to_owned()), may_join: true, at_least: None, below: None };
         let mut said = None;
-        site_of(|site| said = Some(condition.judged(site, &sights)));
+        site_of(|site| said = Some(condition.judged(site, &answers)));
         said.unwrap()
     }
 

@@ -39,7 +39,7 @@ pub struct Sources<'a> {
 }
 
 /// A unit being read.
-struct Reading<'a> {
+struct UnitReading<'a> {
     sources: &'a Sources<'a>,
     seen: ConfigSeen,
     environment: Environment,
@@ -49,7 +49,7 @@ struct Reading<'a> {
 pub fn read(sources: &Sources<'_>) -> ConfigSeen {
     let texts: Vec<&str> = sources.parts.iter().filter_map(|part| part.text.as_deref()).collect();
     let lines = systemd::section(&texts.join("\n"), "Service");
-    let mut reading = Reading {
+    let mut reading = UnitReading {
         sources,
         seen: ConfigSeen {
             exists: true,
@@ -79,7 +79,7 @@ pub fn read(sources: &Sources<'_>) -> ConfigSeen {
     finish(reading.seen, &reading.environment, &arguments, sources.version, sources.file)
 }
 
-impl Reading<'_> {
+impl UnitReading<'_> {
     fn specifiers(&self) -> Specifiers<'_> {
         Specifiers { unit: self.sources.unit, machine: self.sources.machine }
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::writer::{Edit, Wanted};
+use super::writer::{Edit, WantedSettings};
 use super::{ConfigSeen, Setting, variable_of};
 use crate::cluster::version::Version;
 
@@ -45,8 +45,8 @@ const FEATURE_GATES: &str = "feature-gates";
 const EXPERIMENTAL: &str = "experimental-";
 
 /// The changes that the settings need before this version starts with them.
-pub fn for_version(seen: &ConfigSeen, to: Version) -> Wanted {
-    let mut wanted = Wanted::default();
+pub fn for_version(seen: &ConfigSeen, to: Version) -> WantedSettings {
+    let mut wanted = WantedSettings::default();
     let mut gates: Vec<String> = Vec::new();
     for (key, setting) in &seen.settings {
         let value = setting.value.trim();
@@ -100,7 +100,7 @@ fn is_removed(key: &str, value: &str, to: Version) -> bool {
 }
 
 /// The configuration as it will be after these edits.
-pub fn after(seen: &ConfigSeen, wanted: &Wanted, edits: &[Edit]) -> ConfigSeen {
+pub fn after(seen: &ConfigSeen, wanted: &WantedSettings, edits: &[Edit]) -> ConfigSeen {
     let mut next = seen.clone();
     for edit in edits {
         for file in next.files.iter_mut().filter(|file| file.target == edit.path) {

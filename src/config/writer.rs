@@ -4,13 +4,13 @@ mod draft;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::draft::Draft;
+use self::draft::SettingsDraft;
 use super::{ConfigSeen, SettingFrom, manifest, variable_of};
 use crate::base::diff;
 
 /// The settings that etcd shall have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wanted {
+pub struct WantedSettings {
     pub set: BTreeMap<String, String>,
     /// Settings that must not be set anywhere.
     pub without: Vec<String>,
@@ -44,7 +44,7 @@ pub struct Refused {
 }
 
 /// The edits; none if everything is already as wanted.
-pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &Wanted) -> Result<Vec<Edit>, Refused> {
+pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &WantedSettings) -> Result<Vec<Edit>, Refused> {
     let differing: BTreeMap<&String, &String> =
         wanted.set.iter().filter(|(key, value)| !has_value(seen, wanted, key, value)).collect();
     let unwanted: Vec<&String> = wanted.without.iter().filter(|key| seen.settings.contains_key(*key)).collect();
@@ -69,7 +69,7 @@ pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &Wanted) -> Result<Vec<Edit>
         }
         return manifest::edits(manifest, &differing, &unwanted, within).map_err(refuse);
     }
-    let mut draft = Draft::new(unit, seen);
+    let mut draft = SettingsDraft::new(unit, seen);
     for key in &unwanted {
         draft.remove(key).map_err(&refuse)?;
     }
@@ -80,7 +80,7 @@ pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &Wanted) -> Result<Vec<Edit>
 }
 
 /// Whether a setting already has this value. etcd compares URLs as sets, and in `initial-cluster` no names but the member's own.
-fn has_value(seen: &ConfigSeen, wanted: &Wanted, key: &str, value: &str) -> bool {
+fn has_value(seen: &ConfigSeen, wanted: &WantedSettings, key: &str, value: &str) -> bool {
     let Some(now) = seen.value(key) else {
         return false;
     };

@@ -18,7 +18,7 @@ pub const HERE: &str = "this machine";
 
 /// A certificate, and where it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct FoundCertificate {
     pub certificate: Certificate,
     /// `server`, `peer`, `client`, `CA of peers` …
     pub uses: Vec<&'static str>,
@@ -30,7 +30,7 @@ pub struct Found {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Overview {
     /// The first to expire comes first.
-    pub found: Vec<Found>,
+    pub found: Vec<FoundCertificate>,
     /// Files that cannot be used, and hosts that could not be asked.
     pub troubles: Vec<String>,
     /// One of the troubles is a file that cannot be used.
@@ -52,7 +52,7 @@ fn used_as(setting: &str) -> &'static str {
     }
 }
 
-impl Found {
+impl FoundCertificate {
     fn is_authority(&self) -> bool {
         self.uses.iter().all(|of| of.starts_with("CA"))
     }
@@ -76,7 +76,7 @@ impl Overview {
                 Err(error) => overview.troubles.push(format!("{host} was not looked at: {}", error.message)),
             }
         }
-        let end = |found: &Found| (found.certificate.not_after, found.certificate.subject.clone());
+        let end = |found: &FoundCertificate| (found.certificate.not_after, found.certificate.subject.clone());
         overview.found.sort_by_key(end);
         overview
     }
@@ -94,7 +94,7 @@ impl Overview {
             let mut known = self.found.iter();
             let known = known.position(|found| found.certificate.fingerprint == certificate.fingerprint);
             let place = known.unwrap_or_else(|| {
-                self.found.push(Found { certificate, uses: Vec::new(), places: BTreeMap::new() });
+                self.found.push(FoundCertificate { certificate, uses: Vec::new(), places: BTreeMap::new() });
                 self.found.len() - 1
             });
             let found = &mut self.found[place];
@@ -118,9 +118,11 @@ impl Overview {
     pub fn due(&self, now: Timestamp, within: SignedDuration) -> Vec<Problem> {
         let soon = now.saturating_add(within).unwrap_or(Timestamp::MAX);
         let ending = || self.found.iter().filter(|found| found.certificate.not_after <= soon);
-        let names =
-            |of: &[&Found]| -> Vec<String> { of.iter().map(|found| found.certificate.subject.clone()).collect() };
-        let early: Vec<&Found> = self.found.iter().filter(|found| found.certificate.not_before > now).collect();
+        let names = |of: &[&FoundCertificate]| -> Vec<String> {
+            of.iter().map(|found| found.certificate.subject.clone()).collect()
+        };
+        let early: Vec<&FoundCertificate> =
+            self.found.iter().filter(|found| found.certificate.not_before > now).collect();
         let early = early.first().map(|first| {
             let valid_from = rfc3339(first.certificate.not_before);
             warning(
@@ -128,7 +130,7 @@ impl Overview {
                 "compare the clock of this machine with those of the hosts: date -u",
             )
         });
-        let ends = |of: Vec<&Found>, hint: &str| {
+        let ends = |of: Vec<&FoundCertificate>, hint: &str| {
             let first = of.first()?;
             let names = names(&of);
             let verb = match names.len() {
@@ -140,13 +142,14 @@ impl Overview {
             let text = format!("{}: {verb} {left} ({})", names.join(", "), rfc3339(first.certificate.not_after));
             Some(warning(text, hint))
         };
-        let own: Vec<&Found> = ending().filter(|found| !found.is_authority() && !found.is_here()).collect();
+        let own: Vec<&FoundCertificate> = ending().filter(|found| !found.is_authority() && !found.is_here()).collect();
         let mut hosts: Vec<&str> = own.iter().flat_map(|found| found.hosts()).map(String::as_str).collect();
         hosts.sort_unstable();
         hosts.dedup();
         let renew = join(["etcdops", "certs", "renew"].into_iter().chain(hosts));
-        let clients: Vec<&Found> = ending().filter(|found| !found.is_authority() && found.is_here()).collect();
-        let authorities: Vec<&Found> = ending().filter(|found| found.is_authority()).collect();
+        let clients: Vec<&FoundCertificate> =
+            ending().filter(|found| !found.is_authority() && found.is_here()).collect();
+        let authorities: Vec<&FoundCertificate> = ending().filter(|found| found.is_authority()).collect();
         let warnings = [
             early,
             ends(own, &renew),

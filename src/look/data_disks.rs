@@ -1,6 +1,6 @@
 //! The disks of the members' data: nearly full, or with what a failed defragmentation has left there.
 
-use super::next_start::Found;
+use super::next_start::UnitOnHost;
 use super::problems::warning;
 use super::verdict::Problem;
 use crate::action::etcd_defragment::remove_left;
@@ -20,8 +20,8 @@ fn nearly_full(service: &ServiceSeen) -> Option<&DiskSeen> {
 }
 
 /// One problem for each host that has any.
-pub fn problems(found: &[Found]) -> Vec<Problem> {
-    let about = |(host, service): &Found| {
+pub fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
+    let about = |(host, service): &UnitOnHost| {
         let left = (!service.defrag_left.is_empty()).then(|| remove_left(host, &service.defrag_left));
         let Some(disk) = nearly_full(service) else {
             let size = bytes(service.defrag_left.values().sum());

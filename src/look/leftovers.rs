@@ -14,10 +14,10 @@ use crate::op::{self, CallError};
 use crate::transport::Transport;
 
 /// A host, and its leftovers.
-pub type Found = (String, Result<LeftoversSeen, CallError>);
+pub type LeftOnHost = (String, Result<LeftoversSeen, CallError>);
 
 /// Asks these hosts in parallel, each within `bound`. Asks none if the transport does not reach hosts.
-pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span) -> Vec<Found> {
+pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span) -> Vec<LeftOnHost> {
     let hosts = if transport.reaches_hosts() { hosts } else { &[] };
     ask_hosts(hosts, op::Leftovers, transport, bound).await
 }
@@ -29,7 +29,7 @@ pub fn is_clean(left: &LeftoversSeen) -> bool {
 }
 
 /// The markers of runs, each with the hosts that have it.
-pub fn markers(found: &[Found]) -> Vec<(&Marker, Vec<&str>)> {
+pub fn markers(found: &[LeftOnHost]) -> Vec<(&Marker, Vec<&str>)> {
     let mut all: Vec<(&Marker, Vec<&str>)> = Vec::new();
     for (host, left) in found {
         let Some(marker) = left.as_ref().ok().and_then(|left| left.marker.as_ref()) else { continue };
@@ -43,7 +43,7 @@ pub fn markers(found: &[Found]) -> Vec<(&Marker, Vec<&str>)> {
 
 /// Notes for the operator about everything but markers: the same leftover on several hosts is shown once. `commands`: what brings a run with
 /// a marker to its end.
-pub fn problems(found: &[Found], commands: &dyn Fn(&RunId) -> String) -> Vec<Problem> {
+pub fn problems(found: &[LeftOnHost], commands: &dyn Fn(&RunId) -> String) -> Vec<Problem> {
     let mut all: Vec<(Leftover, Vec<&str>)> = Vec::new();
     for (host, left) in found {
         for leftover in left.iter().flat_map(|left| on_host(left, commands)) {
@@ -76,7 +76,7 @@ impl Leftover {
 }
 
 /// Reports the hosts that did not answer: their leftovers are unknown.
-pub fn unanswered_host(found: &[Found]) -> Vec<Problem> {
+pub fn unanswered_host(found: &[LeftOnHost]) -> Vec<Problem> {
     let silent: Vec<String> =
         found.iter().filter_map(|(host, left)| Some(format!("{host} ({})", left.as_ref().err()?.message))).collect();
     if silent.is_empty() {

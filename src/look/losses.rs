@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::record::Record;
+use super::record::LastKnown;
 use crate::base::clock::rfc3339;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
@@ -56,7 +56,7 @@ pub struct LookResult<'a> {
 
 impl LookResult<'_> {
     /// All losses that are open after this look: earlier ones that were not undone, and new ones.
-    pub fn findings(&self, before: &Record) -> Vec<Finding> {
+    pub fn findings(&self, before: &LastKnown) -> Vec<Finding> {
         let mut open: Vec<Finding> = before.findings.clone();
         open.retain(|finding| !self.is_undone(before, &finding.lost));
         for lost in self.new_losses(before) {
@@ -78,11 +78,11 @@ impl LookResult<'_> {
         open
     }
 
-    fn is_same_cluster(&self, before: &Record) -> bool {
+    fn is_same_cluster(&self, before: &LastKnown) -> bool {
         before.cluster_id.is_none() || self.observed.cluster_id == before.cluster_id
     }
 
-    fn new_losses(&self, before: &Record) -> Vec<Lost> {
+    fn new_losses(&self, before: &LastKnown) -> Vec<Lost> {
         if !self.is_same_cluster(before) {
             let other = self.observed.cluster_id.map(|now| Lost::Cluster { now });
             return other.into_iter().collect();
@@ -103,7 +103,7 @@ impl LookResult<'_> {
     }
 
     /// Whether a loss was undone.
-    fn is_undone(&self, before: &Record, lost: &Lost) -> bool {
+    fn is_undone(&self, before: &LastKnown, lost: &Lost) -> bool {
         match lost {
             Lost::Cluster { .. } => self.is_same_cluster(before),
             // A cluster that began again may pass the old revision as well: only the very same state proves that the data is back.
@@ -117,7 +117,7 @@ impl LookResult<'_> {
     }
 
     /// Members of the record that are no longer members, if the number of voters fell.
-    fn missing(&self, before: &Record) -> Vec<String> {
+    fn missing(&self, before: &LastKnown) -> Vec<String> {
         let now: Vec<&Member> = self.observed.members.iter().filter_map(|seen| seen.member.as_ref()).collect();
         let is_voter = |member: &&Member| !member.learner;
         if now.iter().copied().filter(is_voter).count() >= before.members.iter().filter(is_voter).count() {
@@ -132,7 +132,7 @@ impl LookResult<'_> {
     }
 
     /// Hosts that had a member and do not serve now. One whose etcd runs, but takes no part in the cluster, does not serve either.
-    fn away(&self, before: &Record) -> Vec<String> {
+    fn away(&self, before: &LastKnown) -> Vec<String> {
         let serves = |seen: &&MemberSeen| seen.standing != Standing::Unreachable && seen.revision.is_some();
         let serving = self.observed.members.iter().filter(serves);
         let serving: Vec<&String> = serving.filter_map(|seen| seen.host.as_ref()).collect();

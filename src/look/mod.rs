@@ -45,7 +45,7 @@ use self::alarms::Alarm;
 use self::answers::Counted;
 use self::compare::Comparison;
 use self::losses::Finding;
-use self::record::Record;
+use self::record::LastKnown;
 use self::separate::SeparateCluster;
 
 /// The extent of a look.
@@ -86,7 +86,7 @@ pub struct Evidence {
     /// The members at an earlier look, if none reports them now.
     pub remembered: Vec<Member>,
     /// The state before an unexplained loss.
-    pub lost: Option<Record>,
+    pub lost: Option<LastKnown>,
     /// The members' content, if there was a reason to compare it.
     pub compared: Option<Comparison>,
 }

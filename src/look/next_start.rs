@@ -19,23 +19,23 @@ use crate::service::ServiceSeen;
 use crate::transport::Transport;
 
 /// A host and its unit.
-pub type Found = (String, ServiceSeen);
+pub type UnitOnHost = (String, ServiceSeen);
 
 /// The units of these hosts, as far as they answer within the bound.
-pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Duration) -> Vec<Found> {
+pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Duration) -> Vec<UnitOnHost> {
     let answers = ask_hosts(hosts, op::InspectService, transport, Span(bound)).await;
     answers.into_iter().filter_map(|(host, service)| Some((host, service.ok()?))).collect()
 }
 
 /// Members whose next start would differ from how they run now, with the file and line that causes it. Hosts with the same trouble share a
 /// problem. What is seen on a host that leads to another etcd is not about its member.
-pub fn problems(cluster: &ClusterConfig, found: &[Found], observed: &Observed) -> Vec<Problem> {
+pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observed) -> Vec<Problem> {
     let before = Remembered::default();
     let homes = Homes::new(cluster, observed, &before);
     let units = |name: &str| found.iter().find(|(host, _)| host == name).map(|(_, service)| service);
     let misplaced: Vec<Misplaced> = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units)).collect();
-    let is_right = |(host, _): &&Found| misplaced.iter().all(|wrong| wrong.host != *host);
-    let found: Vec<&Found> = found.iter().filter(is_right).collect();
+    let is_right = |(host, _): &&UnitOnHost| misplaced.iter().all(|wrong| wrong.host != *host);
+    let found: Vec<&UnitOnHost> = found.iter().filter(is_right).collect();
     let mut all: Vec<SharedTrouble<'_>> = Vec::new();
     for (host, service) in &found {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
@@ -109,10 +109,10 @@ impl SharedTrouble<'_> {
 }
 
 /// Members whose log 3.6 would refuse.
-fn before_upgrade(found: &[&Found]) -> Option<Problem> {
+fn before_upgrade(found: &[&UnitOnHost]) -> Option<Problem> {
     // A member of 3.6 has such requests for a while after its upgrade.
-    let old = |(_, service): &&&Found| service.version.is_some_and(Version::has_v2_api);
-    let left = |(host, service): &&Found| Some((host.clone(), service.ground.v2_before_upgrade.clone()?));
+    let old = |(_, service): &&&UnitOnHost| service.version.is_some_and(Version::has_v2_api);
+    let left = |(host, service): &&UnitOnHost| Some((host.clone(), service.ground.v2_before_upgrade.clone()?));
     let (hosts, requests): (Vec<String>, Vec<String>) = found.iter().filter(old).filter_map(left).unzip();
     let request = requests.first()?;
     Some(notice(
@@ -127,7 +127,7 @@ fn before_upgrade(found: &[&Found]) -> Option<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Member;
     use crate::cluster::observed::MemberSeen;
     use crate::config::{ConfigSeen, Setting, SettingFrom};
@@ -145,8 +145,8 @@ mod tests {
         };
         let observed =
             Observed { member_list_known: true, members: (1..=3).map(member).collect(), ..Observed::default() };
-        let found: Vec<Found> = hosts.iter().map(|host| ((*host).to_owned(), running(config.clone()))).collect();
-        let problems = problems(&Entry::empty("lab").config, &found, &observed).into_iter();
+        let found: Vec<UnitOnHost> = hosts.iter().map(|host| ((*host).to_owned(), running(config.clone()))).collect();
+        let problems = problems(&ClusterEntry::empty("lab").config, &found, &observed).into_iter();
         problems.map(|problem| (problem.text, problem.hint)).collect()
     }
 
@@ -211,7 +211,7 @@ mod tests {
             [set("listen-peer-urls", "http://0.0.0.0:2380"), set("initial-advertise-peer-urls", "http://etcd-1:2380")];
         let config = ConfigSeen { settings: urls.clone().into(), ..ConfigSeen::default() };
         let other = ServiceSeen { settings: urls.into(), ports_open: vec![2379, 2380], ..running(config) };
-        let cluster = ClusterConfig { hosts: vec![Host::named("etcd-1")], ..Entry::empty("events").config };
+        let cluster = ClusterConfig { hosts: vec![Host::named("etcd-1")], ..ClusterEntry::empty("events").config };
         let found = problems(&cluster, &[("etcd-1".to_owned(), other)], &observed);
         let texts: Vec<&str> = found.iter().map(|problem| problem.text.as_str()).collect();
         assert!(

@@ -24,15 +24,15 @@ use crate::snapshot::{Manifest, Shelf};
 use crate::transport::Transport;
 
 /// A host, and what is on it.
-pub type Found = (String, Result<OldCopiesSeen, CallError>);
+pub type CopiesOnHost = (String, Result<OldCopiesSeen, CallError>);
 
 /// Asks these hosts in parallel. `whole`: also for the last entry of each copy, which takes longer.
-pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span, whole: bool) -> Vec<Found> {
+pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span, whole: bool) -> Vec<CopiesOnHost> {
     ask_hosts(hosts, op::OldCopies { whole }, transport, bound).await
 }
 
 /// Reports old copies and their size. Hosts that do not answer are reported elsewhere.
-pub fn problems(found: &[Found]) -> Vec<Problem> {
+pub fn problems(found: &[CopiesOnHost]) -> Vec<Problem> {
     let problems = found.iter().filter_map(|(host, seen)| {
         let copies = &seen.as_ref().ok()?.copies;
         let total = copies.iter().map(|copy| copy.size).sum();
@@ -78,7 +78,7 @@ impl Cover {
 }
 
 /// Decides on each copy. It is removed only if a healthy member, a verified backup or another copy that stays surely has everything in it.
-pub fn decide(found: &[Found], observed: &Observed, shelf: &Shelf) -> Vec<Fate> {
+pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec<Fate> {
     let seen = found.iter().filter_map(|(host, seen)| Some((host, &seen.as_ref().ok()?.copies)));
     let mut copies: Vec<(&String, &OldCopy)> =
         seen.flat_map(|(host, copies)| copies.iter().map(move |copy| (host, copy))).collect();

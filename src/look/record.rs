@@ -18,7 +18,7 @@ const LONG_AGO: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
 
 /// The last known state. During an unexplained loss, the state before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub struct LastKnown {
     pub schema: String,
     pub cluster: String,
     pub cluster_id: Option<Id>,
@@ -36,7 +36,7 @@ pub struct Record {
     pub findings: Vec<Finding>,
 }
 
-impl Record {
+impl LastKnown {
     /// The record after this look. `None`: the look saw no member list. `is_explained`: whether a run caused a loss.
     ///
     /// A member without a quorum has a member list and nothing else, and after it has lost its data even that list is only the one of its
@@ -143,14 +143,14 @@ fn file_name(cluster: &str) -> String {
 mod tests {
     use super::*;
 
-    fn record(at: &str, revision: u64) -> Record {
-        Record {
+    fn record(at: &str, revision: u64) -> LastKnown {
+        LastKnown {
             schema: SCHEMA.to_owned(),
             cluster: "c".to_owned(),
             cluster_id: None,
             at: at.to_owned(),
             revision: Some(revision),
-            ..Record::default()
+            ..LastKnown::default()
         }
     }
 

@@ -16,7 +16,7 @@ use serde::Serialize;
 
 pub use self::fallen::RevisionDrop;
 pub use self::loss::Loss;
-use super::record::Record;
+use super::record::LastKnown;
 use super::{Depth, Evidence, READING_BOUND, ask_host, observe_with_evidence, see};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
@@ -39,7 +39,7 @@ type CopyOnHost = (String, Result<CopySeen, CallError>);
 
 /// The findings on the hosts and from the members.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct Findings {
     pub evidence: Evidence,
     /// By host, in the inventory's order.
     pub copies: Vec<CopyOnHost>,
@@ -228,7 +228,7 @@ impl Tried {
 }
 
 /// Looks at all copies and members in parallel.
-pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Found {
+pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Findings {
     let read = cluster.hosts.iter().map(async |host| {
         let copy = ask_host(&host.name, op::ReadCopy, transport, READING_BOUND);
         // If both run at the same time, the host is asked for its unit only once.
@@ -241,7 +241,7 @@ pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Spa
     let ((evidence, read), lent) = join(join(members, join_all(read)), lent(cluster, transport)).await;
     let (copies, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
     let services: Vec<_> = services.into_iter().flatten().collect();
-    Found {
+    Findings {
         evidence,
         copies,
         can_raise: !services.is_empty() && why_not_restorable(&services, lent.as_ref(), 1).is_none(),
@@ -265,21 +265,21 @@ fn copies_of(read: &[CopyOnHost]) -> Copies<'_> {
     found
 }
 
-impl Found {
+impl Findings {
     pub fn copies(&self) -> Copies<'_> {
         copies_of(&self.copies)
     }
 
     /// With copies as they count for a recovery: see [`discount_blank`].
     #[must_use]
-    pub fn without_blank(mut self, record: Option<&Record>) -> Self {
+    pub fn without_blank(mut self, record: Option<&LastKnown>) -> Self {
         let highest = self.highest_revision(record);
         discount_blank(self.copies.iter_mut().filter_map(|(_, copy)| copy.as_mut().ok()), highest);
         self
     }
 
     /// The highest revision that any copy, any member or the record of earlier looks knows.
-    pub fn highest_revision(&self, record: Option<&Record>) -> u64 {
+    pub fn highest_revision(&self, record: Option<&LastKnown>) -> u64 {
         let copies = self.copies();
         // The cluster before a restore may have had a higher revision: the newest data does not lack it.
         let newest = copies.newest_cluster(record.and_then(|record| record.cluster_id));
@@ -300,7 +300,7 @@ impl Found {
     }
 
     /// The possible ways, and the loss of each.
-    pub fn choices(&self, cluster: &ClusterConfig, backups: &[BackupFound], record: Option<&Record>) -> Choices {
+    pub fn choices(&self, cluster: &ClusterConfig, backups: &[BackupFound], record: Option<&LastKnown>) -> Choices {
         // What came before the cluster began again counts only if an earlier look has missed it: the operator may have accepted its loss.
         let of_ours = backups.iter().filter(|backup| backup.doubt.is_none() && !backup.earlier);
         let in_backups = of_ours.map(|backup| backup.revision).max().unwrap_or_default();
@@ -315,7 +315,7 @@ impl Found {
         let known_copies = ours.map_or_else(|| all.clone(), |ours| all.clone().of(ours));
         let start = ways::start(&all, cluster, record.and_then(|record| record.cluster_id), highest);
         let v2_lost = all.read.iter().any(|(_, copy)| copy.v2_data) || backups.iter().any(|backup| backup.v2);
-        let before = record.map(Record::remembered).unwrap_or_default();
+        let before = record.map(LastKnown::remembered).unwrap_or_default();
         let known = self.evidence.observed.or_remembered(&before);
         let dead = ways::silent(&all);
         let backups = backups.iter().map(|backup| {

@@ -38,7 +38,7 @@ pub struct CopySeen {
     pub last_term: u64,
     pub last_index: u64,
     pub revision: u64,
-    pub part: Part,
+    pub part: MemberRole,
     /// The voters, according to this copy.
     pub voters: Vec<Id>,
     pub members: Vec<Member>,
@@ -120,7 +120,7 @@ impl SetAsideData {
 /// The role of this copy's member in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Part {
+pub enum MemberRole {
     Voter,
     Learner,
     /// Its data says that it was removed from the cluster.
@@ -196,7 +196,7 @@ impl CopySeen {
 
     /// It can be the survivor, and counts for a quorum.
     pub fn eligible(&self) -> bool {
-        self.intact() && self.part == Part::Voter
+        self.intact() && self.part == MemberRole::Voter
     }
 
     /// Its member is the only voter.

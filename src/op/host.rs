@@ -123,7 +123,7 @@ pub trait Op: Sync {
     }
 
     /// The commands that a person would type on the host, one per line; `None`: there is no short command.
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         None
     }
 }
@@ -148,7 +148,7 @@ pub enum Inspection {
 }
 
 /// The shell of a host, in which a person types.
-pub struct Prompt<'a> {
+pub struct HostPrompt<'a> {
     pub host: &'a Host,
     /// The file that keeps etcd from starting.
     pub fence: &'a str,
@@ -156,7 +156,7 @@ pub struct Prompt<'a> {
     pub seen: Option<&'a ServiceSeen>,
 }
 
-impl Prompt<'_> {
+impl HostPrompt<'_> {
     /// The commands of the host's kind of service.
     fn service(&self, intent: Intent<'_>) -> Option<Vec<String>> {
         manager(self.host).typed(self.host, self.fence, intent, self.seen)

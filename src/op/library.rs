@@ -6,7 +6,7 @@ use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
 use crate::snapshot::off_site::{Copies, Sent};
-use crate::snapshot::{Form, Shelf, Source, StoredBackup};
+use crate::snapshot::{BackupSource, Form, Shelf, StoredBackup};
 
 /// An operation on the library of the transport's cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,7 +33,7 @@ pub enum LibraryOp {
     /// Streams a snapshot from one endpoint into the library. The snapshot is at least as new as a linearizable read through the same
     /// endpoint just before. It is hashed on the way, and gets its name once it is verified. The call's timeout is for each answer: the stream
     /// may take any time as long as it makes progress.
-    Take(Take),
+    Take(TakeSnapshot),
     /// Verifies the digests, pages and keys of a backup again, with `boot` also by starting a temporary etcd from it, and records the result.
     Verify { name: String, boot: bool, run: Option<RunId> },
     /// Brings a file or folder of a host into the library.
@@ -59,7 +59,7 @@ pub enum LibraryOp {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Take {
+pub struct TakeSnapshot {
     pub name: String,
     /// The client URL of the queried member.
     pub endpoint: String,
@@ -79,7 +79,7 @@ pub struct Fetch {
     pub form: Form,
     /// The time of the copy; `None`: unknown.
     pub taken: Option<Timestamp>,
-    pub source: Source,
+    pub source: BackupSource,
     pub run: Option<RunId>,
     pub step: Option<String>,
 }
@@ -89,7 +89,7 @@ pub struct Fetch {
 pub struct Salvage {
     pub name: String,
     pub from: Vec<Damaged>,
-    pub source: Source,
+    pub source: BackupSource,
     pub run: Option<RunId>,
     pub step: Option<String>,
 }

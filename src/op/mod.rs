@@ -12,7 +12,7 @@ pub mod look;
 mod observations;
 
 pub use answer::Answer;
-pub use copy::{CopySeen, Part};
+pub use copy::{CopySeen, MemberRole};
 pub use error::{CallError, FIND_OUT, Fault};
 pub use etcd::{EtcdAnswer, EtcdOp};
 pub use host::all::*;

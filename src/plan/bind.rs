@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::action::deferred::{LATE, Slot};
-use crate::base::expr::{Expr, Seen, Template};
+use crate::base::expr::{EngineValue, Expr, Template};
 use crate::cluster::host::Host;
 use crate::runbook::scope::{plain, plain_of};
 
@@ -45,7 +45,7 @@ impl Earlier {
 }
 
 /// The values behind the first names of dotted paths.
-pub type Roots = BTreeMap<String, Seen>;
+pub type Roots = BTreeMap<String, EngineValue>;
 
 /// The names that expressions can use at one place of a plan. A plan has many similar scopes, so clones share their data.
 #[derive(Clone)]
@@ -57,7 +57,7 @@ pub struct Scope<'a> {
     names: Rc<Names>,
     pub earlier: Earlier,
     /// By host: `facts` as its scope shows them.
-    facts_on: Rc<RefCell<BTreeMap<String, Seen>>>,
+    facts_on: Rc<RefCell<BTreeMap<String, EngineValue>>>,
     /// The host, if this is the scope of one host.
     here: Option<String>,
     /// By host (`None`: the cluster): the values of `let` names. Replaced when another name changes.
@@ -78,11 +78,11 @@ impl<'a> Scope<'a> {
     }
 
     pub fn root(&self, name: &str) -> Option<&Value> {
-        self.roots.get(name).map(Seen::value)
+        self.roots.get(name).map(EngineValue::value)
     }
 
     /// Sets the value of a name.
-    pub fn set(&mut self, name: &str, value: Seen) {
+    pub fn set(&mut self, name: &str, value: EngineValue) {
         self.roots.insert(name.to_owned(), value);
         self.values = Rc::default();
     }
@@ -195,8 +195,8 @@ impl<'a> Scope<'a> {
     }
 
     /// The roots and the `let` names that an expression uses.
-    fn context<'e>(&self, expression: &'e Expr, depth: u8) -> Result<Vec<(&'e str, Seen)>, String> {
-        let mut context: Vec<(&str, Seen)> = Vec::new();
+    fn context<'e>(&self, expression: &'e Expr, depth: u8) -> Result<Vec<(&'e str, EngineValue)>, String> {
+        let mut context: Vec<(&str, EngineValue)> = Vec::new();
         for root in expression.roots() {
             if context.iter().any(|(known, _)| *known == root) {
                 continue;
@@ -211,7 +211,7 @@ impl<'a> Scope<'a> {
     }
 
     /// The value of a `let` name.
-    fn named(&self, name: &str, depth: u8) -> Result<Option<Seen>, String> {
+    fn named(&self, name: &str, depth: u8) -> Result<Option<EngineValue>, String> {
         let Some(text) = self.names.texts.get(name) else {
             return Ok(None);
         };
@@ -222,7 +222,7 @@ impl<'a> Scope<'a> {
         if depth >= MOST_NAMES {
             return Err(format!("`let` names refer to each other in a circle: {name}"));
         }
-        let value = Seen::from(self.template(text, depth + 1)?);
+        let value = EngineValue::from(self.template(text, depth + 1)?);
         // The value of a slot depends on the steps so far, so it is not kept.
         if !self.names.late.contains(name) {
             let mut values = self.values.borrow_mut();
@@ -305,7 +305,7 @@ pub fn names(value: Value) -> Result<Vec<String>, String> {
 mod tests {
     use super::*;
     use crate::base::id::RunId;
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::Model;
     use crate::cluster::observed::{Observed, Remembered};
     use crate::plan::scope::{Around, NO_LIBRARY};
@@ -314,7 +314,7 @@ mod tests {
     #[test]
     fn a_host_is_its_name_also_beside_the_output_of_an_earlier_step() {
         let around = Around {
-            config: &Entry::empty("c").config,
+            config: &ClusterEntry::empty("c").config,
             observed: &Observed::default(),
             library: Ok(&NO_LIBRARY),
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),

@@ -130,7 +130,7 @@ mod tests {
     use super::{first_cause, known as hosts};
     use crate::base::id::RunId;
     use crate::cluster::host::{ClusterConfig, Host};
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::{Id, Member};
     use crate::cluster::observed::{MemberSeen, Observed, Remembered};
     use crate::condition::peers::NO_URL;
@@ -162,7 +162,7 @@ mod tests {
             client_url: Some(format!("http://etcd-{number}:2379")),
             ..Host::named(&format!("etcd-{number}"))
         };
-        let cluster = ClusterConfig { hosts: (1..=4).map(host).collect(), ..Entry::empty("c").config };
+        let cluster = ClusterConfig { hosts: (1..=4).map(host).collect(), ..ClusterEntry::empty("c").config };
         let remembered = Remembered { members, ..Remembered::default() };
         let request = Request {
             name: "x",

@@ -168,7 +168,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Id;
     use crate::cluster::observed::MemberSeen;
     use crate::config::{Setting, SettingFrom};
@@ -208,7 +208,7 @@ mod tests {
 
     /// The lines to correct. `machines`: the etcds by ssh destination; the first `voters` of them are the members of the cluster.
     fn lines(hosts: &[Host], machines: &[(&str, ServiceSeen)], voters: usize) -> Vec<String> {
-        let cluster = ClusterConfig { hosts: hosts.to_vec(), ..Entry::empty("c").config };
+        let cluster = ClusterConfig { hosts: hosts.to_vec(), ..ClusterEntry::empty("c").config };
         let members = machines[..voters].iter().zip(1..).map(|((_, service), id)| member(id, service));
         let seen = |member: Member| MemberSeen {
             host: cluster.host_of_member(&member).map(|host| host.name.clone()),

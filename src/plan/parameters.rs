@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::base::duration::Span;
-use crate::base::expr::{Expr, Seen};
+use crate::base::expr::{EngineValue, Expr};
 use crate::base::nearest::nearest;
-use crate::base::secret::Source;
+use crate::base::secret::SecretSource;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
@@ -92,14 +92,15 @@ fn bind_one(
     parameter: &Parameter,
     given: Option<&Value>,
     cache: &ExpressionCache<'_>,
-    known: &dyn Fn(&str) -> Option<Seen>,
+    known: &dyn Fn(&str) -> Option<EngineValue>,
 ) -> Result<Value, Refusal> {
     let value = match (given, parameter.default_value()) {
         (Some(value), _) => value.clone(),
         (None, Some(DefaultValue::Expression(text))) => {
             let wrong = |error| format!("default of `{name}`: {error}");
             let expression = Expr::parse(&text).map_err(wrong)?;
-            let seen: Vec<(&str, Seen)> = expression.roots().filter_map(|root| Some((root, known(root)?))).collect();
+            let seen: Vec<(&str, EngineValue)> =
+                expression.roots().filter_map(|root| Some((root, known(root)?))).collect();
             let value = expression.eval_with(&seen).map_err(wrong)?;
             if value.is_null() && parameter.kind == ParameterType::Backup && text.trim() != "none" {
                 return Err(no_backup(name, cache).into());
@@ -113,7 +114,9 @@ fn bind_one(
         }
         (None, Some(DefaultValue::Value(literal))) => literal,
         // The operator is asked for it.
-        (None, None) if parameter.kind == ParameterType::Secret => Source::Asked(name.to_owned()).to_string().into(),
+        (None, None) if parameter.kind == ParameterType::Secret => {
+            SecretSource::Asked(name.to_owned()).to_string().into()
+        }
         (None, None) => return Err(format!("parameter `{name}` is needed: --set {name}=…").into()),
     };
     let value = plain(value);
@@ -181,7 +184,7 @@ fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCac
 
 /// The parameter's value is only the source of the secret, and no message contains the secret itself.
 fn secret(name: &str, text: &str) -> Result<Value, Refusal> {
-    if let Ok(source) = text.parse::<Source>() {
+    if let Ok(source) = text.parse::<SecretSource>() {
         return Ok(Value::String(source.to_string()));
     }
     let why = format!("parameter `{name}` is a secret: a command line can be read by every user of this machine");
@@ -280,7 +283,7 @@ mod tests {
     use super::*;
     use crate::base::id::RunId;
     use crate::cluster::host::Host;
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::ModelMember;
     use crate::cluster::observed::{Observed, Remembered};
     use crate::plan::scope::{Around, NO_LIBRARY};
@@ -288,7 +291,7 @@ mod tests {
     /// Without an inventory, hosts are called by their addresses, and `health` shows the names of members.
     #[test]
     fn a_host_is_found_by_the_name_of_its_member() {
-        let config = ClusterConfig { hosts: vec![Host::named("10.0.0.2")], ..Entry::empty("c").config };
+        let config = ClusterConfig { hosts: vec![Host::named("10.0.0.2")], ..ClusterEntry::empty("c").config };
         let member = |name: &str, host: Option<&str>| ModelMember {
             name: name.to_owned(),
             host: host.map(str::to_owned),

@@ -15,7 +15,7 @@ pub(crate) fn cluster() -> ClusterConfig {
     ClusterConfig {
         endpoints: vec!["https://etcd-1:2379".to_owned()],
         hosts: ["etcd-1", "etcd-2", "etcd-3"].map(Host::named).to_vec(),
-        ..crate::cluster::inventory::Entry::empty("tools-k8s").config
+        ..crate::cluster::inventory::ClusterEntry::empty("tools-k8s").config
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::base::expr::Seen;
+use crate::base::expr::EngineValue;
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
@@ -51,8 +51,8 @@ pub struct ExpressionCache<'a> {
     pub(super) model: Model,
     /// The cluster as it is, or else as it was seen last.
     known: Remembered,
-    roots: RefCell<BTreeMap<String, Option<Seen>>>,
-    hosts: RefCell<BTreeMap<String, Seen>>,
+    roots: RefCell<BTreeMap<String, Option<EngineValue>>>,
+    hosts: RefCell<BTreeMap<String, EngineValue>>,
 }
 
 impl<'a> ExpressionCache<'a> {
@@ -61,11 +61,11 @@ impl<'a> ExpressionCache<'a> {
         Self { around, model, known, roots: RefCell::default(), hosts: RefCell::default() }
     }
 
-    pub fn root(&self, name: &str) -> Option<Seen> {
-        cached(&self.roots, name, || self.root_value(name).map(Seen::from))
+    pub fn root(&self, name: &str) -> Option<EngineValue> {
+        cached(&self.roots, name, || self.root_value(name).map(EngineValue::from))
     }
 
-    pub fn host(&self, host: &Host) -> Seen {
+    pub fn host(&self, host: &Host) -> EngineValue {
         cached(&self.hosts, &host.name, || self.host_value(host).into())
     }
 }

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use super::layout::host_dir;
 use super::lock::lock;
 use super::process::{Process, holders, lease_processes, read_pid_file};
-use super::state::State;
+use super::state::PlaygroundState;
 use super::{PlaygroundError, failed};
 
 /// The time that etcd has to stop: it hands over its leadership first.
@@ -34,7 +34,7 @@ pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
         return Ok(None);
     }
     let _lock = lock(root)?;
-    let Some(state) = State::load(root)? else {
+    let Some(state) = PlaygroundState::load(root)? else {
         // `up` was interrupted before it wrote a state file, or the folder belongs to something else.
         refuse_foreign_files(root)?;
         fs::remove_dir_all(root).map_err(failed("remove", root))?;
@@ -54,12 +54,12 @@ pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
 }
 
 /// Ends every member at once, as a power cut would; its data stays.
-pub async fn cut_power(root: &Path, state: &State) -> Result<(), PlaygroundError> {
+pub async fn cut_power(root: &Path, state: &PlaygroundState) -> Result<(), PlaygroundError> {
     let running = running(root, state);
     kill_all(&running).await
 }
 
-fn running(root: &Path, state: &State) -> Vec<(String, Process)> {
+fn running(root: &Path, state: &PlaygroundState) -> Vec<(String, Process)> {
     let hosts = state.hosts.iter();
     hosts
         .filter_map(|host| Some((host.name.clone(), read_pid_file(&host_dir(root, &host.name))?)))
@@ -144,7 +144,7 @@ mod tests {
         let folder = host_dir(&root, "etcd-1");
         fs::create_dir_all(&folder).unwrap();
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
-        State::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2], 1).save(&root).unwrap();
+        PlaygroundState::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2], 1).save(&root).unwrap();
         // This very process, with a start time that is not its own.
         write_private(&folder.join("pid"), format!("{} 1\n", std::process::id()).as_bytes()).unwrap();
         let done = down(&root).await.unwrap().unwrap();

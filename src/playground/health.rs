@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::layout::{cluster_config, host_dir};
 use super::process::{Process, read_pid_file};
-use super::state::{PlayHost, State};
+use super::state::{PlayHost, PlaygroundState};
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::look::{Depth, observe};
@@ -16,7 +16,7 @@ const TIMEOUT: Span = Span::seconds(2);
 
 /// The answer of one host's member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum MemberAnswer {
     Healthy {
         role: Role,
         version: String,
@@ -30,24 +30,24 @@ pub enum Answer {
 }
 
 /// The transport to the playground's cluster.
-pub fn connect(root: &Path, state: &State) -> RealTransport {
+pub fn connect(root: &Path, state: &PlaygroundState) -> RealTransport {
     RealTransport::of_cluster(&cluster_config(root, state), None, None)
         .expect("the playground has written its own certificates")
 }
 
 /// Asks every member at once.
-pub async fn look(root: &Path, state: &State, transport: &dyn Transport) -> Observed {
+pub async fn look(root: &Path, state: &PlaygroundState, transport: &dyn Transport) -> Observed {
     observe(&cluster_config(root, state), transport, TIMEOUT, Depth::Brief).await
 }
 
 /// The answers of all hosts' members.
-pub fn answers(root: &Path, state: &State, observed: &Observed) -> Vec<(String, Answer)> {
+pub fn answers(root: &Path, state: &PlaygroundState, observed: &Observed) -> Vec<(String, MemberAnswer)> {
     let answer = |host: &PlayHost| {
         let runs = read_pid_file(&host_dir(root, &host.name)).is_some_and(Process::alive);
         match observed.on_host(&host.name) {
-            _ if !has_member(root, host, observed, runs) => Answer::NoMember,
-            _ if !runs => Answer::NoProcess,
-            None => Answer::Ill("it is unknown".to_owned()),
+            _ if !has_member(root, host, observed, runs) => MemberAnswer::NoMember,
+            _ if !runs => MemberAnswer::NoProcess,
+            None => MemberAnswer::Ill("it is unknown".to_owned()),
             Some(seen) => judge(seen),
         }
     };
@@ -68,13 +68,13 @@ fn had_member(root: &Path, host: &PlayHost) -> bool {
     !host.spare || host_dir(root, &host.name).join("data/member").exists()
 }
 
-fn judge(seen: &MemberSeen) -> Answer {
+fn judge(seen: &MemberSeen) -> MemberAnswer {
     match (seen.standing, seen.role) {
-        (Standing::Healthy, Some(role)) => Answer::Healthy {
+        (Standing::Healthy, Some(role)) => MemberAnswer::Healthy {
             role,
             version: seen.version.map_or_else(|| "?".to_owned(), |version| version.to_string()),
         },
-        _ => Answer::Ill(match (&seen.cause, &seen.alarms) {
+        _ => MemberAnswer::Ill(match (&seen.cause, &seen.alarms) {
             (Some(cause), _) => cause.message.clone(),
             (None, Some(alarms)) if !alarms.is_empty() => format!("alarm {}", alarms.join(", ")),
             _ if seen.leader.is_none() => "it knows no leader".to_owned(),
@@ -93,7 +93,7 @@ mod tests {
     fn another_process_at_the_port_of_a_stopped_host_is_not_its_member() {
         let root = tempfile::tempdir().unwrap();
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
-        let state = State::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2, 3, 4], 1);
+        let state = PlaygroundState::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2, 3, 4], 1);
         let stranger = |host: &str| MemberSeen {
             host: Some(host.to_owned()),
             member: Some(Member {
@@ -111,8 +111,8 @@ mod tests {
             members: vec![stranger("etcd-1"), stranger("etcd-2")],
             ..Observed::default()
         };
-        let reported: Vec<Answer> =
+        let reported: Vec<MemberAnswer> =
             answers(root.path(), &state, &observed).into_iter().map(|(_, answer)| answer).collect();
-        assert_eq!(reported, [Answer::NoProcess, Answer::NoMember]);
+        assert_eq!(reported, [MemberAnswer::NoProcess, MemberAnswer::NoMember]);
     }
 }

@@ -7,10 +7,10 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use super::state::{PlayHost, State};
+use super::state::{PlayHost, PlaygroundState};
 use super::{PlaygroundError, certificates, drill};
 use crate::base::files::{create_private_dir, write_private};
-use crate::base::yaml::Source;
+use crate::base::yaml::SourceFile;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::Inventory;
 use crate::cluster::version::Version;
@@ -32,7 +32,7 @@ pub fn log_path(root: &Path, host: &str) -> PathBuf {
 }
 
 /// Writes the missing files of a host. Existing ones stay: commands may have changed them.
-pub fn write_host(root: &Path, state: &State, host: &PlayHost) -> Result<(), PlaygroundError> {
+pub fn write_host(root: &Path, state: &PlaygroundState, host: &PlayHost) -> Result<(), PlaygroundError> {
     let folder = host_dir(root, &host.name);
     create_private_dir(&folder.join("state"))?;
     for (name, content) in [("argv", format!("{}\n", state.etcd.display())), ("env", environment(root, state, host))] {
@@ -44,7 +44,7 @@ pub fn write_host(root: &Path, state: &State, host: &PlayHost) -> Result<(), Pla
     Ok(())
 }
 
-fn environment(root: &Path, state: &State, host: &PlayHost) -> String {
+fn environment(root: &Path, state: &PlaygroundState, host: &PlayHost) -> String {
     let data = host_dir(root, &host.name).join("data");
     let mut settings = vec![
         ("NAME", host.name.clone()),
@@ -80,12 +80,12 @@ fn needs_arch_waiver(arch: &str, version: Version) -> bool {
 }
 
 /// Writes the inventory. An existing one is replaced: no other program writes it.
-pub fn write_inventory(root: &Path, state: &State) -> Result<(), PlaygroundError> {
+pub fn write_inventory(root: &Path, state: &PlaygroundState) -> Result<(), PlaygroundError> {
     write_private(&inventory_path(root), inventory(root, state).as_bytes())?;
     Ok(())
 }
 
-fn inventory(root: &Path, state: &State) -> String {
+fn inventory(root: &Path, state: &PlaygroundState) -> String {
     let endpoints: Vec<String> = state.members().map(PlayHost::client_url).collect();
     let mut text = format!(
         "# Written by `etcdops playground up`; removed by `etcdops playground down`.\n\
@@ -114,8 +114,8 @@ fn inventory(root: &Path, state: &State) -> String {
 }
 
 /// The configuration that the inventory describes.
-pub fn cluster_config(root: &Path, state: &State) -> ClusterConfig {
-    let source = Source::new("inventory.yaml", inventory(root, state));
+pub fn cluster_config(root: &Path, state: &PlaygroundState) -> ClusterConfig {
+    let source = SourceFile::new("inventory.yaml", inventory(root, state));
     let read = Inventory::load(&source).expect("the inventory of a playground has no mistake");
     read.cluster(CLUSTER).expect("the inventory has this cluster alone").config.clone()
 }
@@ -130,9 +130,9 @@ mod tests {
     use super::*;
     use crate::cluster::host::{Become, ServiceKind, Shell};
 
-    fn state() -> State {
+    fn state() -> PlaygroundState {
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
-        State::new("/opt/e t/etcd".into(), Version::new(3, 5, 30), created, &[21, 22, 23, 24, 25, 26], 2)
+        PlaygroundState::new("/opt/e t/etcd".into(), Version::new(3, 5, 30), created, &[21, 22, 23, 24, 25, 26], 2)
     }
 
     #[test]

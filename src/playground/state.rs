@@ -44,7 +44,7 @@ impl PlayHost {
 
 /// The playground as it was made.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct State {
+pub struct PlaygroundState {
     pub schema: String,
     /// The program, by its absolute path.
     pub etcd: PathBuf,
@@ -55,7 +55,7 @@ pub struct State {
     pub hosts: Vec<PlayHost>,
 }
 
-impl State {
+impl PlaygroundState {
     /// `ports` holds two for each host.
     pub fn new(etcd: PathBuf, version: Version, created: Timestamp, ports: &[u16], members: usize) -> Self {
         let hosts = ports
@@ -121,17 +121,17 @@ impl State {
 mod tests {
     use super::*;
 
-    fn state() -> State {
+    fn state() -> PlaygroundState {
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
-        State::new("/usr/bin/etcd".into(), Version::new(3, 5, 30), created, &[1, 2, 3, 4, 5, 6], 2)
+        PlaygroundState::new("/usr/bin/etcd".into(), Version::new(3, 5, 30), created, &[1, 2, 3, 4, 5, 6], 2)
     }
 
     #[test]
     fn what_is_saved_is_loaded() {
         let root = tempfile::tempdir().unwrap();
-        assert_eq!(State::load(root.path()).unwrap(), None);
+        assert_eq!(PlaygroundState::load(root.path()).unwrap(), None);
         state().save(root.path()).unwrap();
-        let loaded = State::load(root.path()).unwrap().unwrap();
+        let loaded = PlaygroundState::load(root.path()).unwrap().unwrap();
         assert_eq!(loaded, state());
         assert_eq!(loaded.members().count(), 2);
         assert_eq!(loaded.hosts[2].client_url(), "http://127.0.0.1:5");
@@ -143,7 +143,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         for text in ["", "{}", &serde_json::to_string(&state()).unwrap().replace("/v1", "/v9")] {
             write_private(&root.path().join(FILE), text.as_bytes()).unwrap();
-            let error = State::load(root.path()).unwrap_err().to_string();
+            let error = PlaygroundState::load(root.path()).unwrap_err().to_string();
             assert!(error.contains(FILE), "{error}");
         }
     }

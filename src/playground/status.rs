@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::PlaygroundError;
 use super::layout::host_dir;
 use super::process::read_pid_file;
-use super::state::{PlayHost, State};
+use super::state::{PlayHost, PlaygroundState};
 
 /// A host's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -39,13 +39,13 @@ pub struct HostStatus {
 /// The playground's files and processes; `look` asks its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    pub state: State,
+    pub state: PlaygroundState,
     pub hosts: Vec<HostStatus>,
 }
 
 /// `None`: there is no playground.
 pub fn status(root: &Path) -> Result<Option<Status>, PlaygroundError> {
-    let Some(state) = State::load(root)? else {
+    let Some(state) = PlaygroundState::load(root)? else {
         return Ok(None);
     };
     let hosts = state.hosts.iter().map(|host| of_host(root, host)).collect();

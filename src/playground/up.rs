@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::down::refuse_foreign_files;
-use super::health::{Answer, answers, connect, has_member, look};
+use super::health::{MemberAnswer, answers, connect, has_member, look};
 use super::layout::{host_dir, log_path, write_host, write_inventory};
 use super::lock::make_and_lock;
 use super::process::{Process, holders, read_pid_file};
-use super::state::{PlayHost, State};
+use super::state::{PlayHost, PlaygroundState};
 use super::{PlaygroundError, binary, certificates, log, ports};
 use crate::base::clock::now;
 use crate::base::counted::counted;
@@ -48,7 +48,7 @@ pub enum UpKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Up {
     pub kind: UpKind,
-    pub state: State,
+    pub state: PlaygroundState,
 }
 
 /// Makes the playground and waits until it is healthy. `tell` gets a line for each slow step.
@@ -60,7 +60,7 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
         return Err(PlaygroundError::Members { asked: members });
     }
     let _lock = make_and_lock(root)?;
-    let (state, new) = if let Some(state) = State::load(root)? {
+    let (state, new) = if let Some(state) = PlaygroundState::load(root)? {
         check_same(&state, options)?;
         (state, false)
     } else {
@@ -87,12 +87,12 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
 }
 
 /// Chooses the etcd and the ports of a new playground, and saves them before anything else is written.
-async fn make(root: &Path, members: usize, options: &Options) -> Result<State, PlaygroundError> {
+async fn make(root: &Path, members: usize, options: &Options) -> Result<PlaygroundState, PlaygroundError> {
     refuse_foreign_files(root)?;
     let (etcd, version) = binary::find(options.etcd.as_deref()).await?;
     let count = 2 * (members + options.spare.unwrap_or_default());
     let ports = ports::choose(count, root).ok_or(PlaygroundError::NoPorts { count })?;
-    let mut state = State::new(etcd, version, now(), &ports, members);
+    let mut state = PlaygroundState::new(etcd, version, now(), &ports, members);
     if options.tls {
         certificates::write(root)?;
         state = state.with_tls();
@@ -102,7 +102,7 @@ async fn make(root: &Path, members: usize, options: &Options) -> Result<State, P
 }
 
 /// An existing playground must match the request, as far as it is specified.
-fn check_same(state: &State, options: &Options) -> Result<(), PlaygroundError> {
+fn check_same(state: &PlaygroundState, options: &Options) -> Result<(), PlaygroundError> {
     let members = state.members().count();
     let spare = state.hosts.len() - members;
     let different = |there: String, asked: String| Err(PlaygroundError::Different { there, asked });
@@ -130,7 +130,7 @@ fn size(members: usize, spare: usize) -> String {
 
 /// Hosts whose process should run and does not. If some processes run, the member list decides about the others: a host whose member was
 /// removed, or that never had one, stays as it is.
-async fn dead_hosts(root: &Path, state: &State, transport: &dyn Transport) -> Vec<String> {
+async fn dead_hosts(root: &Path, state: &PlaygroundState, transport: &dyn Transport) -> Vec<String> {
     let runs = |host: &&PlayHost| read_pid_file(&host_dir(root, &host.name)).is_some_and(Process::alive);
     let (running, stopped): (Vec<&PlayHost>, Vec<&PlayHost>) = state.hosts.iter().partition(runs);
     let observed =
@@ -140,7 +140,7 @@ async fn dead_hosts(root: &Path, state: &State, transport: &dyn Transport) -> Ve
 
 async fn start_all(
     root: &Path,
-    state: &State,
+    state: &PlaygroundState,
     dead: &[String],
     transport: &dyn Transport,
     tell: &(dyn Fn(&str) + Sync),
@@ -172,7 +172,7 @@ fn check_startable(root: &Path, host: &PlayHost) -> Result<(), PlaygroundError> 
 
 async fn wait_until_healthy(
     root: &Path,
-    state: &State,
+    state: &PlaygroundState,
     transport: &dyn Transport,
     patience: Duration,
 ) -> Result<(), PlaygroundError> {
@@ -182,12 +182,12 @@ async fn wait_until_healthy(
         let mut ill = Vec::new();
         for (host, answer) in answers(root, state, &observed) {
             match answer {
-                Answer::Healthy { .. } | Answer::NoMember => {}
-                Answer::NoProcess => {
+                MemberAnswer::Healthy { .. } | MemberAnswer::NoMember => {}
+                MemberAnswer::NoProcess => {
                     let log = log::last_lines(&log_path(root, &host), 5);
                     return Err(PlaygroundError::Died { host, log });
                 }
-                Answer::Ill(why) => ill.push(format!("{host}: {why}")),
+                MemberAnswer::Ill(why) => ill.push(format!("{host}: {why}")),
             }
         }
         if ill.is_empty() {
@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn an_existing_playground_must_match_the_request() {
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
-        let state = State::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2, 3, 4], 1);
+        let state = PlaygroundState::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2, 3, 4], 1);
         let mut options = Options { members: Some(1), spare: None, etcd: None, tls: false, patience: Duration::ZERO };
         check_same(&state, &options).unwrap();
         options.members = Some(3);

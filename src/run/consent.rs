@@ -51,7 +51,7 @@ pub enum QuestionKind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum OperatorAnswer {
     Yes,
     No,
     /// Ten minutes passed.
@@ -62,7 +62,7 @@ pub enum Answer {
 
 /// Asks the operator.
 pub trait Ask: Sync {
-    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Answer>;
+    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, OperatorAnswer>;
 }
 
 /// The reason why there is no consent.
@@ -172,10 +172,10 @@ pub async fn obtain<'p>(plan: &'p Plan, state: &State, ask: &dyn Ask, yes: bool)
     if !yes {
         for question in questions {
             match ask.ask(&question).await {
-                Answer::Yes => {}
-                Answer::No => return Err(NoConsent::Declined(question.text)),
-                Answer::Unanswered => return Err(NoConsent::Unanswered(question.text)),
-                Answer::NoTerminal => return Err(NoConsent::NoTerminal),
+                OperatorAnswer::Yes => {}
+                OperatorAnswer::No => return Err(NoConsent::Declined(question.text)),
+                OperatorAnswer::Unanswered => return Err(NoConsent::Unanswered(question.text)),
+                OperatorAnswer::NoTerminal => return Err(NoConsent::NoTerminal),
             }
         }
     }

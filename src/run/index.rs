@@ -30,7 +30,7 @@ impl Stamp {
 
 /// One run that is over.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(super) struct FinishedRun {
     pub(super) stamp: Stamp,
     pub(super) began: Timestamp,
     /// The entry in the list.
@@ -41,7 +41,7 @@ pub(super) struct Entry {
 pub(super) struct Index {
     /// The program that wrote it: another one may show other entries.
     made_by: String,
-    runs: BTreeMap<RunId, Entry>,
+    runs: BTreeMap<RunId, FinishedRun>,
     #[serde(skip)]
     changed: bool,
 }
@@ -56,11 +56,11 @@ impl Index {
     }
 
     /// The entry of a run, if its journal is still the one that was read.
-    pub(super) fn get(&self, run: &RunId, stamp: Stamp) -> Option<&Entry> {
+    pub(super) fn get(&self, run: &RunId, stamp: Stamp) -> Option<&FinishedRun> {
         self.runs.get(run).filter(|entry| entry.stamp == stamp)
     }
 
-    pub(super) fn put(&mut self, run: &RunId, entry: Entry) {
+    pub(super) fn put(&mut self, run: &RunId, entry: FinishedRun) {
         self.runs.insert(run.clone(), entry);
         self.changed = true;
     }

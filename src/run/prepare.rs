@@ -69,7 +69,7 @@ fn named_hosts(request: &Request<'_>) -> Vec<Look> {
     hosts.map(Look::service).collect()
 }
 
-enum Seen {
+enum Gathered {
     For(Vec<(Look, Observation)>),
     /// The cluster, in which members that did not answer at once count as down.
     Guess(Box<Observed>),
@@ -85,7 +85,7 @@ struct Gathering<'a> {
     is_proving: bool,
     has_begun_guess: bool,
     guess: Option<Observation>,
-    pending: FuturesUnordered<LocalBoxFuture<'a, Seen>>,
+    pending: FuturesUnordered<LocalBoxFuture<'a, Gathered>>,
 }
 
 impl<'a> Gathering<'a> {
@@ -111,8 +111,8 @@ impl<'a> Gathering<'a> {
         self.asked.extend(single.iter().cloned());
         for look in single {
             self.pending.push(Box::pin(async move {
-                let sight = see(&look, cluster, transport, time_limit).await;
-                Seen::For(vec![(look, sight)])
+                let observation = see(&look, cluster, transport, time_limit).await;
+                Gathered::For(vec![(look, observation)])
             }));
         }
         if proofs.is_empty() || self.is_proving {
@@ -122,7 +122,7 @@ impl<'a> Gathering<'a> {
         self.asked.extend(proofs.iter().cloned());
         self.pending.push(Box::pin(async move {
             let seen = together(&proofs, |one| see(one, cluster, transport, time_limit)).await;
-            Seen::For(proofs.into_iter().zip(seen).collect())
+            Gathered::For(proofs.into_iter().zip(seen).collect())
         }));
     }
 
@@ -154,7 +154,7 @@ impl<'a> Gathering<'a> {
             self.has_begun_guess = true;
             let (cluster, transport) = (self.request.cluster, self.transport);
             self.pending.push(Box::pin(async move {
-                Seen::Guess(Box::new(look::observe(cluster, transport, GUESS, Depth::Brief).await))
+                Gathered::Guess(Box::new(look::observe(cluster, transport, GUESS, Depth::Brief).await))
             }));
         }
     }
@@ -177,15 +177,15 @@ impl<'a> Gathering<'a> {
         }
     }
 
-    fn keep(&mut self, seen: Seen, known: &mut Observations) {
+    fn keep(&mut self, seen: Gathered, known: &mut Observations) {
         match seen {
-            Seen::For(seen) => {
-                for (look, sight) in seen {
+            Gathered::For(seen) => {
+                for (look, observation) in seen {
                     self.is_proving &= !is_proof(&look);
-                    known.add(look, sight);
+                    known.add(look, observation);
                 }
             }
-            Seen::Guess(observed) => self.guess = Some(Observation::Cluster(observed)),
+            Gathered::Guess(observed) => self.guess = Some(Observation::Cluster(observed)),
         }
     }
 }
@@ -211,11 +211,11 @@ fn is_proof(look: &Look) -> bool {
 async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Transport, time_limit: Span) -> Observation {
     let until = transport.now().checked_add(LONGEST_ELECTION);
     loop {
-        let sight = look::see(look, cluster, transport, time_limit_of(look, time_limit)).await;
+        let observation = look::see(look, cluster, transport, time_limit_of(look, time_limit)).await;
         let unsettled =
-            matches!(&sight, Observation::Cluster(observed) if is_electing(observed) || is_behind(observed));
+            matches!(&observation, Observation::Cluster(observed) if is_electing(observed) || is_behind(observed));
         if !unsettled || until.as_ref().is_ok_and(|until| transport.now() >= *until) {
-            return sight;
+            return observation;
         }
         transport.pause(BETWEEN_LOOKS).await;
     }

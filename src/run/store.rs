@@ -13,7 +13,7 @@ use crate::base::id::{self, RunId, RunIdError};
 use crate::event::{Event, EventKind};
 use crate::plan::types::Plan;
 
-use super::index::{Entry, Index, Stamp};
+use super::index::{FinishedRun, Index, Stamp};
 use super::journal::{self, FileJournal, JournalError};
 use super::state::State;
 
@@ -148,7 +148,7 @@ impl Store {
             if let (true, Some(stamp), Some(began)) = (over(&found), stamp, self.began(&run))
                 && let Ok(row) = serde_json::to_value(&found)
             {
-                index.put(&run, Entry { stamp, began, row });
+                index.put(&run, FinishedRun { stamp, began, row });
             }
             rows.push((run, found));
         }

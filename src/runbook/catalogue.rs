@@ -8,7 +8,7 @@ use super::parse::parse;
 use super::place::Document;
 use crate::base::nearest::nearest;
 use crate::base::text::plain;
-use crate::base::yaml::{Diagnostic, Source, render};
+use crate::base::yaml::{Diagnostic, SourceFile, render};
 
 /// The source of a runbook.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,12 +32,12 @@ impl std::fmt::Display for Origin {
 
 /// One runbook of the catalogue.
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub struct CatalogueEntry {
     pub name: String,
     pub origin: Origin,
     /// It replaces an embedded one of the same name.
     pub shadows: bool,
-    pub source: Source,
+    pub source: SourceFile,
     /// The runbook, or what is wrong with its shape.
     pub document: Result<Document, Vec<Diagnostic>>,
 }
@@ -57,7 +57,7 @@ pub enum CatalogueError {
 /// All runbooks by name.
 #[derive(Clone, Debug)]
 pub struct Catalogue {
-    entries: BTreeMap<String, Entry>,
+    entries: BTreeMap<String, CatalogueEntry>,
 }
 
 impl Catalogue {
@@ -65,9 +65,9 @@ impl Catalogue {
     pub fn embedded() -> Self {
         let entries = EMBEDDED.iter().map(|(name, text)| {
             let name = (*name).to_owned();
-            let source = Source::new(format!("{name}.yaml"), *text);
+            let source = SourceFile::new(format!("{name}.yaml"), *text);
             let document = parse(source.clone());
-            (name.clone(), Entry { name, origin: Origin::Embedded, shadows: false, source, document })
+            (name.clone(), CatalogueEntry { name, origin: Origin::Embedded, shadows: false, source, document })
         });
         Self { entries: entries.collect() }
     }
@@ -91,7 +91,7 @@ impl Catalogue {
     }
 
     /// Finds a runbook by name, or by its path if the word looks like a path.
-    pub fn find(&mut self, word: &str) -> Result<&Entry, CatalogueError> {
+    pub fn find(&mut self, word: &str) -> Result<&CatalogueEntry, CatalogueError> {
         let path = PathBuf::from(word);
         if word.contains('/') || is_yaml(&path) {
             let name = self.add(&path, Origin::Path(path.clone()))?;
@@ -110,7 +110,7 @@ impl Catalogue {
     }
 
     /// The entry of a name, also of a broken runbook.
-    pub fn entry(&self, name: &str) -> Result<&Entry, CatalogueError> {
+    pub fn entry(&self, name: &str) -> Result<&CatalogueEntry, CatalogueError> {
         self.entries.get(name).ok_or_else(|| CatalogueError::Unknown {
             name: name.to_owned(),
             near: nearest(name, self.names()).map(str::to_owned),
@@ -123,7 +123,7 @@ impl Catalogue {
     }
 
     /// All entries by name.
-    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
+    pub fn entries(&self) -> impl Iterator<Item = &CatalogueEntry> {
         self.entries.values()
     }
 
@@ -135,17 +135,17 @@ impl Catalogue {
             Origin::User(_) => path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default(),
             _ => shown.clone(),
         };
-        let (source, document) = match Source::from_bytes(&shown, &bytes) {
+        let (source, document) = match SourceFile::from_bytes(&shown, &bytes) {
             Ok(source) => (source.clone(), parse(source)),
-            Err(found) => (Source::new(shown, String::from_utf8_lossy(&plain(&bytes))), Err(vec![*found])),
+            Err(found) => (SourceFile::new(shown, String::from_utf8_lossy(&plain(&bytes))), Err(vec![*found])),
         };
         let shadows = EMBEDDED.iter().any(|(embedded, _)| *embedded == name);
-        self.entries.insert(name.clone(), Entry { name: name.clone(), origin, shadows, source, document });
+        self.entries.insert(name.clone(), CatalogueEntry { name: name.clone(), origin, shadows, source, document });
         Ok(name)
     }
 }
 
-impl Entry {
+impl CatalogueEntry {
     /// The note for each use of a runbook that replaces the built-in one.
     pub fn shadow_note(&self) -> Option<String> {
         self.shadows.then(|| format!("`{}` is yours ({}) and replaces the built-in one", self.name, self.origin))

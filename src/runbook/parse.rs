@@ -4,16 +4,16 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use super::place::{Document, Place, child};
+use super::place::{CheckedFile, Document, child};
 use super::shape::{Given, misfits};
 use super::types::Runbook;
-use crate::base::yaml::{self, Diagnostic, Positions, Source};
+use crate::base::yaml::{self, Diagnostic, Positions, SourceFile};
 
 /// Reads a runbook. The mistakes are all that the shape shows; what names mean is for `check`.
-pub fn parse(source: Source) -> Result<Document, Vec<Diagnostic>> {
+pub fn parse(source: SourceFile) -> Result<Document, Vec<Diagnostic>> {
     let positions = Positions::of(&source).map_err(|found| vec![*found])?;
     let mut found = positions.unseen().to_vec();
-    let place = Place { source: &source, positions: &positions };
+    let place = CheckedFile { source: &source, positions: &positions };
     match serde_yaml::from_str::<Value>(&source.text) {
         Ok(tree) => {
             let mut literal = |_: &str, _: &str, _: bool| Given::Literal;
@@ -38,7 +38,7 @@ pub fn parse(source: Source) -> Result<Document, Vec<Diagnostic>> {
 static SCHEMA: LazyLock<Value> = LazyLock::new(|| schemars::schema_for!(Runbook).to_value());
 
 /// The steps of a runbook or a group: each does exactly one thing.
-fn steps(place: &Place<'_>, around: &Value, pointer: &str, found: &mut Vec<Diagnostic>) {
+fn steps(place: &CheckedFile<'_>, around: &Value, pointer: &str, found: &mut Vec<Diagnostic>) {
     let Some(all) = around.get("steps").and_then(Value::as_array) else {
         return;
     };
@@ -73,14 +73,14 @@ fn steps(place: &Place<'_>, around: &Value, pointer: &str, found: &mut Vec<Diagn
     }
 }
 
-fn one_action(place: &Place<'_>, around: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
+fn one_action(place: &CheckedFile<'_>, around: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
     if let Some(action) = around.get(key) {
         let hint = "write `name: {parameters}`, for example `service.stop: {}`";
         keyed(place, action, &child(pointer, key), ("action", hint), found);
     }
 }
 
-fn conditions(place: &Place<'_>, around: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
+fn conditions(place: &CheckedFile<'_>, around: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
     let entries = around.get(key).and_then(Value::as_array);
     for (index, entry) in entries.into_iter().flatten().enumerate() {
         let hint = "write each condition as an entry of its own: `- name: {…}`";
@@ -89,7 +89,13 @@ fn conditions(place: &Place<'_>, around: &Value, key: &str, pointer: &str, found
 }
 
 /// An action or a condition is written `name: {parameters}`, one for each entry.
-fn keyed(place: &Place<'_>, value: &Value, pointer: &str, (what, hint): (&str, &str), found: &mut Vec<Diagnostic>) {
+fn keyed(
+    place: &CheckedFile<'_>,
+    value: &Value,
+    pointer: &str,
+    (what, hint): (&str, &str),
+    found: &mut Vec<Diagnostic>,
+) {
     let Some(fields) = value.as_object() else { return };
     if fields.len() != 1 {
         let message = match fields.len() {

@@ -3,13 +3,13 @@
 use std::ops::Range;
 
 use super::types::Runbook;
-use crate::base::yaml::{Diagnostic, Positions, Source, edit};
+use crate::base::yaml::{Diagnostic, Positions, SourceFile, edit};
 
 /// A runbook with the text that it was read from.
 #[derive(Clone, Debug)]
 pub struct Document {
     pub runbook: Runbook,
-    pub source: Source,
+    pub source: SourceFile,
     pub positions: Positions,
 }
 
@@ -19,12 +19,12 @@ pub(super) fn child(pointer: &str, step: &str) -> String {
 }
 
 /// A file in which mistakes are looked for.
-pub(super) struct Place<'a> {
-    pub(super) source: &'a Source,
+pub(super) struct CheckedFile<'a> {
+    pub(super) source: &'a SourceFile,
     pub(super) positions: &'a Positions,
 }
 
-impl Place<'_> {
+impl CheckedFile<'_> {
     /// A mistake in a value; of a long one its first line is shown.
     pub(super) fn at_value(&self, pointer: &str, message: impl Into<String>) -> Diagnostic {
         let span = self.first_line(self.positions.nearest(pointer));

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::place::{Place, child};
+use super::place::{CheckedFile, child};
 use super::scope::Type;
 use crate::base::duration::Span;
 use crate::base::nearest::nearest;
@@ -24,7 +24,7 @@ pub(super) type ReadText<'a> = dyn FnMut(&str, &str, bool) -> Given + 'a;
 
 /// A value against a schema.
 pub(super) struct Shape<'a> {
-    place: &'a Place<'a>,
+    place: &'a CheckedFile<'a>,
     root: &'a Value,
     read: &'a mut ReadText<'a>,
     found: Vec<Diagnostic>,
@@ -34,7 +34,7 @@ pub(super) struct Shape<'a> {
 
 /// All mistakes of the value at a pointer of the file.
 pub(super) fn misfits<'a>(
-    place: &'a Place<'a>,
+    place: &'a CheckedFile<'a>,
     value: &Value,
     schema: &'a Value,
     pointer: &str,

@@ -15,7 +15,7 @@ const MAX_DESCRIPTION: u64 = 1 << 20;
 
 /// One regular file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct ArchiveFile {
     /// Without a leading `./`.
     pub path: String,
     /// The start of its content, in bytes.
@@ -35,7 +35,7 @@ pub fn is_archive<S: ReadAt + ?Sized>(source: &S) -> bool {
 }
 
 /// The regular files, in the archive's order. Damage is reported with its place.
-pub fn entries<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<Entry>, Damage> {
+pub fn entries<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
     let found = files(source)?;
     match found.iter().find(|entry| entry.sparse) {
         Some(entry) => Err(Damage::file(format!(
@@ -47,7 +47,7 @@ pub fn entries<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<Entry>, Damage> {
 }
 
 /// Like `entries`, but also accepts sparse files.
-pub fn files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<Entry>, Damage> {
+pub fn files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
     let at = |offset: u64, why: &str| Damage::file(format!("archive, byte {offset}: {why}"));
     let unread = |offset: u64, error: &io::Error| match error.kind() {
         io::ErrorKind::UnexpectedEof => at(offset, "it is cut off"),
@@ -56,7 +56,7 @@ pub fn files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<Entry>, Damage> {
     };
     let mut found = Vec::new();
     let mut end = 0;
-    let mut archive = tar::Archive::new(Reader::new(source));
+    let mut archive = tar::Archive::new(ArchiveReader::new(source));
     let files = archive.entries_with_seek().map_err(|error| unread(end, &error))?;
     for file in files {
         let file = file.map_err(|error| unread(end, &error))?;
@@ -70,7 +70,7 @@ pub fn files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<Entry>, Damage> {
             .filter(|next| *next <= source.size())
             .ok_or_else(|| at(end, &format!("it is cut off in {path}")))?;
         if kind.is_file() || sparse {
-            found.push(Entry {
+            found.push(ArchiveFile {
                 path: path.trim_start_matches("./").to_owned(),
                 offset,
                 size,
@@ -101,20 +101,20 @@ pub fn head(path: &str, size: Option<u64>, modified: u64) -> Option<[u8; 512]> {
 }
 
 /// Reads the descriptions of an archive's files and seeks over their contents.
-struct Reader<'s, S: ?Sized> {
+struct ArchiveReader<'s, S: ?Sized> {
     source: &'s S,
     place: u64,
     /// The number of bytes that may still be read before the next file is skipped.
     left: u64,
 }
 
-impl<'s, S: ReadAt + ?Sized> Reader<'s, S> {
+impl<'s, S: ReadAt + ?Sized> ArchiveReader<'s, S> {
     fn new(source: &'s S) -> Self {
         Self { source, place: 0, left: MAX_DESCRIPTION }
     }
 }
 
-impl<S: ReadAt + ?Sized> Read for Reader<'_, S> {
+impl<S: ReadAt + ?Sized> Read for ArchiveReader<'_, S> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let there = self.source.size().saturating_sub(self.place);
         let count = usize::try_from(there).unwrap_or(usize::MAX).min(buffer.len());
@@ -126,7 +126,7 @@ impl<S: ReadAt + ?Sized> Read for Reader<'_, S> {
     }
 }
 
-impl<S: ReadAt + ?Sized> Seek for Reader<'_, S> {
+impl<S: ReadAt + ?Sized> Seek for ArchiveReader<'_, S> {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         let place = match to {
             SeekFrom::Start(place) => Some(place),

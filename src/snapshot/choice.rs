@@ -111,7 +111,7 @@ mod tests {
             peer_url: Some(format!("http://etcd-{number}:2380")),
             ..Host::named(&format!("etcd-{number}"))
         });
-        ClusterConfig { hosts: hosts.collect(), ..crate::cluster::inventory::Entry::empty("c").config }
+        ClusterConfig { hosts: hosts.collect(), ..crate::cluster::inventory::ClusterEntry::empty("c").config }
     }
 
     #[test]

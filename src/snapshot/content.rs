@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
 use super::bolt::Database;
 use super::damage::Damage;
 use super::key_value::Revision;
-use super::manifest::Content;
+use super::manifest::BackupContent;
 use super::proto;
 use super::source::ReadAt;
 use super::summary::{alarm, big_endian};
@@ -18,10 +18,10 @@ pub const ALL: &[&str] = &["key", "meta"];
 pub const V2_ONLY: &[&str] = &["meta"];
 
 /// Reads and checks the whole database. It must have the buckets `needed`.
-pub fn read<S: ReadAt + ?Sized>(database: &Database<'_, S>, needed: &[&str]) -> Result<Content, Damage> {
+pub fn read<S: ReadAt + ?Sized>(database: &Database<'_, S>, needed: &[&str]) -> Result<BackupContent, Damage> {
     let mut visited = database.nothing_visited();
     let buckets = database.buckets(&mut visited)?;
-    let mut reading = Reading::default();
+    let mut reading = ContentReading::default();
     for bucket in &buckets {
         reading.hash(&bucket.name);
         database.each(bucket, &mut visited, |page, key, value| {
@@ -42,8 +42,8 @@ pub fn read<S: ReadAt + ?Sized>(database: &Database<'_, S>, needed: &[&str]) -> 
 }
 
 #[derive(Default)]
-struct Reading {
-    content: Content,
+struct ContentReading {
+    content: BackupContent,
     crc: u32,
     /// The hashes of all keys that are not deleted.
     live: HashSet<u64, BuildHasherDefault<IdentityHasher>>,
@@ -66,7 +66,7 @@ impl Hasher for IdentityHasher {
     }
 }
 
-impl Reading {
+impl ContentReading {
     fn hash(&mut self, bytes: &[u8]) {
         self.crc = crc32c::crc32c_append(self.crc, bytes);
     }
@@ -114,11 +114,11 @@ impl Reading {
         }
     }
 
-    fn finish(mut self, database_size: u64) -> Content {
+    fn finish(mut self, database_size: u64) -> BackupContent {
         self.content.members.sort_by_key(|member| member.id);
         self.content.alarms.sort();
         self.content.alarms.dedup();
-        Content { keys: self.live.len() as u64, hash: format!("{:x}", self.crc), database_size, ..self.content }
+        BackupContent { keys: self.live.len() as u64, hash: format!("{:x}", self.crc), database_size, ..self.content }
     }
 }
 

@@ -2,13 +2,13 @@
 
 use std::cmp::Reverse;
 
-use super::archive::Entry;
+use super::archive::ArchiveFile;
 use super::bolt::Database;
 use super::content;
 use super::damage::Damage;
 use super::file::V2_FOLDER;
-use super::manifest::Content;
-use super::source::{Part, ReadAt};
+use super::manifest::BackupContent;
+use super::source::{ReadAt, SourcePart};
 use super::wal::{self, Flow, Log, Position, SegmentName, Snap, SnapName, Unapplied};
 use crate::cluster::member::Id;
 
@@ -24,7 +24,7 @@ const MAX_SNAP: u64 = 512 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataDir {
     /// `None`: it has no database, because it is from etcd 2.
-    pub content: Option<Content>,
+    pub content: Option<BackupContent>,
     pub member: Option<Id>,
     pub cluster: Option<Id>,
     /// The last entry of the log, or the raft snapshot that took its place.
@@ -36,8 +36,8 @@ pub struct DataDir {
 }
 
 /// Reads the data directory whose paths begin with `prefix`. Damage names the file and the place in it.
-pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[Entry], prefix: &str) -> Result<DataDir, Damage> {
-    let reading = Reading { source, entries, prefix };
+pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &str) -> Result<DataDir, Damage> {
+    let reading = FolderReading { source, entries, prefix };
     let snap = reading.snap()?;
     let content = reading.database()?;
     let applied = content.as_ref().map_or(0, |content| content.applied_index);
@@ -68,22 +68,22 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[Entry], prefix: &str) -> 
     })
 }
 
-struct Reading<'a, S: ?Sized> {
+struct FolderReading<'a, S: ?Sized> {
     source: &'a S,
-    entries: &'a [Entry],
+    entries: &'a [ArchiveFile],
     prefix: &'a str,
 }
 
-impl<'a, S: ReadAt + ?Sized> Reading<'a, S> {
+impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
     /// The files of a folder, by name.
-    fn folder(&self, name: &str) -> impl Iterator<Item = (&'a str, &'a Entry)> {
+    fn folder(&self, name: &str) -> impl Iterator<Item = (&'a str, &'a ArchiveFile)> {
         let start = format!("{}{name}/", self.prefix);
-        let entries: &'a [Entry] = self.entries;
+        let entries: &'a [ArchiveFile] = self.entries;
         entries.iter().filter_map(move |entry| Some((entry.path.strip_prefix(start.as_str())?, entry)))
     }
 
-    fn part(&self, entry: &Entry) -> Part<&'a S> {
-        Part::of(self.source, entry.offset, entry.size)
+    fn part(&self, entry: &ArchiveFile) -> SourcePart<&'a S> {
+        SourcePart::of(self.source, entry.offset, entry.size)
     }
 
     /// The newest valid raft snapshot. Like etcd, this skips one that was not completely written when the power failed.
@@ -106,11 +106,11 @@ impl<'a, S: ReadAt + ?Sized> Reading<'a, S> {
 
     /// Reads the log from where etcd would start, and counts the requests to the store after `applied`.
     fn log(&self, from: u64, applied: u64) -> Result<Log, Damage> {
-        let segments: Vec<(SegmentName, &Entry)> =
+        let segments: Vec<(SegmentName, &ArchiveFile)> =
             self.folder("member/wal").filter_map(|(name, entry)| Some((name.parse().ok()?, entry))).collect();
         let mut names: Vec<SegmentName> = segments.iter().map(|(name, _)| *name).collect();
         wal::needed(&mut names, from).map_err(|why| Damage::file(format!("{}member/wal: {why}", self.prefix)))?;
-        let mut reader = wal::Reader::new(from, applied);
+        let mut reader = wal::SegmentReader::new(from, applied);
         for (place, name) in names.iter().enumerate() {
             let Some((_, entry)) = segments.iter().find(|(other, _)| other == name) else {
                 continue;
@@ -121,7 +121,7 @@ impl<'a, S: ReadAt + ?Sized> Reading<'a, S> {
         Ok(reader.finish())
     }
 
-    fn segment(&self, reader: &mut wal::Reader, entry: &Entry) -> Result<(), Damage> {
+    fn segment(&self, reader: &mut wal::SegmentReader, entry: &ArchiveFile) -> Result<(), Damage> {
         let broken = |error: wal::Broken| Damage::file(format!("{}member/wal/{error}", self.prefix));
         let part = self.part(entry);
         let mut buffer = vec![0; STRIDE];
@@ -137,7 +137,7 @@ impl<'a, S: ReadAt + ?Sized> Reading<'a, S> {
         reader.close().map_err(broken)
     }
 
-    fn database(&self) -> Result<Option<Content>, Damage> {
+    fn database(&self) -> Result<Option<BackupContent>, Damage> {
         let path = format!("{}{DATABASE}", self.prefix);
         let Some(entry) = self.entries.iter().find(|entry| entry.path == path) else {
             return Ok(None);

@@ -23,7 +23,7 @@ const THREADS: usize = 8;
 
 /// The digests to compute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wanted {
+pub enum WantedDigests {
     /// SHA-256 and BLAKE3. Each byte is read once for both, so what one proves also holds for the other.
     Both,
     /// Only BLAKE3, computed by all threads together.
@@ -50,10 +50,10 @@ pub(super) struct Sha {
 pub(super) fn hash_while<T>(
     file: &File,
     (body, size): (u64, u64),
-    wanted: Wanted,
+    wanted: WantedDigests,
     work: impl FnOnce() -> T,
 ) -> io::Result<(Digests, T)> {
-    if wanted == Wanted::Both {
+    if wanted == WantedDigests::Both {
         return thread::scope(|scope| {
             let hashing = scope.spawn(|| both(file, body, size));
             let done = work();
@@ -234,11 +234,11 @@ mod tests {
             let part = &content[..size];
             let expected = blake3::hash(part).to_hex().to_string();
             let file = file_of(part);
-            for wanted in [Wanted::Blake3, Wanted::Both] {
+            for wanted in [WantedDigests::Blake3, WantedDigests::Both] {
                 let (digests, worked) = hash_while(&file, (size as u64, size as u64), wanted, || 7).unwrap();
                 assert_eq!((digests.blake3.as_str(), worked), (expected.as_str(), 7), "{size} {wanted:?}");
                 let sha256 = digests.sha256.map(|sha| sha.whole);
-                let known = (wanted == Wanted::Both).then(|| hex(&Sha256::of(part)));
+                let known = (wanted == WantedDigests::Both).then(|| hex(&Sha256::of(part)));
                 assert_eq!(sha256, known, "{size}");
             }
         }
@@ -251,7 +251,7 @@ mod tests {
         let trailer = Sha256::of(&body);
         let whole = [body.as_slice(), trailer.as_slice()].concat();
         let told = |content: &[u8]| {
-            let found = hash_while(&file_of(content), (size, size + 32), Wanted::Both, || ());
+            let found = hash_while(&file_of(content), (size, size + 32), WantedDigests::Both, || ());
             found.map(|(digests, ())| digests.sha256.unwrap().is_trailer_valid)
         };
         assert!(told(&whole).unwrap());
@@ -259,7 +259,7 @@ mod tests {
         changed[STRIDE] ^= 1;
         assert!(!told(&changed).unwrap());
         assert_eq!(told(&whole[..STRIDE]).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
-        let cut = hash_while(&file_of(&whole[..STRIDE]), (size, size), Wanted::Blake3, || ());
+        let cut = hash_while(&file_of(&whole[..STRIDE]), (size, size), WantedDigests::Blake3, || ());
         assert_eq!(cut.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 }

@@ -7,10 +7,10 @@ use super::bolt::Database;
 use super::content;
 use super::damage::Damage;
 use super::data_dir::{self, DATABASE};
-use super::digests::{self, Sha, Wanted};
-use super::manifest::{Content, Forced, Form};
+use super::digests::{self, Sha, WantedDigests};
+use super::manifest::{BackupContent, Forced, Form};
 use super::packing::Foreign;
-use super::source::{FileSource, Part, ReadAt};
+use super::source::{FileSource, ReadAt, SourcePart};
 use super::wal::Unapplied;
 use crate::cluster::member::Id;
 
@@ -33,7 +33,7 @@ pub struct Inspected {
     pub sha256: Option<String>,
     /// Of the whole file, hex.
     pub blake3: String,
-    pub content: Content,
+    pub content: BackupContent,
     /// Member and cluster, from a log next to the database.
     pub identity: Option<(Id, Id)>,
     /// It has keys of the v2 API.
@@ -60,7 +60,7 @@ pub fn form_of(size: u64) -> Result<Form, Damage> {
 pub fn inspect_any(file: File) -> Result<Inspected, Damage> {
     let source = FileSource::new(file.try_clone()?)?;
     if archive::is_archive(&source) {
-        return inspect_archive(file, Wanted::Both);
+        return inspect_archive(file, WantedDigests::Both);
     }
     if let Some(kind) = Foreign::of(&source) {
         return Err(Damage::file(format!("it is {}, not a backup of etcd", kind.what)));
@@ -69,17 +69,17 @@ pub fn inspect_any(file: File) -> Result<Inspected, Damage> {
         let why = "it is not a backup of etcd: neither a snapshot nor a database begins like this";
         return Err(Damage::file(why));
     }
-    inspect(file, Wanted::Both)
+    inspect(file, WantedDigests::Both)
 }
 
 /// Reads and checks a whole snapshot or database: the digests on other threads, the pages on this one. Files are never written to.
-pub fn inspect(file: File, wanted: Wanted) -> Result<Inspected, Damage> {
+pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
     let copy = file.try_clone()?;
     let source = FileSource::new(file)?;
     let size = source.size();
     let form = form_of(size)?;
     let body = if form == Form::Snapshot { size - TRAILER } else { size };
-    let read = || content_of(&Part::of(&source, 0, body));
+    let read = || content_of(&SourcePart::of(&source, 0, body));
     let (digests, content) = digests::hash_while(&copy, (body, size), wanted, read)?;
     // Damage of the content is reported first, because it names the page.
     let content = content?;
@@ -104,12 +104,12 @@ pub fn inspect(file: File, wanted: Wanted) -> Result<Inspected, Damage> {
 /// Computes only the BLAKE3 of a file, in hex.
 pub fn blake3_of(file: &File) -> Result<String, Damage> {
     let size = file.metadata()?.len();
-    let (digests, ()) = digests::hash_while(file, (size, size), Wanted::Blake3, || ())?;
+    let (digests, ()) = digests::hash_while(file, (size, size), WantedDigests::Blake3, || ())?;
     Ok(digests.blake3)
 }
 
 /// Reads and checks the data directories in an archive.
-pub fn inspect_archive(file: File, wanted: Wanted) -> Result<Inspected, Damage> {
+pub fn inspect_archive(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
     let copy = file.try_clone()?;
     let source = FileSource::new(file)?;
     let size = source.size();
@@ -148,6 +148,6 @@ fn data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
 }
 
 /// The content of a database.
-pub fn content_of<S: ReadAt + ?Sized>(source: &S) -> Result<Content, Damage> {
+pub fn content_of<S: ReadAt + ?Sized>(source: &S) -> Result<BackupContent, Damage> {
     content::read(&Database::open(source)?, content::ALL)
 }

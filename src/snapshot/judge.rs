@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use super::source::FileSource;
 use super::summary::{self, Depth, Summary};
-use super::wal::{Change, Flow, Log, Position, Reader, SegmentName};
+use super::wal::{Flow, Log, MemberChange, Position, SegmentName, SegmentReader};
 
 /// The number of bytes of a file that are read at a time.
 const STRIDE: usize = 1 << 20;
@@ -84,7 +84,7 @@ impl Task {
             }
         }
         let applied = found.database.as_ref().map_or(0, |summary| summary.applied_index);
-        let mut reader = Reader::new(self.covered, applied);
+        let mut reader = SegmentReader::new(self.covered, applied);
         found.log_damage = self.segments(&mut reader).err();
         found.log = reader.finish();
         found
@@ -126,7 +126,7 @@ impl Task {
         found
     }
 
-    fn segments(&self, reader: &mut Reader) -> Result<(), String> {
+    fn segments(&self, reader: &mut SegmentReader) -> Result<(), String> {
         for (place, name) in self.segments.iter().enumerate() {
             let path = PathBuf::from(&self.log).join(name);
             let parsed: SegmentName = name.parse().map_err(|()| format!("{name} is not a segment"))?;
@@ -140,7 +140,11 @@ impl Task {
     }
 }
 
-fn segment(reader: &mut Reader, file: &mut File, unreadable: impl Fn(io::Error) -> String) -> Result<(), String> {
+fn segment(
+    reader: &mut SegmentReader,
+    file: &mut File,
+    unreadable: impl Fn(io::Error) -> String,
+) -> Result<(), String> {
     let mut buffer = vec![0; STRIDE];
     loop {
         let count = file.read(&mut buffer).map_err(&unreadable)?;
@@ -218,7 +222,7 @@ fn summary_json(summary: &Summary) -> String {
 
 fn log_json(log: &Log) -> String {
     let position = |at: Position| object(&[("term", &at.term), ("index", &at.index)]);
-    let change = |Change { index, kind, member, context }: &Change| {
+    let change = |MemberChange { index, kind, member, context }: &MemberChange| {
         object(&[("index", index), ("kind", kind), ("member", member), ("context", &quoted(context))])
     };
     let (state, unapplied) = (log.state, log.unapplied);

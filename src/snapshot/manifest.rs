@@ -57,7 +57,7 @@ impl Form {
 
 /// The member that a backup was taken from; unknown fields are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Source {
+pub struct BackupSource {
     pub cluster_id: Option<Id>,
     pub member_id: Option<Id>,
     /// The host of the inventory.
@@ -68,7 +68,7 @@ pub struct Source {
 
 /// The content of the database, as our reader found it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Content {
+pub struct BackupContent {
     /// The revision of the last entry, as `snapshot status` prints it.
     pub revision: u64,
     /// The revision up to which the history was compacted.
@@ -105,7 +105,7 @@ pub struct Content {
     pub auth: bool,
 }
 
-impl Content {
+impl BackupContent {
     /// The first revision of an etcd that starts from it. Up to 3.4.33 and 3.5.15 a compaction drops the last entry if that is a deletion. An
     /// empty store has revision 1.
     pub fn store_revision(&self) -> u64 {
@@ -249,9 +249,9 @@ pub struct Manifest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reader: Option<u32>,
     #[serde(flatten)]
-    pub source: Source,
+    pub source: BackupSource,
     #[serde(flatten)]
-    pub content: Content,
+    pub content: BackupContent,
     /// It holds data of etcd's v2 API.
     pub v2_data: bool,
     /// Set if it has the output of `etcdctl backup`.

@@ -28,7 +28,9 @@ pub mod voters;
 pub mod wal;
 
 pub use damage::Damage;
-pub use digests::Wanted;
+pub use digests::WantedDigests;
 pub use file::{Inspected, READER, blake3_of, inspect, inspect_any, inspect_archive};
-pub use manifest::{Compared, Content, Encrypted, Extracted, Forced, Form, How, Manifest, Proof, Source, Verified};
+pub use manifest::{
+    BackupContent, BackupSource, Compared, Encrypted, Extracted, Forced, Form, How, Manifest, Proof, Verified,
+};
 pub use shelf::{Shelf, StoredBackup};

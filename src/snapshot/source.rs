@@ -14,7 +14,7 @@ pub trait ReadAt {
 }
 
 /// A file with the size that it had when it was opened, or a part of one.
-pub type FileSource = Part<File>;
+pub type FileSource = SourcePart<File>;
 
 impl FileSource {
     pub fn new(file: File) -> io::Result<Self> {
@@ -59,13 +59,13 @@ impl<S: ReadAt + ?Sized> ReadAt for &S {
 
 /// A part of another source, such as one file of an archive, or a database before its trailer.
 #[derive(Debug)]
-pub struct Part<S> {
+pub struct SourcePart<S> {
     whole: S,
     offset: u64,
     size: u64,
 }
 
-impl<S: ReadAt> Part<S> {
+impl<S: ReadAt> SourcePart<S> {
     /// `size` bytes from `offset` on, cut at the end of the whole.
     pub fn of(whole: S, offset: u64, size: u64) -> Self {
         let size = size.min(whole.size().saturating_sub(offset));
@@ -73,7 +73,7 @@ impl<S: ReadAt> Part<S> {
     }
 }
 
-impl<S: ReadAt> ReadAt for Part<S> {
+impl<S: ReadAt> ReadAt for SourcePart<S> {
     fn size(&self) -> u64 {
         self.size
     }

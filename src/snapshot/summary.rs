@@ -46,7 +46,7 @@ pub struct Summary {
 }
 
 /// Takes a key with its value; the error is the fault in them.
-type Take<'t> = &'t mut dyn FnMut(&[u8], &[u8]) -> Result<(), String>;
+type KeyVisitor<'t> = &'t mut dyn FnMut(&[u8], &[u8]) -> Result<(), String>;
 
 /// Reads a summary, and checks as many pages as `depth` says.
 pub fn read<S: ReadAt + ?Sized>(source: &S, depth: Depth) -> Result<Summary, Damage> {
@@ -71,7 +71,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: Depth) -> Result<Summary, Dam
     if let Some(auth) = find("auth") {
         found.auth = database.get(auth, b"authEnabled")? == Some(vec![1]);
     }
-    let mut each = |name: &str, take: Take<'_>| {
+    let mut each = |name: &str, take: KeyVisitor<'_>| {
         let Some(bucket) = find(name) else { return Ok(()) };
         database.each(bucket, &mut visited, |page, key, value| {
             take(key, value).map_err(|why| Damage::page(page, format!("bucket {name}: {why}")))

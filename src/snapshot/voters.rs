@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use super::wal::{Change, Log};
+use super::wal::{Log, MemberChange};
 use crate::cluster::member::Member;
 
 /// The members, as IDs.
@@ -32,7 +32,7 @@ struct Context {
 }
 
 impl Voters {
-    fn change(&mut self, change: &Change) {
+    fn change(&mut self, change: &MemberChange) {
         // An update of URLs does not change the role.
         if !matches!(change.kind, 0 | 1 | 3) {
             return;
@@ -108,11 +108,11 @@ mod tests {
     use super::*;
     use crate::cluster::member::Id;
 
-    fn change(index: u64, kind: u64, member: u64, context: &str) -> Change {
-        Change { index, kind, member, context: context.to_owned() }
+    fn change(index: u64, kind: u64, member: u64, context: &str) -> MemberChange {
+        MemberChange { index, kind, member, context: context.to_owned() }
     }
 
-    fn joins(index: u64, member: u64, url: &str) -> Change {
+    fn joins(index: u64, member: u64, url: &str) -> MemberChange {
         change(index, 0, member, &format!(r#"{{"id":{member},"peerURLs":["{url}"]}}"#))
     }
 
@@ -126,7 +126,7 @@ mod tests {
         }
     }
 
-    fn log(changes: Vec<Change>) -> Log {
+    fn log(changes: Vec<MemberChange>) -> Log {
         Log { identity: Some((1, 9)), first: Some(1), changes, ..Log::default() }
     }
 

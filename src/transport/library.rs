@@ -37,13 +37,13 @@ use std::time::Duration;
 use tokio::task::block_in_place;
 
 use crate::base::clock;
-use crate::base::draft::{self, Draft};
+use crate::base::draft::{self, FolderDraft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
 use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp, Watch};
 use crate::snapshot::manifest::SCHEMA;
-use crate::snapshot::{Compared, How, Inspected, Manifest, READER, Source, StoredBackup, Verified};
+use crate::snapshot::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
 
 use super::etcd::Etcd;
 use super::host::Hosts;
@@ -140,9 +140,9 @@ impl Library {
     }
 
     /// The hidden folder in which a backup is made.
-    fn draft(&self, name: &str, what: &str) -> Result<Draft, CallError> {
+    fn draft(&self, name: &str, what: &str) -> Result<FolderDraft, CallError> {
         draft::sweep(&self.folder);
-        Draft::begin(&self.folder, name).map_err(|error| on_disk(what, &error))
+        FolderDraft::begin(&self.folder, name).map_err(|error| on_disk(what, &error))
     }
 
     /// The manifest of a new backup whose file has just been read.
@@ -164,7 +164,7 @@ impl Library {
             sha256: found.sha256.unwrap_or_default(),
             blake3: Some(found.blake3),
             reader: Some(READER),
-            source: Source::default(),
+            source: BackupSource::default(),
             content: found.content,
             v2_data: found.v2_data,
             forced: found.forced,
@@ -178,7 +178,7 @@ impl Library {
 }
 
 /// Writes the manifest, and gives the backup its name.
-fn publish(draft: Draft, manifest: Manifest, what: &str) -> Result<StoredBackup, CallError> {
+fn publish(draft: FolderDraft, manifest: Manifest, what: &str) -> Result<StoredBackup, CallError> {
     write_private(&draft.folder().join(shelf::MANIFEST), &take::to_json(&manifest))
         .map_err(|error| on_disk("write the manifest", &error))?;
     let folder = draft.finish().map_err(|error| on_disk(what, &error))?;

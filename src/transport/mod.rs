@@ -23,7 +23,7 @@ use std::time::Duration;
 use crate::op::{Call, CallError, Reply, Watch};
 
 /// A boxed future, so that `Transport` can be used as a trait object.
-pub type Answer<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;
+pub type FutureReply<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;
 
 /// After this time without an answer a port may be silent: TCP is about to try a second time.
 pub const SUSPICIOUS: Duration = Duration::from_millis(900);
@@ -31,7 +31,7 @@ pub const SUSPICIOUS: Duration = Duration::from_millis(900);
 /// Real hosts, a simulated world, or a script of expected calls.
 pub trait Transport: Send + Sync {
     /// Carries out one call. Never retries; ends within the call's bound.
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> Answer<'a>;
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a>;
 
     /// These hosts will be called soon: connections that take long may be made in the meantime. Nothing is sent to them yet.
     fn expect(&self, _hosts: &[&str]) {}

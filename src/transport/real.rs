@@ -12,7 +12,7 @@ use super::http::Http;
 use super::library::{Library, Plain};
 use super::renewal::HostAccess;
 use super::tls::{Tls, TlsError};
-use super::{Answer, Transport, process, scrub};
+use super::{FutureReply, Transport, process, scrub};
 use crate::base::clock;
 use crate::base::secret::{Secret, in_command, keep};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
@@ -171,7 +171,7 @@ async fn run_locally(command: &str, bound: Duration) -> Result<RunOutput, CallEr
 }
 
 impl Transport for RealTransport {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         Box::pin(async move {
             let watch = scrub::Watched(watch);
             let mut answer = self.carry_out(call, &watch).await;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use crate::base::clock::rfc3339;
-use crate::look::certificates::{Found, Overview};
+use crate::look::certificates::{FoundCertificate, Overview};
 use crate::look::problems::limits::days_left;
 
 /// `names`: adds a column with the names for which each certificate is valid.
@@ -42,7 +42,7 @@ pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) 
     table
 }
 
-fn places(found: &Found) -> String {
+fn places(found: &FoundCertificate) -> String {
     let places = found.places.iter();
     let each = places.map(|(path, hosts)| format!("{}: {path}", hosts.join(", ")));
     each.collect::<Vec<_>>().join("; ")

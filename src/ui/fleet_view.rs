@@ -14,13 +14,13 @@ use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::look::verdict::{Health, Severity, Verdict};
 
 /// A cluster and its state.
-pub struct Row {
+pub struct ClusterRow {
     pub cluster: String,
     pub observed: Observed,
     pub health: Health,
 }
 
-impl Row {
+impl ClusterRow {
     /// The lower, the worse.
     fn rank(&self) -> u8 {
         let is_critical = |severity| severity == Severity::Critical;
@@ -37,12 +37,12 @@ impl Row {
 }
 
 /// The worst first; equal ones by name.
-pub fn sort(rows: &mut [Row]) {
+pub fn sort(rows: &mut [ClusterRow]) {
     rows.sort_by(|one, other| (one.rank(), &one.cluster).cmp(&(other.rank(), &other.cluster)));
 }
 
 /// For people: never more than one line for a cluster.
-pub fn text(ui: &Ui, rows: &[Row]) -> String {
+pub fn text(ui: &Ui, rows: &[ClusterRow]) -> String {
     let paint = ui.paint();
     let mut table = Table::new([
         Column::Name("CLUSTER"),
@@ -69,7 +69,7 @@ pub fn text(ui: &Ui, rows: &[Row]) -> String {
     lines.join("\n")
 }
 
-fn cells(row: &Row) -> Vec<Cell> {
+fn cells(row: &ClusterRow) -> Vec<Cell> {
     let health = &row.health;
     let tone = match row.rank() {
         0..=2 => Tone::Bad,
@@ -100,7 +100,7 @@ fn first_problem(health: &Health) -> String {
 }
 
 /// `100 clusters: 1 no-quorum, 2 degraded, 97 healthy`.
-fn headline(rows: &[Row]) -> String {
+fn headline(rows: &[ClusterRow]) -> String {
     let order = [Verdict::NoQuorum, Verdict::Unknown, Verdict::Degraded, Verdict::Healthy];
     let counts = order.iter().filter_map(|verdict| {
         let count = rows.iter().filter(|row| row.health.verdict == *verdict).count();
@@ -111,13 +111,13 @@ fn headline(rows: &[Row]) -> String {
 }
 
 /// One document that contains the document of `health` for each cluster.
-pub fn json(ui: &Ui, rows: &[Row]) {
+pub fn json(ui: &Ui, rows: &[ClusterRow]) {
     let documents = rows.iter().map(|row| health_document(&row.cluster, &row.observed, &row.health));
     ui.json(&json!({ "schema": "etcdops/fleet/v1", "clusters": documents.collect::<Vec<_>>() }));
 }
 
 /// A monitoring plugin's line about all clusters, and its exit code. `codes`: the exit codes of the single clusters.
-pub fn nagios_line(rows: &[Row], codes: &[u8]) -> (String, u8) {
+pub fn nagios_line(rows: &[ClusterRow], codes: &[u8]) -> (String, u8) {
     let count = |code: u8| rows.iter().zip(codes).filter(|(_, of_row)| **of_row == code).count();
     // A cluster that is known to be broken counts more than one that could not be asked.
     let code = [2, 3, 1].into_iter().find(|code| codes.contains(code)).unwrap_or(0);
@@ -150,7 +150,7 @@ struct Metric {
 }
 
 /// Metrics for a textfile collector.
-pub fn prometheus(rows: &[Row], now: Timestamp) -> String {
+pub fn prometheus(rows: &[ClusterRow], now: Timestamp) -> String {
     let mut out = String::new();
     for Metric { name, help, values } in metrics(rows, now) {
         if values.is_empty() {
@@ -164,7 +164,7 @@ pub fn prometheus(rows: &[Row], now: Timestamp) -> String {
     out
 }
 
-fn metrics(rows: &[Row], now: Timestamp) -> Vec<Metric> {
+fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
     let by_cluster = |name, help, value: fn(&Health) -> Option<usize>| Metric {
         name,
         help,
@@ -255,7 +255,7 @@ mod tests {
             problems: vec![problem],
             rehearsed: None,
         };
-        let rows = [Row { cluster: "a".to_owned(), observed: Observed::default(), health }];
+        let rows = [ClusterRow { cluster: "a".to_owned(), observed: Observed::default(), health }];
         let (line, code) = nagios_line(&rows, &[1]);
         assert!(line.starts_with("ETCD WARNING - 1 cluster: a: no backup for 3 days |") && code == 1, "{line}");
     }

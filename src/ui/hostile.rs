@@ -12,16 +12,16 @@ use super::live::Live;
 use super::paint::Paint;
 use super::plan_view::View;
 use super::prompt::{Shown, rows, shown};
-use super::runbook_view::Row;
+use super::runbook_view::RunbookRow;
 use super::screen::Screen;
 use super::{Captured, OutputOptions, Ui, backups_view, health_view, plan_view, recover_view, runs_view, sample};
 use crate::base::printable::is_hidden;
-use crate::base::yaml::{Source, render};
+use crate::base::yaml::{SourceFile, render};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Observed};
 use crate::event::Renderer;
 use crate::look::alarms::Writes;
-use crate::look::recovery::{Choice, Choices, Found, Way};
+use crate::look::recovery::{Choice, Choices, Findings, Way};
 use crate::look::rehearsal::{self, Rehearsal};
 use crate::look::verdict::{Health, Problem, Quorum, Severity, Verdict};
 use crate::op::copy::CopySeen;
@@ -141,7 +141,8 @@ fn backups_and_recovery() {
     let copy =
         CopySeen { there: true, damage: vec![NAME.to_owned()], alarms: vec![NAME.to_owned()], ..CopySeen::default() };
     let error = CallError::new(Fault::Refused, "read", NAME, NAME);
-    let found = Found { copies: vec![(NAME.to_owned(), Ok(copy)), (NAME.to_owned(), Err(error))], ..Found::default() };
+    let found =
+        Findings { copies: vec![(NAME.to_owned(), Ok(copy)), (NAME.to_owned(), Err(error))], ..Findings::default() };
     let choice = |refused: Option<&str>| Choice {
         loses: NAME.to_owned(),
         refused: refused.map(str::to_owned),
@@ -213,14 +214,16 @@ fn runbooks() {
     }
     let (name, parameter) = runbook.parameters.pop_first().unwrap();
     runbook.parameters.insert(format!("{name} {line}"), parameter);
-    let mistakes = parse(Source::new(NAME, format!("title: {line}\nsteps: [{{id: \"{line}\"}}]\n"))).unwrap_err();
+    let mistakes = parse(SourceFile::new(NAME, format!("title: {line}\nsteps: [{{id: \"{line}\"}}]\n"))).unwrap_err();
     entry.name = line.clone();
     entry.origin = Origin::User(line.clone().into());
     entry.source.text = format!("# {line}\n{}", entry.source.text);
     let mut broken = entry.clone();
     broken.document = Err(mistakes.clone());
     for columns in [50, 100, 300] {
-        for (view, rows) in [("runbooks", vec![Row::of(&entry)]), ("a broken runbook", vec![Row::of(&broken)])] {
+        for (view, rows) in
+            [("runbooks", vec![RunbookRow::of(&entry)]), ("a broken runbook", vec![RunbookRow::of(&broken)])]
+        {
             let (ui, captured) = ui(columns);
             ui.runbooks(&rows);
             is_harmless(view, &captured.data());

@@ -15,7 +15,7 @@ use self::terminal::Terminal;
 use super::{Ui, text};
 use crate::base::printable::printable;
 use crate::base::secret::Secret;
-use crate::run::consent::{Answer, Ask, Question, QuestionKind};
+use crate::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
 
 /// The time limit for the answer to a question.
 pub const PATIENCE: Duration = Duration::from_secs(600);
@@ -43,7 +43,7 @@ pub struct Prompt {
 }
 
 impl Ask for Prompt {
-    fn ask<'a>(&'a self, question: &'a Question) -> Pin<Box<dyn Future<Output = Answer> + Send + 'a>> {
+    fn ask<'a>(&'a self, question: &'a Question) -> Pin<Box<dyn Future<Output = OperatorAnswer> + Send + 'a>> {
         Box::pin(self.ask_for_consent(question))
     }
 }
@@ -78,9 +78,9 @@ impl Prompt {
         Self { plan: Some(plan), ..self }
     }
 
-    async fn ask_for_consent(&self, question: &Question) -> Answer {
+    async fn ask_for_consent(&self, question: &Question) -> OperatorAnswer {
         let Ok(terminal) = self.terminal() else {
-            return Answer::NoTerminal;
+            return OperatorAnswer::NoTerminal;
         };
         let offered = self.plan.as_ref().filter(|_| question.kind == QuestionKind::Plan);
         let Shown { above, tail } = shown(question, &self.ui, offered.is_some());
@@ -89,7 +89,7 @@ impl Prompt {
         while tries < TRIES {
             let line = match self.line(&terminal, &tail).await {
                 Typed::Answer(line) => line,
-                Typed::End => return Answer::No,
+                Typed::End => return OperatorAnswer::No,
                 Typed::Late => return self.unanswered(),
             };
             if let Some(plan) = offered.filter(|_| matches!(line.trim(), "p" | "P" | "plan")) {
@@ -98,12 +98,12 @@ impl Prompt {
             }
             tries += 1;
             match judge(&question.kind, &line) {
-                Judged::Agreed => return Answer::Yes,
-                Judged::Declined => return Answer::No,
+                Judged::Agreed => return OperatorAnswer::Yes,
+                Judged::Declined => return OperatorAnswer::No,
                 Judged::Again(why) => self.ui.talk(&why),
             }
         }
-        Answer::No
+        OperatorAnswer::No
     }
 
     /// Reads a whole line. dialoguer's own yes-or-no question would take every word with a `y` for a yes.
@@ -169,10 +169,10 @@ impl Prompt {
         typed
     }
 
-    fn unanswered(&self) -> Answer {
+    fn unanswered(&self) -> OperatorAnswer {
         let minutes = self.patience.as_secs().div_ceil(60);
         self.ui.talk(&format!("No answer within {}.", text::count(usize::try_from(minutes).unwrap_or(0), "minute")));
-        Answer::Unanswered
+        OperatorAnswer::Unanswered
     }
 }
 
@@ -320,7 +320,7 @@ mod tests {
         assert_eq!(within(Duration::from_millis(10), answered).await, Typed::Late);
         let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
         assert_eq!(PATIENCE, Duration::from_mins(10));
-        assert_eq!(Prompt::new(&ui).unanswered(), Answer::Unanswered);
+        assert_eq!(Prompt::new(&ui).unanswered(), OperatorAnswer::Unanswered);
         assert!(captured.talk().contains("No answer within 10 minutes."));
     }
 

@@ -7,10 +7,10 @@ use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::text;
 use crate::cluster::host::ClusterConfig;
-use crate::look::recovery::{Choice, Choices, Found};
+use crate::look::recovery::{Choice, Choices, Findings};
 use crate::look::verdict::{Quorum, Verdict};
 use crate::op::CallError;
-use crate::op::copy::{CopySeen, Part};
+use crate::op::copy::{CopySeen, MemberRole};
 
 fn state(copy: &CopySeen) -> &'static str {
     if !copy.there {
@@ -52,7 +52,13 @@ fn copy_document((host, copy): &(String, Result<CopySeen, CallError>)) -> Value 
 }
 
 /// The document of `recover -o json`. `better`: an action of the operator that is better than all choices.
-pub fn json(ui: &Ui, cluster: &ClusterConfig, (verdict, quorum): (Verdict, Quorum), found: &Found, choices: &Choices) {
+pub fn json(
+    ui: &Ui,
+    cluster: &ClusterConfig,
+    (verdict, quorum): (Verdict, Quorum),
+    found: &Findings,
+    choices: &Choices,
+) {
     ui.json(&json!({
         "schema": "etcdops/recover/v1",
         "cluster": cluster.name,
@@ -66,7 +72,7 @@ pub fn json(ui: &Ui, cluster: &ClusterConfig, (verdict, quorum): (Verdict, Quoru
 }
 
 /// Every copy, then what can be done.
-pub fn render(ui: &Ui, found: &Found, choices: &Choices) -> String {
+pub fn render(ui: &Ui, found: &Findings, choices: &Choices) -> String {
     let width = ui.screen.prose_width();
     let mut table = Table::new([
         Column::Name("HOST"),
@@ -143,10 +149,10 @@ fn row(host: &str, copy: &CopySeen) -> Vec<Cell> {
         return vec![Cell::new(host), Cell::toned(what, tone)];
     }
     let part = match copy.part {
-        Part::Voter => "",
-        Part::Learner => " (learner)",
-        Part::Removed => " (removed)",
-        Part::Unknown => " (unknown)",
+        MemberRole::Voter => "",
+        MemberRole::Learner => " (learner)",
+        MemberRole::Removed => " (removed)",
+        MemberRole::Unknown => " (unknown)",
     };
     let member = copy.member.map(|id| id.to_string()).unwrap_or_default();
     vec![
@@ -194,7 +200,7 @@ mod tests {
     fn the_command_for_another_file_has_the_flags_of_the_cluster() {
         let flags = ClusterFlags { all: "--cluster b".to_owned(), ..ClusterFlags::default() };
         let ui = Ui::about(OutputOptions::default(), flags);
-        let shown = render(&ui, &Found::default(), &Choices::default());
+        let shown = render(&ui, &Findings::default(), &Choices::default());
         let words: Vec<&str> = shown.split_whitespace().collect();
         assert!(words.join(" ").contains("etcdops --cluster b recover --from-backup FILE"), "{shown}");
     }

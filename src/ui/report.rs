@@ -41,7 +41,7 @@ impl Form {
 }
 
 /// The parts of a report, in order. All texts are as they were recorded: each form escapes them.
-enum Part {
+enum ReportPart {
     Heading(&'static str),
     Text(String),
     /// Name and value.
@@ -71,21 +71,21 @@ pub fn render(stored: &Stored, form: Form) -> String {
     }
 }
 
-fn parts(stored: &Stored) -> Vec<Part> {
+fn parts(stored: &Stored) -> Vec<ReportPart> {
     let plan = &stored.plan;
     let calls = calls(stored);
-    let mut parts = vec![Part::Facts(facts(stored))];
-    let mut section = |heading, part| parts.extend([Part::Heading(heading), part]);
+    let mut parts = vec![ReportPart::Facts(facts(stored))];
+    let mut section = |heading, part| parts.extend([ReportPart::Heading(heading), part]);
     let lost = lost(plan, &calls);
     section("Losses and warnings", or_text(lost, "None that the plan knows of."));
     let remains = remains(stored);
     section("What remains to be done", or_text(remains, "Nothing."));
     let (head, rows) = members(plan, &calls);
     if !rows.is_empty() {
-        section("Before and after", Part::Table(head, rows));
+        section("Before and after", ReportPart::Table(head, rows));
     }
     if !calls.is_empty() {
-        section("What was done", Part::Steps(calls));
+        section("What was done", ReportPart::Steps(calls));
     }
     if !plan.requires.is_empty() {
         let rows = plan.requires.iter().map(|check| {
@@ -93,15 +93,15 @@ fn parts(stored: &Stored) -> Vec<Part> {
             vec![check.text.clone(), check.saw.clone(), result.to_owned()]
         });
         let head = vec!["Check before the first change", "Found", "Result"];
-        section("What was checked", Part::Table(head, rows.collect()));
+        section("What was checked", ReportPart::Table(head, rows.collect()));
     }
     let whole = plan_view::render(plan, &View::new(100, Paint::PLAIN));
-    section("The plan", Part::Verbatim(whole));
+    section("The plan", ReportPart::Verbatim(whole));
     parts
 }
 
-fn or_text(items: Vec<String>, otherwise: &str) -> Part {
-    if items.is_empty() { Part::Text(otherwise.to_owned()) } else { Part::List(items) }
+fn or_text(items: Vec<String>, otherwise: &str) -> ReportPart {
+    if items.is_empty() { ReportPart::Text(otherwise.to_owned()) } else { ReportPart::List(items) }
 }
 
 fn facts(stored: &Stored) -> Vec<(&'static str, String)> {

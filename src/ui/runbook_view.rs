@@ -4,13 +4,13 @@ use serde::Serialize;
 
 use super::table::{Cell, Column, Table};
 use super::{Ui, text};
-use crate::runbook::catalogue::{Entry, Origin};
+use crate::runbook::catalogue::{CatalogueEntry, Origin};
 use crate::runbook::reference::Page;
 use crate::runbook::types::{Parameter, Runbook};
 
 /// One row of `runbooks list`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Row {
+pub struct RunbookRow {
     pub name: String,
     /// `built in`, or the file.
     pub from: String,
@@ -22,8 +22,8 @@ pub struct Row {
     pub parameters: Vec<String>,
 }
 
-impl Row {
-    pub fn of(entry: &Entry) -> Self {
+impl RunbookRow {
+    pub fn of(entry: &CatalogueEntry) -> Self {
         let runbook = entry.document.as_ref().ok().map(|document| &document.runbook);
         Self {
             name: entry.name.clone(),
@@ -74,7 +74,7 @@ fn flowing(text: &str) -> String {
 
 impl Ui {
     /// All runbooks, one per line.
-    pub fn runbooks(&self, rows: &[Row]) {
+    pub fn runbooks(&self, rows: &[RunbookRow]) {
         if self.is_json() {
             self.json(&serde_json::json!({"schema": "etcdops/runbooks/v1", "runbooks": rows}));
             return;
@@ -94,7 +94,7 @@ impl Ui {
     }
 
     /// One runbook: what it is for, what it takes, then its text.
-    pub fn runbook(&self, entry: &Entry, runbook: &Runbook) {
+    pub fn runbook(&self, entry: &CatalogueEntry, runbook: &Runbook) {
         if self.is_json() {
             self.json(&serde_json::json!({
                 "schema": "etcdops/runbook/v1",

@@ -67,7 +67,7 @@ impl Standing {
 
 /// One run in the list. `None` if the record cannot be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Row {
+pub struct RunRow {
     pub id: String,
     pub state: Standing,
     pub resumable: bool,
@@ -91,11 +91,11 @@ pub struct Row {
 }
 
 /// The row of a run that could be read.
-pub fn row(stored: &Stored) -> Row {
+pub fn row(stored: &Stored) -> RunRow {
     let state = standing(&stored.state);
     let at = |event: Option<&Event>| event.map(|event| rfc3339(event.at));
     let done = stored.plan.steps.iter().filter(|step| stored.state.is_done(&step.path)).count();
-    Row {
+    RunRow {
         id: stored.id.to_string(),
         state,
         resumable: state.resumable(),
@@ -117,7 +117,7 @@ pub fn row(stored: &Stored) -> Row {
 ///
 /// # Errors
 /// The folder of runs cannot be read.
-pub fn rows(store: &Store) -> Result<Vec<Row>, StoreError> {
+pub fn rows(store: &Store) -> Result<Vec<RunRow>, StoreError> {
     let found = store.rows(
         |run, stored| match stored {
             Ok(stored) => row(&stored),
@@ -129,8 +129,8 @@ pub fn rows(store: &Store) -> Result<Vec<Row>, StoreError> {
 }
 
 /// The row of a run whose record cannot be read: it must not be missing from the list.
-pub fn unreadable(id: &str, problem: &str) -> Row {
-    Row { id: id.to_owned(), problem: Some(problem.to_owned()), ..Row::default() }
+pub fn unreadable(id: &str, problem: &str) -> RunRow {
+    RunRow { id: id.to_owned(), problem: Some(problem.to_owned()), ..RunRow::default() }
 }
 
 /// The state of a run, from its record and from its process.
@@ -154,7 +154,7 @@ pub fn standing(state: &State) -> Standing {
 }
 
 /// The list for people, newest first.
-pub fn table(rows: &[Row]) -> Table {
+pub fn table(rows: &[RunRow]) -> Table {
     let mut table = Table::new([
         Column::Name("RUN"),
         Column::Name("STATE"),

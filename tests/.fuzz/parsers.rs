@@ -7,10 +7,10 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use etcdops::base::systemd::{env_file, unit_file, words};
-use etcdops::base::yaml::Source;
+use etcdops::base::yaml::SourceFile;
 use etcdops::cluster::inventory::Inventory;
 use etcdops::snapshot::summary::Depth;
-use etcdops::snapshot::wal::{Flow, Reader, SegmentName, read_snap};
+use etcdops::snapshot::wal::{Flow, SegmentName, SegmentReader, read_snap};
 use etcdops::snapshot::{archive, data_dir, file, summary};
 use etcdops::{run, runbook, transport};
 
@@ -41,7 +41,7 @@ pub fn snapshot(bytes: &[u8]) {
 
 pub fn wal(bytes: &[u8]) {
     let _ = read_snap(bytes);
-    let mut reader = Reader::new(0, 3);
+    let mut reader = SegmentReader::new(0, 3);
     reader.open(SegmentName { seq: 0, index: 0 }, bytes.len() as u64, true);
     for part in bytes.chunks(700) {
         if !matches!(reader.feed(part), Ok(Flow::More)) {
@@ -70,11 +70,11 @@ pub fn environment(bytes: &[u8]) {
 }
 
 pub fn inventory(bytes: &[u8]) {
-    let _ = Inventory::load(&Source::new("etcdops.yaml", String::from_utf8_lossy(bytes)));
+    let _ = Inventory::load(&SourceFile::new("etcdops.yaml", String::from_utf8_lossy(bytes)));
 }
 
 pub fn runbook(bytes: &[u8]) {
-    if let Ok(document) = runbook::parse::parse(Source::new("x.yaml", String::from_utf8_lossy(bytes))) {
+    if let Ok(document) = runbook::parse::parse(SourceFile::new("x.yaml", String::from_utf8_lossy(bytes))) {
         let _ = runbook::check::check(&document, &EMBEDDED);
     }
 }

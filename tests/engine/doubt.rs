@@ -9,7 +9,7 @@ use etcdops::op::HostOp;
 fn trial(world: &World, steps: &str) -> Plan {
     let text = format!("title: Trial\nsteps:\n{steps}\n");
     let (_, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
-    let document = etcdops::runbook::parse::parse(etcdops::base::yaml::Source::new("trial", &text)).unwrap();
+    let document = etcdops::runbook::parse::parse(etcdops::base::yaml::SourceFile::new("trial", &text)).unwrap();
     let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7);
     let request = Request {
         name: "trial",
@@ -74,7 +74,7 @@ fn a_change_that_outlasts_its_call_is_waited_for_and_not_begun_beside_itself() {
 struct Mute(World);
 
 impl Transport for Mute {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
         match &call.to {
             To::Host { op: HostOp::Stat(_), .. } => Box::pin(std::future::pending()),
             _ => self.0.perform(call, watch),

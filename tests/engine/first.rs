@@ -164,7 +164,7 @@ struct Counted {
 }
 
 impl Transport for Counted {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
         let change = match &call.to {
             To::Host { tag, .. } => tag.is_some(),
             other => other.is_change(),

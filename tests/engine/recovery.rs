@@ -115,7 +115,7 @@ fn with_v2_data_a_host_without_etcd_does_not_join() {
 struct Filled<'a>(&'a World, u64);
 
 impl Transport for Filled<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
         Box::pin(async move {
             let mut reply = self.0.perform(call, watch).await?;
             if let Reply::Host(HostAnswer::Copy(copy)) = &mut reply {

@@ -188,7 +188,7 @@ struct Swapped<'a> {
 }
 
 impl Transport for Swapped<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
         Box::pin(async move {
             let mut call = call.clone();
             if let To::Host { host, .. } = &mut call.to

@@ -214,7 +214,7 @@ struct Deferred<'a> {
 }
 
 impl Transport for Deferred<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
         Box::pin(async move {
             match &call.to {
                 To::Host { host, .. } if host == self.host => {

@@ -19,7 +19,7 @@ use etcdops::event::{CallEnd, Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::plan::build::{Refusal, Request};
 use etcdops::plan::types::Plan;
 use etcdops::run::begin::{RunContext, begin, go_on, resume};
-use etcdops::run::consent::{Answer, Ask, Consent, Question, obtain};
+use etcdops::run::consent::{Ask, Consent, OperatorAnswer, Question, obtain};
 use etcdops::run::driver::Ending;
 use etcdops::run::interrupt::Interrupt;
 use etcdops::run::journal::{self, Journal, JournalError};
@@ -38,9 +38,9 @@ pub type Includes<'a> = &'a dyn Fn(&str) -> Result<Runbook, String>;
 struct Unwilling(AtomicUsize);
 
 impl Ask for Unwilling {
-    fn ask<'a>(&'a self, _: &'a Question) -> Pin<Box<dyn Future<Output = Answer> + Send + 'a>> {
+    fn ask<'a>(&'a self, _: &'a Question) -> Pin<Box<dyn Future<Output = OperatorAnswer> + Send + 'a>> {
         let patient = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
-        Box::pin(async move { if patient { Answer::Yes } else { Answer::No } })
+        Box::pin(async move { if patient { OperatorAnswer::Yes } else { OperatorAnswer::No } })
     }
 }
 

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use etcdops::cluster::observed::Standing;
 use etcdops::look::{self, Depth};
 use etcdops::op::{Look, Observation, Watch};
-use etcdops::transport::Answer;
+use etcdops::transport::FutureReply;
 
 use super::*;
 
@@ -18,7 +18,7 @@ struct Odd<'a> {
 }
 
 impl Transport for Odd<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         Box::pin(async move {
             let odd = matches!(&call.to, To::Etcd { endpoint, .. } if endpoint.contains(self.endpoint));
             match self.silent {
@@ -106,7 +106,7 @@ struct Slow<'a> {
 }
 
 impl Transport for Slow<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         Box::pin(async move {
             let first = match &call.to {
                 To::Etcd { endpoint, op } => self.asked.lock().unwrap().insert(format!("{endpoint} {op:?}")),
@@ -149,7 +149,7 @@ fn without_any_answer_in_time_all_are_asked_once_more() {
 struct Large<'a>(&'a World);
 
 impl Transport for Large<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         Box::pin(async move {
             let hashes = matches!(&call.to, To::Etcd { op: EtcdOp::HashKv { .. }, .. });
             if hashes && call.timeout < Span::seconds(60) {

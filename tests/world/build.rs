@@ -13,7 +13,7 @@ use super::state::{FileEntry, Later, Pace, SimHost, State, Unit};
 use super::{World, container, pod};
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Clients, ClusterConfig, Freeze, Host, Service, ServiceKind};
-use etcdops::cluster::inventory::Entry;
+use etcdops::cluster::inventory::ClusterEntry;
 use etcdops::cluster::version::Version;
 use etcdops::snapshot::off_site::Sent;
 
@@ -291,7 +291,7 @@ impl Builder {
             }),
             hosts,
             call_timeout: Span::seconds(10),
-            ..Entry::empty("sim").config
+            ..ClusterEntry::empty("sim").config
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::data::{Change, Entry};
 use super::state::State;
 use etcdops::cluster::member::Id;
-use etcdops::op::copy::{CopySeen, Part, SetAsideData};
+use etcdops::op::copy::{CopySeen, MemberRole, SetAsideData};
 
 impl State {
     /// Each kind once, as in the database.
@@ -75,10 +75,10 @@ impl State {
         seen.alarms = self.alarm_names();
         seen.wrongly_removed = copy.forgot.then_some(Id(copy.member)).into_iter().collect();
         seen.part = match own {
-            Some(member) if member.learner => Part::Learner,
-            Some(_) => Part::Voter,
-            None if applied.removed.contains(&copy.member) => Part::Removed,
-            None => Part::Unknown,
+            Some(member) if member.learner => MemberRole::Learner,
+            Some(_) => MemberRole::Voter,
+            None if applied.removed.contains(&copy.member) => MemberRole::Removed,
+            None => MemberRole::Unknown,
         };
         seen
     }

@@ -5,11 +5,13 @@ use super::machine::refused;
 use super::state::{FileEntry, State};
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
-use etcdops::op::library::{Fetch, Salvage, Take};
+use etcdops::op::library::{Fetch, Salvage, TakeSnapshot};
 use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer, LibraryOp};
 use etcdops::snapshot::off_site::SentTo;
 use etcdops::snapshot::wal::Position;
-use etcdops::snapshot::{Content, Forced, Form, How, Manifest, Proof, Shelf, Source, StoredBackup, Verified, manifest};
+use etcdops::snapshot::{
+    BackupContent, BackupSource, Forced, Form, How, Manifest, Proof, Shelf, StoredBackup, Verified, manifest,
+};
 
 /// The path of this library.
 const FOLDER: &str = "/library";
@@ -109,8 +111,8 @@ impl State {
             sha256: String::new(),
             blake3: None,
             reader: None,
-            source: Source::default(),
-            content: Content::default(),
+            source: BackupSource::default(),
+            content: BackupContent::default(),
             v2_data: false,
             forced: None,
             extracted: None,
@@ -122,8 +124,8 @@ impl State {
     }
 
     /// Alarms are in the database of every member.
-    fn with_alarms(&self, content: Content) -> Content {
-        Content { alarms: self.alarm_names(), ..content }
+    fn with_alarms(&self, content: BackupContent) -> BackupContent {
+        BackupContent { alarms: self.alarm_names(), ..content }
     }
 
     /// One name, one backup: the same one again replaces it.
@@ -133,7 +135,7 @@ impl State {
         self.backups.push(StoredBackup::new(manifest, path));
     }
 
-    fn take_backup(&mut self, take: &Take) -> Result<(), CallError> {
+    fn take_backup(&mut self, take: &TakeSnapshot) -> Result<(), CallError> {
         self.rpc(&take.endpoint, &EtcdOp::LinearizableRead)?;
         let what = "take a snapshot";
         let host = self.serving_host(&take.endpoint, what)?;
@@ -142,7 +144,7 @@ impl State {
             return Err(refused(Fault::Refused, what, &take.endpoint, "no process"));
         };
         let copy = &self.copies[process.copy];
-        let source = Source {
+        let source = BackupSource {
             cluster_id: Some(Id(process.cluster)),
             member_id: Some(Id(process.member)),
             host: take.host.clone(),
@@ -217,7 +219,7 @@ impl State {
             form: if forced.is_some() { Form::V2Backup } else { fetch.form },
             file: "data.tar".to_owned(),
             sha256: fetch.sha256.clone(),
-            source: Source {
+            source: BackupSource {
                 cluster_id: fetch.source.cluster_id.or(identity.map(|(_, cluster)| cluster)),
                 member_id: fetch.source.member_id.or(identity.map(|(member, _)| member)),
                 ..fetch.source.clone()
@@ -261,13 +263,13 @@ pub(super) fn forced_ids(copy: &super::data::DataCopy) -> Forced {
 }
 
 /// The content of a whole data directory.
-fn with_log(copy: &super::data::DataCopy) -> Content {
+fn with_log(copy: &super::data::DataCopy) -> BackupContent {
     let log_end = Position { term: copy.last_term(), index: copy.entries.len() as u64 };
-    Content { log_end: Some(log_end), ..content(copy) }
+    BackupContent { log_end: Some(log_end), ..content(copy) }
 }
 
-fn content(copy: &super::data::DataCopy) -> Content {
-    Content {
+fn content(copy: &super::data::DataCopy) -> BackupContent {
+    BackupContent {
         revision: copy.applied.revision(),
         term: Some(copy.last_term()),
         applied_index: copy.applied.index as u64,
@@ -275,6 +277,6 @@ fn content(copy: &super::data::DataCopy) -> Content {
         entries: copy.applied.writes.len() as u64,
         database_size: SIZE - 32,
         members: copy.applied.members.values().cloned().collect(),
-        ..Content::default()
+        ..BackupContent::default()
     }
 }

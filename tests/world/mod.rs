@@ -45,7 +45,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use etcdops::op::{Call, To, Watch};
-use etcdops::transport::{Answer, Transport};
+use etcdops::transport::{FutureReply, Transport};
 
 pub use build::Builder;
 pub use fault::{Mishap, When};
@@ -114,7 +114,7 @@ impl World {
 }
 
 impl Transport for World {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         Box::pin(async move {
             let (killed, slow) = {
                 let state = self.state();

@@ -289,7 +289,7 @@ impl World {
         let mut state = self.state();
         let endpoints: Vec<String> = state.hosts.iter().map(|host| format!("http://{}:2379", host.name)).collect();
         let taken = endpoints.iter().any(|endpoint| {
-            let take = etcdops::op::library::Take {
+            let take = etcdops::op::library::TakeSnapshot {
                 name: name.to_owned(),
                 endpoint: endpoint.clone(),
                 host: None,
@@ -344,9 +344,9 @@ impl World {
                 sha256,
                 form: etcdops::snapshot::Form::DataDir,
                 taken: None,
-                source: etcdops::snapshot::Source {
+                source: etcdops::snapshot::BackupSource {
                     version: Some(state.hosts[place].version),
-                    ..etcdops::snapshot::Source::default()
+                    ..etcdops::snapshot::BackupSource::default()
                 },
                 run: None,
                 step: None,

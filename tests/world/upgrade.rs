@@ -7,7 +7,7 @@ use super::data::Change;
 use super::state::State;
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::Install;
-use etcdops::cluster::upgrade::Wanted;
+use etcdops::cluster::upgrade::WantedVersion;
 use etcdops::cluster::version::Version;
 use etcdops::op::Fault;
 use etcdops::op::host::RunOutput;
@@ -64,7 +64,7 @@ impl State {
 
     /// Replaces the programs and restarts etcd; what does not start is replaced by the version from before.
     pub(super) fn upgrade(&mut self, host: usize, version: &str, from: &Install) -> Result<(), (Fault, String)> {
-        let wanted: Wanted = version.parse().map_err(|_| (Fault::Refused, "no version".to_owned()))?;
+        let wanted: WantedVersion = version.parse().map_err(|_| (Fault::Refused, "no version".to_owned()))?;
         let there = |folder: &String| self.hosts[host].files.contains_key(&format!("{folder}/etcd-{version}"));
         if matches!(from, Install::Binaries(folder) if !there(folder)) {
             return Err((Fault::Missing, format!("etcd {version} was not sent")));

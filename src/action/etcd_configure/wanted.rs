@@ -9,16 +9,17 @@ use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::upgrade;
 use crate::cluster::version::NoVersion;
 use crate::config::called::AdvertisedUrl;
-use crate::config::writer::Wanted;
+use crate::config::writer::WantedSettings;
 use crate::config::{ConfigSeen, renamed, variable_of};
 
 /// The setting with which etcd finds the members of a new cluster through DNS.
 pub(super) const BY_DNS: &str = "discovery-srv";
 
-pub(super) fn of(action: &EtcdConfigure, site: &Site<'_>, seen: &ConfigSeen) -> Result<Wanted, String> {
-    let mut wanted = Wanted { set: action.own_settings(site), without: Vec::new(), ready_within: action.ready_within };
+pub(super) fn of(action: &EtcdConfigure, site: &Site<'_>, seen: &ConfigSeen) -> Result<WantedSettings, String> {
+    let mut wanted =
+        WantedSettings { set: action.own_settings(site), without: Vec::new(), ready_within: action.ready_within };
     if let Some(version) = &action.for_version {
-        let version: upgrade::Wanted = version.parse().map_err(|error: NoVersion| error.to_string())?;
+        let version: upgrade::WantedVersion = version.parse().map_err(|error: NoVersion| error.to_string())?;
         let own = renamed::for_version(seen, version.version());
         wanted.set.extend(own.set);
         wanted.without.extend(own.without);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::cluster::member::Id;
-use crate::cluster::upgrade::Wanted;
+use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::config::next_start::{self, Around, Ground, Outcome, Trouble};
 use crate::config::writer::{self, Edit};
@@ -24,7 +24,7 @@ const ENABLE_V2: &str = "enable-v2";
 /// A path of versions from the present one to the wanted one.
 pub(super) struct Path<'a> {
     pub(super) from: Version,
-    pub(super) steps: &'a [Wanted],
+    pub(super) steps: &'a [WantedVersion],
     pub(super) down: bool,
     /// There are keys of the v2 API.
     pub(super) has_v2_keys: bool,
@@ -103,7 +103,7 @@ impl Path<'_> {
 
     /// Checks the data for keys of the v2 API, wrongly removed members and authentication.
     fn check_data(&self, copies: &[&CopySeen]) -> Result<(), String> {
-        let goal = self.steps.last().map_or(self.from, Wanted::version);
+        let goal = self.steps.last().map_or(self.from, WantedVersion::version);
         let reaches = |version: Version| self.from < version && goal >= version;
         if reaches(V3_6) && self.has_v2_keys {
             return Err(

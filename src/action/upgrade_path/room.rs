@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::base::quote::quote;
-use crate::cluster::upgrade::Wanted;
+use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::service::ServiceSeen;
 
@@ -62,7 +62,7 @@ pub(super) fn is_bare(programs: &[Program], folder: &str) -> bool {
 }
 
 /// The bytes of a version's programs. A version may be there for several processors: the largest counts.
-fn size_of(programs: &[Program], wanted: Wanted) -> u64 {
+fn size_of(programs: &[Program], wanted: WantedVersion) -> u64 {
     let mut sizes: BTreeMap<&str, u64> = BTreeMap::new();
     let named = programs.iter().any(|program| program.version().is_some_and(|version| wanted.is(version)));
     for program in programs {
@@ -75,7 +75,7 @@ fn size_of(programs: &[Program], wanted: Wanted) -> u64 {
 
 /// The bytes that each host needs for these steps. `sent`: the programs on this machine, if they come from here. All versions are sent before
 /// the first is installed. While one is installed, the programs that it replaces are still there twice: kept for the way back, and in use.
-pub(super) fn needed(units: &BTreeMap<&str, &ServiceSeen>, steps: &[Wanted], sent: Option<&[Program]>) -> Value {
+pub(super) fn needed(units: &BTreeMap<&str, &ServiceSeen>, steps: &[WantedVersion], sent: Option<&[Program]>) -> Value {
     let installed = units.values().map(|unit| unit.installed.values().sum::<u64>()).max().unwrap_or_default();
     let (uploads, largest) = match sent {
         Some(programs) => {
@@ -121,8 +121,8 @@ mod tests {
         let installed = BTreeMap::from([("/opt/bin/etcd".to_owned(), 28), ("/usr/bin/etcdctl".to_owned(), 12)]);
         let unit = ServiceSeen { installed, data_dir: Some("/srv/data".to_owned()), ..ServiceSeen::default() };
         let units = BTreeMap::from([("etcd-1", &unit)]);
-        let steps: Vec<Wanted> = ["3.5.35", "3.6.16"].iter().map(|step| step.parse().unwrap()).collect();
-        let needs = |steps: &[Wanted], sent: Option<&[Program]>| {
+        let steps: Vec<WantedVersion> = ["3.5.35", "3.6.16"].iter().map(|step| step.parse().unwrap()).collect();
+        let needs = |steps: &[WantedVersion], sent: Option<&[Program]>| {
             let needed = needed(&units, steps, sent);
             ["own", "programs", "etcd"].map(|key| needed[key].as_u64().unwrap())
         };

@@ -3,7 +3,7 @@ use super::*;
 use proptest::prelude::*;
 use serde_json::json;
 
-fn context() -> [(&'static str, Seen); 4] {
+fn context() -> [(&'static str, EngineValue); 4] {
     [
         ("host", json!({"name": "etcd-1", "peer_url": "https://[::1]:2380", "port": 2379, "user": null})),
         ("cluster", json!({"members": ["a", "b"], "has_learners": false})),

@@ -7,7 +7,7 @@ use super::{Word, words};
 
 /// One `Key=value` of a unit file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct Directive {
     pub section: String,
     pub key: String,
     /// Continuation lines joined by a blank, as systemd does.
@@ -34,7 +34,7 @@ impl Open {
 }
 
 /// The entries in their order.
-pub fn read(text: &str) -> Vec<Entry> {
+pub fn read(text: &str) -> Vec<Directive> {
     let mut found = Vec::new();
     let mut section = String::new();
     let mut open: Option<Open> = None;
@@ -66,7 +66,7 @@ pub fn read(text: &str) -> Vec<Entry> {
     found
 }
 
-fn close(open: &Open, end: usize, section: &mut String, found: &mut Vec<Entry>) {
+fn close(open: &Open, end: usize, section: &mut String, found: &mut Vec<Directive>) {
     let whole = open.text.trim();
     if whole.starts_with('[') {
         whole.trim_matches(['[', ']']).clone_into(section);
@@ -78,7 +78,7 @@ fn close(open: &Open, end: usize, section: &mut String, found: &mut Vec<Entry>) 
     let behind = &open.text[equals + 1..];
     let start = equals + 1 + (behind.len() - behind.trim_start().len());
     let value = open.text[start.min(open.text.len())..].trim_end().to_owned();
-    found.push(Entry {
+    found.push(Directive {
         section: section.clone(),
         key: open.text[..equals].trim().to_owned(),
         places: open.places[start..start + value.len()].to_vec(),
@@ -87,7 +87,7 @@ fn close(open: &Open, end: usize, section: &mut String, found: &mut Vec<Entry>) 
     });
 }
 
-impl Entry {
+impl Directive {
     /// The number of the line, from 1 on, that holds this word of the entry; the entry's first one if none does.
     pub fn line_with(&self, text: &str, word: &str) -> usize {
         let first = line_number(text, self.lines.start);
@@ -102,13 +102,13 @@ impl Entry {
 }
 
 /// The last entry of a key of `[Service]` that is not empty, in this file.
-pub fn last(text: &str, key: &str) -> Option<Entry> {
+pub fn last(text: &str, key: &str) -> Option<Directive> {
     read(text).into_iter().rfind(|entry| entry.is(key) && !entry.value.is_empty())
 }
 
 /// The file with a part of an entry's value replaced, as it is written: `part` counts bytes of the value, `with` is the
 /// unit's own way of writing. `None`: it cannot be done for sure.
-pub fn replace(text: &str, entry: &Entry, part: Range<usize>, with: &str) -> Option<String> {
+pub fn replace(text: &str, entry: &Directive, part: Range<usize>, with: &str) -> Option<String> {
     let before = read(text);
     let nth = before.iter().position(|one| one.lines == entry.lines)?;
     let mut wanted = entry.value.clone();
@@ -126,13 +126,13 @@ pub fn replace(text: &str, entry: &Entry, part: Range<usize>, with: &str) -> Opt
     (meaning(&read(&changed)) == expected).then_some(changed)
 }
 
-fn meaning(entries: &[Entry]) -> Vec<(String, String, String)> {
+fn meaning(entries: &[Directive]) -> Vec<(String, String, String)> {
     let triples = entries.iter();
     triples.map(|entry| (entry.section.clone(), entry.key.clone(), entry.value.clone())).collect()
 }
 
 /// The file with lines added to `[Service]`: behind `entry`, else at the end of the file in a section of that name.
-pub fn add(text: &str, entry: Option<&Entry>, lines: &str) -> String {
+pub fn add(text: &str, entry: Option<&Directive>, lines: &str) -> String {
     let mut changed = text.to_owned();
     if let Some(entry) = entry {
         let gap = if text[..entry.lines.end].ends_with('\n') { "" } else { "\n" };
@@ -151,7 +151,7 @@ pub fn add(text: &str, entry: Option<&Entry>, lines: &str) -> String {
 }
 
 /// The last assignment of a variable in `Environment=` of this file: its entry and its word.
-pub fn variable(text: &str, name: &str) -> Option<(Entry, Word)> {
+pub fn variable(text: &str, name: &str) -> Option<(Directive, Word)> {
     let entries = read(text);
     let begin = entries
         .iter()

@@ -14,14 +14,14 @@ const LONGEST: usize = 4 * 1024 * 1024;
 
 /// A file's text and the name to show for it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Source {
+pub struct SourceFile {
     /// The path, or what else the user knows the text by.
     pub name: String,
     /// The whole text.
     pub text: String,
 }
 
-impl Source {
+impl SourceFile {
     /// A source of known text.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Self {
         Self { name: name.into(), text: text.into() }
@@ -101,7 +101,7 @@ pub struct Diagnostic {
 
 impl Diagnostic {
     /// A mistake in the bytes of `span`, which is cut to the source.
-    pub fn at(source: &Source, span: Range<usize>, message: impl Into<String>) -> Self {
+    pub fn at(source: &SourceFile, span: Range<usize>, message: impl Into<String>) -> Self {
         let start = source.text.floor_char_boundary(span.start);
         let end = source.text.floor_char_boundary(span.end.max(start));
         let (line, column) = source.line_and_column(start);
@@ -142,10 +142,10 @@ impl fmt::Display for Diagnostic {
 }
 
 /// All mistakes as text for a person: place, the line, a caret, a hint. Of lines longer than `columns` the part around the mistake.
-pub fn render(found: &[Diagnostic], source: &Source, colour: bool, columns: Option<usize>) -> String {
+pub fn render(found: &[Diagnostic], source: &SourceFile, colour: bool, columns: Option<usize>) -> String {
     let renderer = if colour { Renderer::styled() } else { Renderer::plain() };
     let renderer = renderer.term_width(columns.unwrap_or(DEFAULT_TERM_WIDTH));
-    let shown = Source::new(&source.name, without_secrets(&source.text));
+    let shown = SourceFile::new(&source.name, without_secrets(&source.text));
     let texts: Vec<String> = found.iter().map(|one| render_one(one, &shown, &renderer)).collect();
     // The renderer has replaced all control characters of the file.
     own_colours(&texts.join("\n\n"))
@@ -201,7 +201,7 @@ fn values(line: &str) -> Vec<(&'static str, usize)> {
     found
 }
 
-fn render_one(one: &Diagnostic, source: &Source, renderer: &Renderer) -> String {
+fn render_one(one: &Diagnostic, source: &SourceFile, renderer: &Renderer) -> String {
     let start = source.text.floor_char_boundary(one.span.start);
     let end = source.text.floor_char_boundary(one.span.end).max(start);
     let mark = AnnotationKind::Primary.span(start..end).label(one.label.as_deref());

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use serde_json::Value;
 
-use super::diagnostic::Source;
+use super::diagnostic::SourceFile;
 use super::positions::{Positions, escape};
 
 /// The JSON pointer of these steps.
@@ -104,7 +104,7 @@ fn read(text: &str) -> Option<Value> {
 }
 
 fn positions(text: &str) -> Option<Positions> {
-    Positions::of(&Source::new("", text)).ok()
+    Positions::of(&SourceFile::new("", text)).ok()
 }
 
 /// The content of the document without an entry or item; `Some(None)`: it has none there.

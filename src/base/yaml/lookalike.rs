@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use super::diagnostic::{Diagnostic, Source};
+use super::diagnostic::{Diagnostic, SourceFile};
 
 /// The name of an invisible character.
 fn unseen(letter: char) -> Option<&'static str> {
@@ -19,7 +19,7 @@ fn unseen(letter: char) -> Option<&'static str> {
 }
 
 /// The first such character of the scalar that reads `text` at `place`. One that is written as an escape is intended.
-pub(super) fn in_scalar(source: &Source, text: &str, place: Range<usize>, is_plain: bool) -> Option<Diagnostic> {
+pub(super) fn in_scalar(source: &SourceFile, text: &str, place: Range<usize>, is_plain: bool) -> Option<Diagnostic> {
     let first = text.chars().next().filter(|first| is_plain && "“”„‘’‚«»".contains(*first));
     if let Some(quote) = first {
         let end = place.start + quote.len_utf8();
@@ -34,7 +34,7 @@ pub(super) fn in_scalar(source: &Source, text: &str, place: Range<usize>, is_pla
 }
 
 /// The first one in these lines, outside of comments: why they are no YAML.
-pub(super) fn in_lines(source: &Source, lines: Range<usize>) -> Option<Diagnostic> {
+pub(super) fn in_lines(source: &SourceFile, lines: Range<usize>) -> Option<Diagnostic> {
     let mut start = lines.start;
     for line in source.part(lines).split_inclusive('\n') {
         let code = line.split(" #").next().unwrap_or_default();
@@ -46,7 +46,7 @@ pub(super) fn in_lines(source: &Source, lines: Range<usize>) -> Option<Diagnosti
     None
 }
 
-fn at(source: &Source, byte: usize) -> Option<Diagnostic> {
+fn at(source: &SourceFile, byte: usize) -> Option<Diagnostic> {
     let letter = source.part(byte..source.text.len()).chars().next()?;
     let message = format!("there is an invisible {} here", unseen(letter)?);
     let hint = format!(

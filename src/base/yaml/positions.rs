@@ -5,14 +5,14 @@ use std::ops::Range;
 
 use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 
-use super::diagnostic::{Diagnostic, Source};
+use super::diagnostic::{Diagnostic, SourceFile};
 use super::lookalike;
 
 /// The maximum nesting of values.
 const DEEPEST: usize = 64;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Place {
+struct ValuePlace {
     key: Option<Range<usize>>,
     value: Range<usize>,
 }
@@ -20,14 +20,14 @@ struct Place {
 /// The places of all keys and values, by JSON pointer (`/hosts/etcd-1/ssh`; the root is empty).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Positions {
-    places: BTreeMap<String, Place>,
+    places: BTreeMap<String, ValuePlace>,
     unseen: Vec<Diagnostic>,
 }
 
 impl Positions {
     /// Walks over the source. The error is the first thing that is no YAML, or that no file of
     /// ours may be: empty, several documents, too deep.
-    pub fn of(source: &Source) -> Result<Self, Box<Diagnostic>> {
+    pub fn of(source: &SourceFile) -> Result<Self, Box<Diagnostic>> {
         Walk::new(source).run()
     }
 
@@ -97,7 +97,7 @@ impl Open {
 }
 
 struct Walk<'a> {
-    source: &'a Source,
+    source: &'a SourceFile,
     /// The byte at which each character begins.
     bytes: Vec<usize>,
     open: Vec<Open>,
@@ -107,7 +107,7 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    fn new(source: &'a Source) -> Self {
+    fn new(source: &'a SourceFile) -> Self {
         let mut bytes: Vec<usize> = source.text.char_indices().map(|(byte, _)| byte).collect();
         bytes.push(source.text.len());
         Self { source, bytes, open: Vec::new(), found: Positions::default(), last_end: 0 }
@@ -237,7 +237,7 @@ impl<'a> Walk<'a> {
 
     fn record(&mut self, pointer: String, key: Option<Range<usize>>, value: Range<usize>) {
         // Of a key that appears twice the first place is kept.
-        self.found.places.entry(pointer).or_insert(Place { key, value });
+        self.found.places.entry(pointer).or_insert(ValuePlace { key, value });
     }
 
     fn at(&self, range: Range<usize>, message: impl Into<String>) -> Diagnostic {
@@ -274,7 +274,7 @@ fn quoted_length(text: &str) -> Option<usize> {
 }
 
 /// Something that is no YAML. Tabs, the usual cause, are named.
-pub(super) fn syntax_error(source: &Source, at: usize, info: &str) -> Diagnostic {
+pub(super) fn syntax_error(source: &SourceFile, at: usize, info: &str) -> Diagnostic {
     if let Some(tab) = tab_in_indentation(source, at) {
         return Diagnostic::at(source, tab..tab + 1, "a tab is used for indentation; YAML needs spaces")
             .hint("indent with spaces only")
@@ -301,7 +301,7 @@ pub(super) fn syntax_error(source: &Source, at: usize, info: &str) -> Diagnostic
 }
 
 /// The first tab in the indentation of the line at `at`, or of the two lines before it; or the one right at `at`.
-fn tab_in_indentation(source: &Source, at: usize) -> Option<usize> {
+fn tab_in_indentation(source: &SourceFile, at: usize) -> Option<usize> {
     if let Some(tab) = [at.saturating_sub(1), at].into_iter().find(|byte| source.part(*byte..*byte + 1) == "\t") {
         return Some(tab);
     }

@@ -22,7 +22,7 @@ struct Step {
 }
 
 fn problems(text: &str) -> Vec<Diagnostic> {
-    parse::<File>(&Source::new("f.yaml", text)).unwrap_err()
+    parse::<File>(&SourceFile::new("f.yaml", text)).unwrap_err()
 }
 
 fn only(text: &str) -> Diagnostic {
@@ -33,7 +33,7 @@ fn only(text: &str) -> Diagnostic {
 
 #[test]
 fn good_text_is_read() {
-    let source = Source::new("f.yaml", "title: a\nsteps: [{id: x, timeout: 3}]\nnames: {a: 1}\n");
+    let source = SourceFile::new("f.yaml", "title: a\nsteps: [{id: x, timeout: 3}]\nnames: {a: 1}\n");
     let file: File = parse(&source).unwrap();
     assert_eq!((file.title.as_str(), file.steps[0].timeout), ("a", Some(3)));
 }
@@ -41,7 +41,7 @@ fn good_text_is_read() {
 #[test]
 fn positions_are_those_of_keys_and_values() {
     let text = "é: 1\nhosts:\n  a/b: {ssh: 'x y'}\n  list:\n    - one\n    - two: 2\nlast: >\n  folded\n";
-    let source = Source::new("f", text);
+    let source = SourceFile::new("f", text);
     let positions = Positions::of(&source).unwrap();
     let key = |pointer: &str| source.part(positions.key(pointer).unwrap()).to_owned();
     let value = |pointer: &str| source.part(positions.value(pointer).unwrap()).to_owned();
@@ -52,7 +52,7 @@ fn positions_are_those_of_keys_and_values() {
     assert_eq!(value("/hosts/list"), "- one\n    - two: 2");
     assert_eq!(value("/hosts/list/1/two"), "2");
     assert_eq!(source.part(positions.nearest("/hosts/none/x")), "hosts");
-    let source = Source::new("f", "a: 'x' # why\n# more\nb: [\"y\"] # so\n");
+    let source = SourceFile::new("f", "a: 'x' # why\n# more\nb: [\"y\"] # so\n");
     let positions = Positions::of(&source).unwrap();
     let value = |pointer: &str| source.part(positions.value(pointer).unwrap()).to_owned();
     assert_eq!((value("/a"), value("/b"), value("/b/0")), ("'x'".into(), "[\"y\"]".into(), "\"y\"".into()));
@@ -104,7 +104,7 @@ fn a_tab_is_named() {
         assert_eq!(&text[one.span], "\t");
     }
     let script = "title: |\n  a\n  \tb\n";
-    let file: File = parse(&Source::new("f", script)).unwrap();
+    let file: File = parse(&SourceFile::new("f", script)).unwrap();
     assert_eq!(file.title, "a\n\tb\n");
 }
 
@@ -131,7 +131,7 @@ fn what_looks_like_a_space_or_a_quote_is_named() {
         ("title: '\u{201c}a\u{201d} b'\n", "\u{201c}a\u{201d} b"),
         ("title: a \u{201c}b\u{201d}\n", "a \u{201c}b\u{201d}"),
     ] {
-        let file: File = parse(&Source::new("f", text)).unwrap();
+        let file: File = parse(&SourceFile::new("f", text)).unwrap();
         assert_eq!(file.title, title);
     }
 }
@@ -141,7 +141,7 @@ fn a_file_is_read_as_its_byte_order_mark_says() {
     let text = "title: \u{fc}\r\n";
     let wide: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [text.as_bytes(), &wide, format!("\u{feff}{text}").as_bytes()] {
-        let file: File = parse(&Source::from_bytes("f", bytes).unwrap()).unwrap();
+        let file: File = parse(&SourceFile::from_bytes("f", bytes).unwrap()).unwrap();
         assert_eq!(file.title, "\u{fc}");
     }
     let unmarked = only("t\0i\0t\0l\0e\0:\0 \0a\0");
@@ -160,7 +160,7 @@ fn what_no_file_may_be_is_refused() {
     assert!(only("- 1\n").message.contains("wrong type"));
     let deep = format!("title: {}{}", "[".repeat(500), "]".repeat(500));
     assert!(problems(&deep).len() == 1);
-    let bytes = Source::from_bytes("f", b"title: \xff\n").unwrap_err();
+    let bytes = SourceFile::from_bytes("f", b"title: \xff\n").unwrap_err();
     assert_eq!((bytes.line, bytes.column), (1, 8));
     assert!(bytes.message.contains("UTF-8"));
 }
@@ -174,13 +174,13 @@ fn an_alias_bomb_is_an_error() {
     }
     let started = std::time::Instant::now();
     assert!(!problems(&text).is_empty());
-    assert!(parse::<serde_json::Value>(&Source::new("f", text.as_str())).is_err());
+    assert!(parse::<serde_json::Value>(&SourceFile::new("f", text.as_str())).is_err());
     assert!(started.elapsed().as_secs() < 60);
 }
 
 #[test]
 fn printed_like_rustc() {
-    let source = Source::new("etcdops.yaml", "title: a\nstesp: []\n");
+    let source = SourceFile::new("etcdops.yaml", "title: a\nstesp: []\n");
     let found = parse::<File>(&source).unwrap_err();
     assert_eq!(
         render(&found, &source, false, None),
@@ -197,9 +197,9 @@ fn printed_like_rustc() {
 }
 
 fn survives(bytes: &[u8]) {
-    let source = match Source::from_bytes("f", bytes) {
+    let source = match SourceFile::from_bytes("f", bytes) {
         Ok(source) => source,
-        Err(found) => Source::new(found.file.clone(), String::from_utf8_lossy(bytes)),
+        Err(found) => SourceFile::new(found.file.clone(), String::from_utf8_lossy(bytes)),
     };
     for found in [parse::<File>(&source).err(), parse::<serde_json::Value>(&source).err()] {
         let _ = render(&found.unwrap_or_default(), &source, false, None);
@@ -230,7 +230,7 @@ fn a_mistake_is_shown_without_passwords() {
         "{\"user\": \"root:s3cret\"}",
         "url: https://root:s3cret@a:1",
     ] {
-        let source = Source::new("a.yaml", text);
+        let source = SourceFile::new("a.yaml", text);
         let shown = render(&[Diagnostic::at(&source, 0..1, "wrong")], &source, false, None);
         assert!(!shown.contains("s3cret") && shown.contains("***"), "{shown}");
     }

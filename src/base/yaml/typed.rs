@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 
-use super::diagnostic::{Diagnostic, Source};
+use super::diagnostic::{Diagnostic, SourceFile};
 use super::positions::{Positions, syntax_error};
 use crate::base::nearest::nearest;
 
@@ -14,7 +14,7 @@ const MOST: usize = 20;
 /// Reads the one document of a source into a type. The types deny unknown fields.
 ///
 /// Reports as many separate problems at once as possible.
-pub fn parse<T: DeserializeOwned>(source: &Source) -> Result<T, Vec<Diagnostic>> {
+pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnostic>> {
     let positions = Positions::of(source).map_err(|found| vec![*found])?;
     let mut found = positions.unseen().to_vec();
     // Serde stops at the first mistake. An unknown field is blanked out, which keeps every other
@@ -45,7 +45,7 @@ fn overlaps(known: &Diagnostic, one: &Diagnostic) -> bool {
     one.message.starts_with("duplicate ") && known.message.contains("appears twice")
 }
 
-fn diagnose(error: &serde_yaml::Error, source: &Source, positions: &Positions) -> Diagnostic {
+fn diagnose(error: &serde_yaml::Error, source: &SourceFile, positions: &Positions) -> Diagnostic {
     let whole = error.to_string();
     let message = whole.rsplit_once(" at line ").map_or(whole.as_str(), |(message, _)| message);
     let Some(location) = error.location() else {
@@ -111,7 +111,7 @@ fn expected_names(message: &str) -> Option<(&str, Vec<&str>)> {
     (!known.is_empty()).then(|| (*wrong, known.to_vec()))
 }
 
-fn first_line(source: &Source, byte: usize) -> Range<usize> {
+fn first_line(source: &SourceFile, byte: usize) -> Range<usize> {
     let line = source.part(byte..source.text.len()).lines().next();
     byte..byte + line.unwrap_or_default().trim_end().len()
 }
@@ -120,7 +120,7 @@ fn first_line(source: &Source, byte: usize) -> Range<usize> {
 fn blank(
     error: &serde_yaml::Error,
     one: &Diagnostic,
-    source: &Source,
+    source: &SourceFile,
     positions: &Positions,
     text: &mut String,
 ) -> bool {

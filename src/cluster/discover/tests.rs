@@ -68,7 +68,7 @@ fn reply(query: &[u8], say: &Say) -> Option<Vec<u8>> {
     Some(packet)
 }
 
-async fn find(names: &[(&str, Say)], name: Option<&str>) -> Result<Found, String> {
+async fn find(names: &[(&str, Say)], name: Option<&str>) -> Result<Discovered, String> {
     let discovery = Discovery { domain: "example.test.".into(), name: name.map(str::to_owned) };
     let server = serve(names).await;
     endpoints(&discovery, Some(server), Duration::from_millis(1500)).await

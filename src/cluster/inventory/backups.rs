@@ -1,11 +1,11 @@
 //! `backups` of a cluster: the library, its rules, encryption and copies.
 
 use super::copies::copies;
-use super::reader::{Fields, Node, Reader};
+use super::reader::{Fields, InventoryReader, Node};
 use crate::base::encryption;
 use crate::cluster::host::{Backups, Encrypt, Keep};
 
-pub(super) fn backups<'a>(reader: &Reader<'a>, fields: &Fields<'a>) -> Backups {
+pub(super) fn backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Backups {
     let fields = reader.section(fields, "backups", &["store", "keep", "encrypt", "copies"]);
     let encrypt = reader.section(&fields, "encrypt", &["to", "identity"]);
     let to = reader.given(&encrypt, "to", |reader, node| Some(recipients(reader, node)));
@@ -14,17 +14,17 @@ pub(super) fn backups<'a>(reader: &Reader<'a>, fields: &Fields<'a>) -> Backups {
         reader.refuse_key(node, "copies leave this machine, so backups must be encrypted", Some(hint.into()));
     }
     Backups {
-        store: reader.given(&fields, "store", Reader::local_path),
+        store: reader.given(&fields, "store", InventoryReader::local_path),
         keep: reader.given(&fields, "keep", |reader, node| Some(keep(reader, node))).unwrap_or_default(),
         encrypt: Encrypt {
             to: to.unwrap_or_default(),
-            identity: reader.given(&encrypt, "identity", Reader::local_path),
+            identity: reader.given(&encrypt, "identity", InventoryReader::local_path),
         },
         copies: reader.given(&fields, "copies", |reader, node| Some(copies(reader, node))).unwrap_or_default(),
     }
 }
 
-fn recipients<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Vec<String> {
+fn recipients<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<String> {
     let items = if node.value.is_string() { vec![node.clone()] } else { reader.list(node) };
     if items.is_empty() && node.value.is_array() {
         reader.refuse(
@@ -37,7 +37,7 @@ fn recipients<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Vec<String> {
 }
 
 /// A public key, or the path of a file that lists some.
-fn recipient<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<String> {
+fn recipient<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<String> {
     let text = reader.text(node)?;
     if text.starts_with("AGE-SECRET-KEY-") {
         let hint = "write the public key, which begins with age1: age-keygen -y FILE prints it";
@@ -54,7 +54,7 @@ fn recipient<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<String> {
     Some(text)
 }
 
-pub(super) fn keep<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Keep {
+pub(super) fn keep<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Keep {
     let rules = reader.fields(node, &["last", "hourly", "daily", "weekly", "monthly"]);
     let count = |key| reader.count(rules.get(key)?);
     Keep {

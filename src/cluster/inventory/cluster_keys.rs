@@ -2,7 +2,7 @@
 
 use super::address;
 use super::host_keys::{command, optional_command};
-use super::reader::{Fields, Node, Reader};
+use super::reader::{Fields, InventoryReader, Node};
 use crate::cluster::host::{AuthUser, Clients, Discovery, Install};
 
 /// The keys that a host cannot have.
@@ -20,7 +20,7 @@ pub(super) const CLUSTER_ONLY: [&str; 11] = [
     "tools",
 ];
 
-pub(super) fn clients<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<Clients> {
+pub(super) fn clients<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Clients> {
     let fields = reader.fields(node, &["stop", "start", "check"]);
     Some(Clients {
         stop: command(reader, node, &fields, "stop")?,
@@ -29,7 +29,7 @@ pub(super) fn clients<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<Client
     })
 }
 
-pub(super) fn auth<'a>(reader: &Reader<'a>, fields: &Fields<'a>) -> AuthUser {
+pub(super) fn auth<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> AuthUser {
     let Some(node) = fields.get("auth") else {
         return AuthUser::default();
     };
@@ -54,10 +54,10 @@ pub(super) fn auth<'a>(reader: &Reader<'a>, fields: &Fields<'a>) -> AuthUser {
         }
         Some(user)
     });
-    AuthUser { user, password_file: reader.given(&auth, "password_file", Reader::local_path) }
+    AuthUser { user, password_file: reader.given(&auth, "password_file", InventoryReader::local_path) }
 }
 
-pub(super) fn install<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<Install> {
+pub(super) fn install<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Install> {
     let fields = reader.fields(node, &["binaries", "package", "command"]);
     let binaries = fields.get("binaries").and_then(|node| reader.local_path(node));
     let text = |key| fields.get(key).and_then(|node| reader.text(node));
@@ -74,7 +74,7 @@ pub(super) fn install<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<Instal
     None
 }
 
-pub(super) fn discovery<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<Discovery> {
+pub(super) fn discovery<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Discovery> {
     let domain = |node: &Node<'a>| reader.valid_text(node, address::host_name);
     if node.value.is_string() {
         return Some(Discovery { domain: domain(node)?, name: None });
@@ -89,7 +89,11 @@ pub(super) fn discovery<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<Disc
 }
 
 /// Each with its node, so that later problems can name its line.
-pub(super) fn endpoints<'a>(reader: &Reader<'a>, fields: &Fields<'a>, is_https: bool) -> Vec<(String, Node<'a>)> {
+pub(super) fn endpoints<'a>(
+    reader: &InventoryReader<'a>,
+    fields: &Fields<'a>,
+    is_https: bool,
+) -> Vec<(String, Node<'a>)> {
     let Some(node) = fields.get("endpoints") else {
         return Vec::new();
     };

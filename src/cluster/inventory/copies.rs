@@ -2,11 +2,11 @@
 
 use super::address::{AddressError, plain_word};
 use super::backups::keep;
-use super::reader::{Node, Reader};
+use super::reader::{InventoryReader, Node};
 use crate::cluster::host::OffSite;
 
 /// One place, or a list of them; each as text or as a mapping.
-pub(super) fn copies<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Vec<OffSite> {
+pub(super) fn copies<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<OffSite> {
     let items = if node.value.is_array() { reader.list(node) } else { vec![node.clone()] };
     let mut found: Vec<OffSite> = Vec::new();
     for item in &items {
@@ -20,7 +20,7 @@ pub(super) fn copies<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Vec<OffSite> {
     found
 }
 
-fn place<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<OffSite> {
+fn place<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<OffSite> {
     if node.value.is_string() {
         return Some(OffSite { to: reader.checked(node, bucket)?, ..OffSite::default() });
     }

@@ -2,7 +2,7 @@
 
 use super::address;
 use super::cluster_keys::CLUSTER_ONLY;
-use super::reader::{Fields, Node, Reader};
+use super::reader::{Fields, InventoryReader, Node};
 use crate::base::expr::Template;
 use crate::cluster::host::{Become, Freeze, Host, Route, Service, ServiceKind, Shell, TlsFiles};
 
@@ -12,7 +12,7 @@ const HOST_ONLY: [&str; 2] = ["peer_url", "client_url"];
 
 /// Reads the keys of a host and of its cluster. Origins are recorded below the path of its own keys.
 pub(super) struct HostKeys<'r, 'a> {
-    pub(super) reader: &'r Reader<'a>,
+    pub(super) reader: &'r InventoryReader<'a>,
     pub(super) own: &'r Fields<'a>,
     pub(super) cluster: &'r Fields<'a>,
 }
@@ -28,8 +28,8 @@ impl<'a> HostKeys<'_, 'a> {
             shell,
             elevate,
             service: self.service(),
-            data_dir: reader.given(&all, "data_dir", Reader::host_path),
-            wal_dir: reader.given(&all, "wal_dir", Reader::host_path),
+            data_dir: reader.given(&all, "data_dir", InventoryReader::host_path),
+            wal_dir: reader.given(&all, "wal_dir", InventoryReader::host_path),
             freeze: reader.given(&all, "freeze", freeze),
             route: reader.given(self.own, "api", route),
             tls: (tls != *cluster_tls).then_some(tls),
@@ -39,7 +39,7 @@ impl<'a> HostKeys<'_, 'a> {
 
     pub(super) fn tls(&self) -> TlsFiles {
         let tls = self.section("tls", &["ca", "cert", "key"]);
-        let file = |key| self.reader.given(&tls, key, Reader::local_path);
+        let file = |key| self.reader.given(&tls, key, InventoryReader::local_path);
         TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key") }
     }
 
@@ -51,8 +51,8 @@ impl<'a> HostKeys<'_, 'a> {
             let name = reader.valid_text(node, |text| address::name("unit", text))?;
             Some(name.strip_suffix(".service").unwrap_or(&name).to_owned())
         });
-        let env_file = reader.given(&service, "env_file", Reader::host_path);
-        let process_dir = reader.given(&service, "process_dir", Reader::local_path);
+        let env_file = reader.given(&service, "env_file", InventoryReader::host_path);
+        let process_dir = reader.given(&service, "process_dir", InventoryReader::local_path);
         let in_process_dir = || Some(process_dir.as_ref()?.join("env").to_string_lossy().into_owned());
         Service {
             // An inventory that names a unit or an environment file means systemd.
@@ -75,8 +75,8 @@ impl<'a> HostKeys<'_, 'a> {
         } else {
             reader.section(self.own, "ssh", &KEYS).or(cluster)
         };
-        let is_local = reader.given(&ssh, "local", Reader::boolean) == Some(true);
-        let config = reader.given(&ssh, "config", Reader::local_path);
+        let is_local = reader.given(&ssh, "local", InventoryReader::boolean) == Some(true);
+        let config = reader.given(&ssh, "config", InventoryReader::local_path);
         let mut user =
             reader.given(&ssh, "user", |reader, node| reader.valid_text(node, |text| address::name("ssh user", text)));
         let mut port = reader.given(&ssh, "port", port);
@@ -104,11 +104,11 @@ impl<'a> HostKeys<'_, 'a> {
     }
 }
 
-pub(super) fn route<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<Route> {
+pub(super) fn route<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Route> {
     reader.choice(node, &[("direct", Route::Direct), ("ssh", Route::Ssh), ("auto", Route::Auto)])
 }
 
-fn port<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<u16> {
+fn port<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<u16> {
     let port = reader.number(node, u32::from(u16::MAX))?;
     let port = u16::try_from(port).ok().filter(|port| *port > 0);
     if port.is_none() {
@@ -117,7 +117,7 @@ fn port<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<u16> {
     port
 }
 
-fn freeze<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<Freeze> {
+fn freeze<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Freeze> {
     let fields = reader.fields(node, &["on", "off", "check", "busy"]);
     Some(Freeze {
         on: command(reader, node, &fields, "on")?,
@@ -127,7 +127,12 @@ fn freeze<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Option<Freeze> {
     })
 }
 
-pub(super) fn command<'a>(reader: &Reader<'a>, node: &Node<'a>, fields: &Fields<'a>, key: &str) -> Option<String> {
+pub(super) fn command<'a>(
+    reader: &InventoryReader<'a>,
+    node: &Node<'a>,
+    fields: &Fields<'a>,
+    key: &str,
+) -> Option<String> {
     if fields.get(key).is_none() {
         reader.refuse_key(node, format!("the key `{key}` is missing"), None);
     }
@@ -135,7 +140,7 @@ pub(super) fn command<'a>(reader: &Reader<'a>, node: &Node<'a>, fields: &Fields<
 }
 
 /// A shell command for a host; its expressions are checked here and evaluated in a plan.
-pub(super) fn optional_command<'a>(reader: &Reader<'a>, fields: &Fields<'a>, key: &str) -> Option<String> {
+pub(super) fn optional_command<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>, key: &str) -> Option<String> {
     const KNOWN: [&str; 3] = ["run", "host", "cluster"];
     let node = fields.get(key)?;
     let text = reader.text(node)?;
@@ -171,7 +176,11 @@ pub(super) fn optional_command<'a>(reader: &Reader<'a>, fields: &Fields<'a>, key
 }
 
 /// The listed hosts of a cluster, each with its entry in the file.
-pub(super) fn hosts<'a>(reader: &Reader<'a>, cluster: &Fields<'a>, cluster_tls: &TlsFiles) -> Vec<(Host, Node<'a>)> {
+pub(super) fn hosts<'a>(
+    reader: &InventoryReader<'a>,
+    cluster: &Fields<'a>,
+    cluster_tls: &TlsFiles,
+) -> Vec<(Host, Node<'a>)> {
     let Some(node) = cluster.get("hosts") else {
         return Vec::new();
     };
@@ -204,7 +213,7 @@ pub(super) fn hosts<'a>(reader: &Reader<'a>, cluster: &Fields<'a>, cluster_tls: 
     hosts
 }
 
-fn own_keys<'a>(reader: &Reader<'a>, node: &Node<'a>) -> Fields<'a> {
+fn own_keys<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Fields<'a> {
     if node.value.is_null() {
         return Fields::default();
     }

@@ -10,11 +10,11 @@ use serde_json::Value;
 use super::address::{AddressError, address};
 use super::origin::{Origin, Origins};
 use crate::base::nearest::nearest;
-use crate::base::yaml::{Diagnostic, Positions, Source, edit};
+use crate::base::yaml::{Diagnostic, Positions, SourceFile, edit};
 
 /// The content of the file, and what was found so far.
-pub(super) struct Reader<'a> {
-    source: &'a Source,
+pub(super) struct InventoryReader<'a> {
+    source: &'a SourceFile,
     positions: Positions,
     problems: RefCell<Vec<Diagnostic>>,
     /// Of the values of the present cluster.
@@ -40,8 +40,8 @@ impl<'a> Node<'a> {
     }
 }
 
-impl<'a> Reader<'a> {
-    pub(super) fn new(source: &'a Source, positions: Positions, home: Option<PathBuf>) -> Self {
+impl<'a> InventoryReader<'a> {
+    pub(super) fn new(source: &'a SourceFile, positions: Positions, home: Option<PathBuf>) -> Self {
         let problems = RefCell::new(positions.unseen().to_vec());
         Self { source, positions, problems, origins: RefCell::default(), home }
     }

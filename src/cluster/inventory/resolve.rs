@@ -7,17 +7,22 @@ use super::backups::backups;
 use super::cluster_keys::{CLUSTER_ONLY, auth, clients, discovery, endpoints, install};
 use super::host_keys::{HostKeys, SHARED, hosts, route};
 use super::origin::Origin;
-use super::reader::{Fields, Node, Reader};
-use super::{DEFAULT_CALL_TIMEOUT, DEFAULT_KEEP_RUNS, Entry};
+use super::reader::{Fields, InventoryReader, Node};
+use super::{ClusterEntry, DEFAULT_CALL_TIMEOUT, DEFAULT_KEEP_RUNS};
 use crate::base::nearest::nearest;
-use crate::base::yaml::Source;
+use crate::base::yaml::SourceFile;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 
-/// The prefix of the origins of `Entry::template`.
+/// The prefix of the origins of `ClusterEntry::template`.
 const TEMPLATE_PATH: &str = "hosts..";
 
 /// Builds a cluster of the file, and reports keys that contradict each other.
-pub(super) fn cluster<'a>(reader: &Reader<'a>, source: &Source, name: &str, node: &Node<'a>) -> Entry {
+pub(super) fn cluster<'a>(
+    reader: &InventoryReader<'a>,
+    source: &SourceFile,
+    name: &str,
+    node: &Node<'a>,
+) -> ClusterEntry {
     let known: Vec<&str> = CLUSTER_ONLY.into_iter().chain(SHARED).collect();
     let fields = reader.fields(node, &known);
     let tls = HostKeys { reader, own: &Fields::default(), cluster: &fields }.tls();
@@ -43,21 +48,21 @@ pub(super) fn cluster<'a>(reader: &Reader<'a>, source: &Source, name: &str, node
         backups: backups(reader, &fields),
         hosts,
         discovery: None,
-        tools: reader.given(&fields, "tools", Reader::local_path),
+        tools: reader.given(&fields, "tools", InventoryReader::local_path),
         install: reader.given(&fields, "install", install),
-        call_timeout: reader.given(&fields, "timeout", Reader::parsed).unwrap_or(DEFAULT_CALL_TIMEOUT),
+        call_timeout: reader.given(&fields, "timeout", InventoryReader::parsed).unwrap_or(DEFAULT_CALL_TIMEOUT),
     };
     let runs = reader.section(&fields, "runs", &["keep"]);
     let want = reader.section(&fields, "want", &["members", "version"]);
-    let mut entry = Entry {
+    let mut entry = ClusterEntry {
         file: source.name.clone(),
         config,
         discovery: reader.given(&fields, "discovery_srv", discovery),
         template,
         listed,
-        want_version: reader.given(&want, "version", Reader::parsed),
-        want_members: reader.given(&want, "members", Reader::count).filter(|members| *members > 0),
-        keep_runs: reader.given(&runs, "keep", Reader::count).unwrap_or(DEFAULT_KEEP_RUNS),
+        want_version: reader.given(&want, "version", InventoryReader::parsed),
+        want_members: reader.given(&want, "members", InventoryReader::count).filter(|members| *members > 0),
+        keep_runs: reader.given(&runs, "keep", InventoryReader::count).unwrap_or(DEFAULT_KEEP_RUNS),
         origins: reader.take_origins(),
     };
     if let Some((_, first)) = endpoints.first() {
@@ -86,7 +91,7 @@ fn mentions_endpoints(node: &Node) -> bool {
 }
 
 /// Reports endpoints that are listed twice, and URLs that two hosts have.
-fn refuse_duplicates(reader: &Reader, endpoints: &[(String, Node)], hosts: &[(Host, Node)]) {
+fn refuse_duplicates(reader: &InventoryReader, endpoints: &[(String, Node)], hosts: &[(Host, Node)]) {
     let mut seen: BTreeSet<&str> = BTreeSet::new();
     for (url, node) in endpoints {
         if !seen.insert(url) {
@@ -105,7 +110,7 @@ fn refuse_duplicates(reader: &Reader, endpoints: &[(String, Node)], hosts: &[(Ho
     }
 }
 
-impl Entry {
+impl ClusterEntry {
     /// Whether the hosts have client URLs, which are the endpoints then.
     fn take_endpoints_of_hosts(&mut self) -> bool {
         let urls = self.config.hosts.iter().filter_map(|host| host.client_url.clone());

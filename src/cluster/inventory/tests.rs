@@ -28,7 +28,7 @@ clusters:
 ";
 
 fn load(text: &str) -> Result<Inventory, Vec<Diagnostic>> {
-    Inventory::load_with_home(&Source::new("/etc/etcdops/etcdops.yaml", text), Some("/home/ops".into()))
+    Inventory::load_with_home(&SourceFile::new("/etc/etcdops/etcdops.yaml", text), Some("/home/ops".into()))
 }
 
 fn problems(text: &str) -> Vec<Diagnostic> {
@@ -282,7 +282,7 @@ fn errors_never_contain_secrets() {
         "hosts: {a: {client_url: 'http://root:s3cret@a:1'}}",
     ] {
         let found = problems(&with(line));
-        let shown = crate::base::yaml::render(&found, &Source::new("etcdops.yaml", with(line)), false, None);
+        let shown = crate::base::yaml::render(&found, &SourceFile::new("etcdops.yaml", with(line)), false, None);
         assert!(!shown.contains("s3cret") && shown.contains("***"), "{shown}");
         for one in found {
             assert!(!one.to_string().contains("s3cret"), "{one}");

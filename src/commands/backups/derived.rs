@@ -8,7 +8,7 @@ use crate::base::files::safe_name;
 use crate::commands::{Exit, Failure};
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{LibraryAnswer, LibraryOp};
-use crate::snapshot::Source;
+use crate::snapshot::BackupSource;
 use crate::ui::backups_view;
 
 impl BackupCommands<'_> {
@@ -28,7 +28,7 @@ impl BackupCommands<'_> {
         let name = name.map_or_else(|| safe_name(&format!("{}-salvaged", own_name(path))), str::to_owned);
         let data = path.display().to_string();
         let from = vec![Damaged { host: None, data: data.clone(), log: log.map(|log| log.display().to_string()) }];
-        let salvage = Salvage { name, from, source: Source::default(), run: None, step: None };
+        let salvage = Salvage { name, from, source: BackupSource::default(), run: None, step: None };
         self.derive(LibraryOp::Salvage(salvage), &data).await
     }
 

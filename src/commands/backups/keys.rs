@@ -11,7 +11,9 @@ use super::BackupCommands;
 use crate::base::printable::shown_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::commands::{Exit, Failure};
-use crate::snapshot::keys::{Change, Keys, Mark, Selection, Sorted, Sorter, Stored, difference, unsorted, value_of};
+use crate::snapshot::keys::{
+    KeyDifference, Keys, Mark, Selection, Sorted, Sorter, Stored, difference, unsorted, value_of,
+};
 use crate::snapshot::{Damage, StoredBackup};
 use crate::transport::library::Library;
 use crate::ui::Ui;
@@ -211,8 +213,11 @@ impl BackupCommands<'_> {
 }
 
 /// The kinds of changes, by their place here.
-const KINDS: [(Change, &str, char); 3] =
-    [(Change::Added, "added", '+'), (Change::Changed, "changed", '~'), (Change::Removed, "removed", '-')];
+const KINDS: [(KeyDifference, &str, char); 3] = [
+    (KeyDifference::Added, "added", '+'),
+    (KeyDifference::Changed, "changed", '~'),
+    (KeyDifference::Removed, "removed", '-'),
+];
 
 /// One list for each kind, whose place is the first byte of each key.
 fn differences(ui: &Ui, names: &[(&str, &str)], sorted: Sorted) -> Result<(), Damage> {

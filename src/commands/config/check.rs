@@ -161,7 +161,7 @@ async fn misplaced(
     let findings = found.map(async |found| {
         let Misplaced { host, text, mut line, ports } = found;
         let what = if ports.is_empty() { "ssh" } else { "unit" };
-        let wanted = find_unit::Wanted { host: &host, ports: &ports, stopped: false };
+        let wanted = find_unit::WantedEtcd { host: &host, ports: &ports, stopped: false };
         if what == "unit"
             && let Some(unit) = find_unit::find(&wanted, cluster, transport).await
         {
@@ -230,11 +230,11 @@ fn check_data_dir(host: &Host, seen: &ServiceSeen) -> Finding {
 mod tests {
     use super::*;
     use crate::base::clock;
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
     use crate::config::{Setting, SettingFrom};
     use crate::op::host::RunOutput;
     use crate::op::{Call, Fault, HostAnswer, HostOp, Reply, To};
-    use crate::transport::Answer;
+    use crate::transport::FutureReply;
     use std::collections::BTreeMap;
     use std::pin::Pin;
     use std::time::Duration;
@@ -243,7 +243,7 @@ mod tests {
     struct Stage(BTreeMap<&'static str, Result<ServiceSeen, CallError>>);
 
     impl Transport for Stage {
-        fn perform<'a>(&'a self, call: &'a Call, _watch: &'a dyn crate::op::Watch) -> Answer<'a> {
+        fn perform<'a>(&'a self, call: &'a Call, _watch: &'a dyn crate::op::Watch) -> FutureReply<'a> {
             let reply = match &call.to {
                 To::Host { op: HostOp::RunLook(_), .. } => Ok(Reply::Host(HostAnswer::Ran(RunOutput {
                     code: 0,
@@ -268,7 +268,7 @@ mod tests {
     }
 
     fn cluster(hosts: &[&str]) -> ClusterConfig {
-        let mut config = Entry::empty("c").config;
+        let mut config = ClusterEntry::empty("c").config;
         config.hosts = hosts.iter().map(|name| Host::named(name)).collect();
         config.endpoints = vec!["http://127.0.0.1:1".into()];
         config

@@ -80,12 +80,12 @@ fn of_unlisted_member(member: &Member) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Id;
     use crate::cluster::observed::MemberSeen;
 
     fn lines(hosts: Vec<Host>, on: Option<&str>) -> Vec<String> {
-        let cluster = ClusterConfig { hosts, ..Entry::empty("c").config };
+        let cluster = ClusterConfig { hosts, ..ClusterEntry::empty("c").config };
         let member = Member {
             id: Id(1),
             name: "one".to_owned(),

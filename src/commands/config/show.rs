@@ -167,7 +167,7 @@ mod tests {
     use super::*;
     use crate::base::duration::Span;
     use crate::base::secret::Secret;
-    use crate::base::yaml::Source;
+    use crate::base::yaml::SourceFile;
     use crate::cluster::inventory::Inventory;
     use crate::ui::screen::Screen;
     use crate::ui::{Format, OutputOptions};
@@ -183,7 +183,7 @@ clusters:
     hosts:
       etcd-1: {ssh: ops@etcd-1.example.org}
 ";
-        let inventory = Inventory::load_with_home(&Source::new("etcdops.yaml", text), None).unwrap();
+        let inventory = Inventory::load_with_home(&SourceFile::new("etcdops.yaml", text), None).unwrap();
         let entry = inventory.clusters.into_iter().next().unwrap();
         Settings {
             cluster: entry.config,

@@ -15,7 +15,7 @@ use crate::look::verdict::{Health, Problem, Quorum, Severity, Verdict};
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::transport::process;
 use crate::ui::Format;
-use crate::ui::fleet_view::{self, Row};
+use crate::ui::fleet_view::{self, ClusterRow};
 
 /// The number of clusters that are asked in parallel: connections take memory.
 const AT_ONCE: usize = 24;
@@ -74,13 +74,13 @@ fn names(loaded: &Loaded) -> Result<Vec<&str>, Failure> {
 }
 
 /// The row of a cluster. A failure is shown in it, and does not keep the other clusters from being shown.
-async fn one(context: &Context, surroundings: &Surroundings, loaded: &Loaded, name: &str) -> Row {
+async fn one(context: &Context, surroundings: &Surroundings, loaded: &Loaded, name: &str) -> ClusterRow {
     let global = GlobalOptions { cluster: Some(name.to_owned()), ..context.global.clone() };
     let (observed, health) = match look(context, &global, surroundings, loaded).await {
         Ok(found) => found,
         Err(failure) => (Observed::default(), unknown(context, &failure, name)),
     };
-    Row { cluster: name.to_owned(), observed, health }
+    ClusterRow { cluster: name.to_owned(), observed, health }
 }
 
 async fn look(

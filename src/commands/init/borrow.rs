@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::draft::Draft;
+use super::draft::ClusterDraft;
 use super::{InitArgs, Secrets, hosts};
 use crate::base::files::{create_private_dir, safe_name, write_private};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
@@ -22,7 +22,7 @@ const LARGEST: u64 = 256 * 1024;
 pub(super) async fn certificates(
     context: &Context,
     args: &InitArgs,
-    draft: &mut Draft,
+    draft: &mut ClusterDraft,
     secrets: &Secrets,
     host: &str,
 ) -> Result<bool, Failure> {
@@ -32,7 +32,7 @@ pub(super) async fn certificates(
     };
     let cluster = hosts::with_hosts(draft, &names)?;
     let transport = secrets.connect(&cluster)?;
-    let from = Source { host, cluster: &cluster, transport: &transport };
+    let from = HostFiles { host, cluster: &cluster, transport: &transport };
     let Some(files) = from.files(&service).await else {
         return Ok(false);
     };
@@ -56,7 +56,7 @@ pub(super) async fn certificates(
     Ok(true)
 }
 
-struct Source<'a> {
+struct HostFiles<'a> {
     host: &'a str,
     cluster: &'a ClusterConfig,
     transport: &'a RealTransport,
@@ -64,7 +64,7 @@ struct Source<'a> {
 
 type File = (&'static str, String, Vec<u8>);
 
-impl Source<'_> {
+impl HostFiles<'_> {
     /// What this machine needs: its name here, its path there, its content.
     async fn files(&self, service: &ServiceSeen) -> Option<Vec<File>> {
         let setting = |name: &str| service.settings.get(name).map(|setting| setting.value.as_str());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use crate::base::yaml::Source;
+use crate::base::yaml::SourceFile;
 use crate::cluster::host::{AuthUser, ClusterConfig, Discovery, TlsFiles};
 use crate::cluster::inventory::Inventory;
 use crate::commands::yaml_line::scalar;
@@ -14,7 +14,7 @@ const WIDEST: usize = 110;
 
 /// A cluster as it will be written.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Draft {
+pub(super) struct ClusterDraft {
     pub(super) name: String,
     pub(super) endpoints: Vec<String>,
     pub(super) discovery: Option<Discovery>,
@@ -41,7 +41,7 @@ pub(super) struct Line {
     pub(super) unsure: Option<String>,
 }
 
-impl Draft {
+impl ClusterDraft {
     /// The lines below `clusters:`.
     pub(super) fn text(&self) -> String {
         let mut out = format!("  {}:\n", scalar(&self.name));
@@ -111,7 +111,7 @@ impl Draft {
     /// # Errors
     /// What the reader does not accept.
     pub(super) fn cluster(&self) -> Result<ClusterConfig, String> {
-        let source = Source::new("inventory", format!("clusters:\n{}", self.text()));
+        let source = SourceFile::new("inventory", format!("clusters:\n{}", self.text()));
         let inventory = Inventory::load(&source).map_err(|found| {
             let found = found.into_iter().map(|one| one.message);
             found.collect::<Vec<_>>().join("; ")
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_written_inventory_can_be_read_back() {
-        let draft = Draft {
+        let draft = ClusterDraft {
             name: "on".to_owned(),
             endpoints: vec!["https://etcd-1:2379".to_owned(), "https://[2001:db8::1]:2379".to_owned()],
             tls: TlsFiles { ca: Some("/etc/my certs/ca.crt".into()), ..TlsFiles::default() },
@@ -163,7 +163,7 @@ mod tests {
                 unit: Some("etcd-events".to_owned()),
                 unsure: Some("no answer".to_owned()),
             }],
-            ..Draft::default()
+            ..ClusterDraft::default()
         };
         let cluster = draft.cluster().unwrap();
         assert_eq!((cluster.name.as_str(), &cluster.endpoints), ("on", &draft.endpoints));
@@ -179,7 +179,7 @@ mod tests {
             names.iter().map(|(host, unit)| ((*host).to_owned(), (*unit).to_owned())).collect()
         };
         let taken = |names: &[(&str, &str)], members| {
-            let mut draft = Draft::default();
+            let mut draft = ClusterDraft::default();
             draft.take_units(units(names), members);
             (draft.unit, draft.units.len())
         };

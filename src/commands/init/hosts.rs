@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
-use super::draft::{Draft, Line};
+use super::draft::{ClusterDraft, Line};
 use super::{Secrets, refused};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{host_name, parse_url};
@@ -53,14 +53,14 @@ fn names_of(member: &Member, is_unique: bool) -> Vec<String> {
 }
 
 /// A host to look for.
-struct Wanted {
+struct WantedHost {
     member: Option<Member>,
     /// Names under which ssh may know it.
     names: Vec<String>,
     certificate: Option<Timestamp>,
 }
 
-impl Wanted {
+impl WantedHost {
     /// Empty for a later member.
     fn ports(&self) -> BTreeSet<u16> {
         let urls = self.member.iter().flat_map(|member| member.peer_urls.iter().chain(&member.client_urls));
@@ -68,21 +68,21 @@ impl Wanted {
     }
 }
 
-fn wanted(observed: &Observed, spares: &[String]) -> Vec<Wanted> {
+fn wanted(observed: &Observed, spares: &[String]) -> Vec<WantedHost> {
     let members = || observed.members.iter().filter_map(|seen| Some((seen.member.as_ref()?, seen)));
     let is_unique = |name: &str| members().filter(|(member, _)| member.name == name).count() == 1;
-    let of_members = members().map(|(member, seen)| Wanted {
+    let of_members = members().map(|(member, seen)| WantedHost {
         member: Some(member.clone()),
         names: names_of(member, is_unique(&member.name)),
         certificate: seen.certificate_not_after,
     });
-    let later = spares.iter().map(|host| Wanted { member: None, names: vec![host.clone()], certificate: None });
+    let later = spares.iter().map(|host| WantedHost { member: None, names: vec![host.clone()], certificate: None });
     of_members.chain(later).collect()
 }
 
 /// Finds all of them at once. `spares`: hosts for later members.
 pub(super) async fn find(
-    draft: &mut Draft,
+    draft: &mut ClusterDraft,
     secrets: &Secrets,
     observed: &Observed,
     spares: &[String],
@@ -112,8 +112,12 @@ pub(super) async fn find(
 }
 
 /// `is_free`: no other host of the inventory has this name.
-fn from_answers(wanted: Wanted, answers: Vec<(String, ServiceAnswer)>, is_free: &dyn Fn(&str) -> bool) -> FoundHost {
-    let Wanted { member, names, certificate } = wanted;
+fn from_answers(
+    wanted: WantedHost,
+    answers: Vec<(String, ServiceAnswer)>,
+    is_free: &dyn Fn(&str) -> bool,
+) -> FoundHost {
+    let WantedHost { member, names, certificate } = wanted;
     // etcd has several members with one name, and a machine may have several members.
     let id = member.as_ref().map(|member| member.id.to_string());
     let name = names.iter().chain(&id).find(|name| is_free(name)).or(names.first()).cloned().unwrap_or_default();
@@ -143,7 +147,7 @@ fn from_answers(wanted: Wanted, answers: Vec<(String, ServiceAnswer)>, is_free: 
 }
 
 /// The cluster with these hosts, as ssh names them.
-pub(super) fn with_hosts(draft: &Draft, names: &[String]) -> Result<ClusterConfig, Failure> {
+pub(super) fn with_hosts(draft: &ClusterDraft, names: &[String]) -> Result<ClusterConfig, Failure> {
     let mut draft = draft.clone();
     draft.hosts = Vec::new();
     for name in names {
@@ -157,7 +161,7 @@ pub(super) fn with_hosts(draft: &Draft, names: &[String]) -> Result<ClusterConfi
 
 /// What runs etcd on these hosts.
 pub(super) async fn services(
-    draft: &Draft,
+    draft: &ClusterDraft,
     secrets: &Secrets,
     names: &[String],
 ) -> Result<Vec<ServiceAnswer>, Failure> {
@@ -173,7 +177,7 @@ pub(super) async fn services(
 /// The units of hosts on which the one of the draft is missing, or is not that of the member. `places`: names of hosts, with the ports of their
 /// members.
 async fn other_units(
-    draft: &Draft,
+    draft: &ClusterDraft,
     secrets: &Secrets,
     places: &[(&str, BTreeSet<u16>)],
     seen: &[ServiceAnswer],
@@ -185,9 +189,9 @@ async fn other_units(
     };
     let wrong = places.iter().zip(seen).filter_map(|((name, ports), service)| {
         let service = service.as_ref().ok().filter(|service| is_wrong(ports, service))?;
-        Some(find_unit::Wanted { host: name, ports, stopped: !service.exists })
+        Some(find_unit::WantedEtcd { host: name, ports, stopped: !service.exists })
     });
-    let wrong: Vec<find_unit::Wanted<'_>> = wrong.collect();
+    let wrong: Vec<find_unit::WantedEtcd<'_>> = wrong.collect();
     if wrong.is_empty() {
         return Ok(BTreeMap::new());
     }
@@ -318,11 +322,11 @@ mod tests {
         let found = found(members);
         let names: Vec<&str> = found.iter().map(|one| one.name.as_str()).collect();
         assert_eq!(names, ["10.0.0.1", "10.0.0.2", "10.0.0.3", "box", "two"]);
-        let draft = Draft {
+        let draft = ClusterDraft {
             name: "c".to_owned(),
             endpoints: vec!["https://10.0.0.1:2379".to_owned()],
             hosts: lines(&found, &BTreeMap::new()),
-            ..Draft::default()
+            ..ClusterDraft::default()
         };
         assert_eq!(draft.cluster().map(|cluster| cluster.name), Ok("c".to_owned()));
     }
@@ -330,8 +334,11 @@ mod tests {
     #[test]
     fn a_host_whose_sudo_wants_a_password_is_reached_by_ssh() {
         let refused = CallError::new(Fault::Sudo, "look", "etcd-2", "sudo: a password is required");
-        let one =
-            Wanted { member: Some(member("etcd-2", "10.0.0.2")), names: vec!["etcd-2".to_owned()], certificate: None };
+        let one = WantedHost {
+            member: Some(member("etcd-2", "10.0.0.2")),
+            names: vec!["etcd-2".to_owned()],
+            certificate: None,
+        };
         let found = from_answers(one, vec![("etcd-2".to_owned(), Err(refused.clone()))], &|_| true);
         assert_eq!((found.ssh.as_deref(), found.no_sudo.as_ref()), (Ok("etcd-2"), Some(&refused)));
         assert_eq!(lines(&[found], &BTreeMap::new())[0].unsure, None, "the next command may have the password");

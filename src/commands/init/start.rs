@@ -1,6 +1,6 @@
 //! Where `init` begins: a URL, a host, a domain, or what etcdctl uses.
 
-use super::draft::Draft;
+use super::draft::ClusterDraft;
 use super::{InitArgs, Secrets, hosts, typed};
 use crate::cluster::inventory::address::parse_url;
 use crate::commands::settings::{GlobalOptions, Loaded, resolve_in};
@@ -12,7 +12,10 @@ const VARIABLES: [&str; 4] =
     ["ETCDOPS_ENDPOINTS", "ETCDCTL_ENDPOINTS", "ETCDOPS_DISCOVERY_SRV", "ETCDCTL_DISCOVERY_SRV"];
 
 /// The first draft, the secrets, and the host that was named.
-pub(super) async fn begin(context: &Context, args: &InitArgs) -> Result<(Draft, Secrets, Option<String>), Failure> {
+pub(super) async fn begin(
+    context: &Context,
+    args: &InitArgs,
+) -> Result<(ClusterDraft, Secrets, Option<String>), Failure> {
     let global = &context.global;
     let surroundings = context.surroundings();
     let is_given = !global.endpoints.is_empty()
@@ -47,7 +50,7 @@ pub(super) async fn begin(context: &Context, args: &InitArgs) -> Result<(Draft, 
     (tls.ca, tls.cert, tls.key) = (absolute(tls.ca), absolute(tls.cert), absolute(tls.key));
     let mut auth = cluster.auth;
     auth.password_file = absolute(auth.password_file);
-    let draft = Draft {
+    let draft = ClusterDraft {
         name: cluster.name,
         endpoints: cluster.endpoints,
         discovery: cluster.discovery,
@@ -58,8 +61,8 @@ pub(super) async fn begin(context: &Context, args: &InitArgs) -> Result<(Draft, 
     Ok((draft, secrets, host))
 }
 
-fn of_args(args: &InitArgs) -> Draft {
-    Draft { ssh_user: args.ssh_user.clone(), ssh_config: args.ssh_config.clone(), ..Draft::default() }
+fn of_args(args: &InitArgs) -> ClusterDraft {
+    ClusterDraft { ssh_user: args.ssh_user.clone(), ssh_config: args.ssh_config.clone(), ..ClusterDraft::default() }
 }
 
 async fn ask_for_address(context: &Context) -> Result<String, Failure> {
@@ -83,7 +86,7 @@ async fn endpoints_of(
     secrets: &Secrets,
 ) -> Result<Vec<String>, Failure> {
     context.ui.status(Some(&format!("looks at {host}")));
-    let mut draft = Draft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
+    let mut draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
     let observed = crate::cluster::observed::Observed::default();
     let found = hosts::find(&mut draft, secrets, &observed, &[host.to_owned()]).await?;
     context.ui.status(None);

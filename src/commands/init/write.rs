@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use super::draft::Draft;
+use super::draft::ClusterDraft;
 use crate::base::files::{create_private_dir, replace, write_private};
-use crate::base::yaml::Source;
+use crate::base::yaml::SourceFile;
 use crate::cluster::inventory::Inventory;
 use crate::commands::settings::load;
 use crate::commands::{Context, Exit, Failure, folders};
@@ -14,7 +14,7 @@ pub(super) struct InventoryFile {
     pub(super) file: PathBuf,
     /// `--config` or `$ETCDOPS_CONFIG` names it.
     pub(super) is_named: bool,
-    before: Option<(Source, Inventory)>,
+    before: Option<(SourceFile, Inventory)>,
 }
 
 impl InventoryFile {
@@ -44,7 +44,7 @@ impl InventoryFile {
                 .cause("nothing was written")
                 .hint("without --yes you are asked; to write another file: etcdops --config FILE init --yes"));
         }
-        let source = Source::new(name.clone(), text);
+        let source = SourceFile::new(name.clone(), text);
         let inventory = Inventory::load(&source)
             .map_err(|_| Failure::usage(format!("{name} has mistakes")).hint("etcdops config show"))?;
         Ok(Self { file, is_named, before: Some((source, inventory)) })
@@ -65,7 +65,7 @@ impl InventoryFile {
     }
 
     /// The file may have this cluster already.
-    pub(super) fn refuse_known(&self, draft: &Draft) -> Result<(), Failure> {
+    pub(super) fn refuse_known(&self, draft: &ClusterDraft) -> Result<(), Failure> {
         let Some((_, inventory)) = &self.before else {
             return Ok(());
         };
@@ -81,12 +81,12 @@ impl InventoryFile {
     }
 
     /// The new lines: the whole file, or what is added to it.
-    pub(super) fn text(&self, draft: &Draft) -> Result<String, Failure> {
+    pub(super) fn text(&self, draft: &ClusterDraft) -> Result<String, Failure> {
         let whole = self.whole(draft)?;
         Ok(if self.before.is_some() { draft.text() } else { whole })
     }
 
-    pub(super) fn question(&self, draft: &Draft) -> String {
+    pub(super) fn question(&self, draft: &ClusterDraft) -> String {
         let file = self.file.display();
         match &self.before {
             None => format!("Write this to {file}?"),
@@ -94,7 +94,7 @@ impl InventoryFile {
         }
     }
 
-    pub(super) fn write(&self, draft: &Draft) -> Result<(), Failure> {
+    pub(super) fn write(&self, draft: &ClusterDraft) -> Result<(), Failure> {
         let text = self.whole(draft)?;
         let failed = |error| Failure::of(Exit::Refused, &error);
         if self.before.is_some() {
@@ -111,13 +111,13 @@ impl InventoryFile {
     }
 
     /// The new content of the file. Refuses if the old clusters and the new one cannot all be read back.
-    fn whole(&self, draft: &Draft) -> Result<String, Failure> {
+    fn whole(&self, draft: &ClusterDraft) -> Result<String, Failure> {
         let Some((source, inventory)) = &self.before else {
             return Ok(format!("clusters:\n{}", draft.text()));
         };
         let end = if source.text.ends_with('\n') { "" } else { "\n" };
         let text = format!("{}{end}{}", source.text, draft.text());
-        let after = Inventory::load(&Source::new(source.name.clone(), text.clone()));
+        let after = Inventory::load(&SourceFile::new(source.name.clone(), text.clone()));
         let is_whole = after.is_ok_and(|after| {
             let names = after.names();
             names.len() == inventory.names().len() + 1 && names.contains(&draft.name.as_str())

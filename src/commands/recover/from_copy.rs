@@ -19,7 +19,7 @@ use crate::op::copy::CopySeen;
 
 /// Two runs, each with a plan of its own. If it is interrupted in between, the operator has the command for the rest.
 pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Result<Exit, Failure> {
-    let Chosen { host, with_log, members: hosts, raise } = begin(context, args, host).await?;
+    let ChosenCopy { host, with_log, members: hosts, raise } = begin(context, args, host).await?;
     let args = &RecoverArgs { bump_revision: args.bump_revision.or(raise.then_some(0)), ..args.clone() };
     let copied = given([("host", json!(host))]);
     let runbook = if with_log { "backup-offline" } else { "backup-database" };
@@ -42,7 +42,7 @@ pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Re
     restore_hosts(context, args, (&name, &hosts), &format!("backup {name} is taken")).await
 }
 
-struct Chosen {
+struct ChosenCopy {
     /// The host whose copy is taken.
     host: String,
     /// Its log has entries that its database lacks.
@@ -53,7 +53,7 @@ struct Chosen {
     raise: bool,
 }
 
-async fn begin(context: &Context, args: &RecoverArgs, host: &str) -> Result<Chosen, Failure> {
+async fn begin(context: &Context, args: &RecoverArgs, host: &str) -> Result<ChosenCopy, Failure> {
     let settings = context.settings().await?;
     let named = if host.is_empty() { Vec::new() } else { select_hosts(&settings, &[host.to_owned()])? };
     context.ensure_key_for_new_backups(&settings).await?;
@@ -77,7 +77,7 @@ async fn begin(context: &Context, args: &RecoverArgs, host: &str) -> Result<Chos
     let highest = found.highest_revision(record.as_ref());
     let raise = copy.kubernetes && (highest > copy.revision || copy.unapplied > 0);
     let members = members(&copies, copy, &settings.cluster, &args.act.dead);
-    Ok(Chosen { host: host.to_owned(), with_log: copy.is_restored_with_log(), members, raise })
+    Ok(ChosenCopy { host: host.to_owned(), with_log: copy.is_restored_with_log(), members, raise })
 }
 
 /// The hosts of the voters: from their copies, or from the inventory.

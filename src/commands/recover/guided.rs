@@ -14,7 +14,7 @@ use super::recent_failures::recent_failures;
 use super::{ADDING, RecoverArgs, from_backup, from_copy, off_site, parameter, salvage, shelf_of};
 use crate::cluster::host::Host;
 use crate::look::leftovers;
-use crate::look::recovery::{self, BackupFound, Choice, Choices, Found, Way};
+use crate::look::recovery::{self, BackupFound, Choice, Choices, Findings, Way};
 use crate::look::verdict::{Circumstances, Health, Severity, Verdict, verdict};
 use crate::snapshot::Shelf;
 use crate::transport::Transport;
@@ -77,7 +77,12 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
 }
 
 /// The newest verified backups that a recovery can use. An unreadable library is reported, and does not end the search.
-async fn backups(context: &Context, settings: &Settings, found: &Found, transport: &dyn Transport) -> Vec<BackupFound> {
+async fn backups(
+    context: &Context,
+    settings: &Settings,
+    found: &Findings,
+    transport: &dyn Transport,
+) -> Vec<BackupFound> {
     let shelf = shelf(transport, ADDING).await.unwrap_or_else(|error| {
         context.ui.warn(&error.to_string());
         Shelf::default()

@@ -44,7 +44,7 @@ pub(super) async fn run(context: &Context, args: &RecoverArgs, from: &[String]) 
     restore_hosts(context, args, (&name, &chosen.members), &done).await
 }
 
-struct Chosen {
+struct ChosenHosts {
     hosts: Vec<String>,
     /// The hosts that come back.
     members: Vec<String>,
@@ -52,7 +52,7 @@ struct Chosen {
 }
 
 /// Refused if there is a whole copy, unless the operator names the hosts.
-async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<Chosen, Failure> {
+async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<ChosenHosts, Failure> {
     let (settings, transport) = context.connected().await?;
     let found = recovery::find(&settings.cluster, &transport, settings.look_timeout()).await;
     let found = found.without_blank(last_record(&settings.cluster.name).as_ref());
@@ -74,7 +74,7 @@ async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<C
     };
     // Data of another cluster does not help.
     let ours = there.iter().filter(|(_, copy)| copy.cluster.is_none() || copy.cluster == first.cluster);
-    Ok(Chosen {
+    Ok(ChosenHosts {
         hosts: ours.map(|(host, _)| (*host).to_owned()).collect(),
         members: members(&copies, first, &settings.cluster, &args.act.dead),
         can_raise: found.can_raise,

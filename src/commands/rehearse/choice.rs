@@ -18,7 +18,7 @@ use crate::ui::can_ask;
 const LOGS: u64 = 128 << 20;
 
 /// What is rehearsed, where, and with which etcd.
-pub(super) struct Chosen {
+pub(super) struct Rehearsed {
     pub(super) kept: StoredBackup,
     pub(super) members: usize,
     /// The folder in which the temporary one is made.
@@ -28,7 +28,7 @@ pub(super) struct Chosen {
     pub(super) programs: Programs,
 }
 
-pub(super) async fn chosen(context: &Context, settings: &Settings, args: &RehearseArgs) -> Result<Chosen, Failure> {
+pub(super) async fn chosen(context: &Context, settings: &Settings, args: &RehearseArgs) -> Result<Rehearsed, Failure> {
     let cluster = &settings.cluster;
     let nothing = |what: String| Failure::refused(what).cause("there is nothing to rehearse with");
     let library = cluster
@@ -56,7 +56,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     let parent = args.folder.clone().unwrap_or(library);
     check_free_space(&parent, needed, manifest.size)?;
     let programs = programs::find(settings, args, manifest).await?;
-    Ok(Chosen { kept: kept.clone(), members, parent, needed, programs })
+    Ok(Rehearsed { kept: kept.clone(), members, parent, needed, programs })
 }
 
 /// The one that `recover --from-backup` takes.

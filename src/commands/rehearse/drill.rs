@@ -4,7 +4,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::choice::Chosen;
+use super::choice::Rehearsed;
 use super::place::Workspace;
 use super::programs::Programs;
 use crate::base::files::create_private_dir;
@@ -27,7 +27,7 @@ pub(super) struct DrillResult {
     pub(super) failure: Option<String>,
 }
 
-pub(super) async fn run(context: &Context, settings: &Settings, chosen: &Chosen, place: &Workspace) -> DrillResult {
+pub(super) async fn run(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> DrillResult {
     let began = Instant::now();
     let failed = |why: String| DrillResult {
         took_ms: milliseconds(began.elapsed()),
@@ -56,7 +56,7 @@ fn milliseconds(time: Duration) -> u64 {
 }
 
 /// A cluster of the same size whose members have all just died.
-async fn lost_cluster(context: &Context, chosen: &Chosen, root: &Path) -> Result<(), PlaygroundError> {
+async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Result<(), PlaygroundError> {
     let options = Options {
         members: Some(chosen.members),
         spare: None,
@@ -71,7 +71,7 @@ async fn lost_cluster(context: &Context, chosen: &Chosen, root: &Path) -> Result
 }
 
 /// The recovery sees this one backup, in a library of its own: it can neither take another one nor change any.
-fn link_backup(chosen: &Chosen, place: &Workspace) -> std::io::Result<()> {
+fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
     let shelf = place.folder_for("state").join("etcdops/backups").join(layout::CLUSTER);
     create_private_dir(&shelf).map_err(std::io::Error::other)?;
     let kept = std::path::absolute(&chosen.kept.path)?;
@@ -79,7 +79,7 @@ fn link_backup(chosen: &Chosen, place: &Workspace) -> std::io::Result<()> {
     symlink(folder, shelf.join(&chosen.kept.manifest.name))
 }
 
-async fn recover(context: &Context, settings: &Settings, chosen: &Chosen, place: &Workspace) -> Result<(), String> {
+async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> Result<(), String> {
     let is_silent = context.ui.is_json() || context.ui.manner.quiet;
     let words = arguments(settings, chosen, is_silent);
     let environment = environment(&context.surroundings().environment, &chosen.programs, place);
@@ -92,7 +92,7 @@ async fn recover(context: &Context, settings: &Settings, chosen: &Chosen, place:
     Err(if said.is_empty() { "`recover --from-backup` was refused on the temporary cluster".to_owned() } else { said })
 }
 
-fn arguments(settings: &Settings, chosen: &Chosen, is_silent: bool) -> Vec<String> {
+fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<String> {
     let mut words = Vec::new();
     if let Some(identity) = &settings.cluster.backups.encrypt.identity {
         let whole = std::path::absolute(identity).unwrap_or_else(|_| identity.clone());

@@ -8,7 +8,7 @@ use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::base::clock::now;
-use crate::base::draft::{self, Draft};
+use crate::base::draft::{self, FolderDraft};
 use crate::base::id::RunId;
 use crate::commands::{Exit, Failure};
 use crate::playground::drill;
@@ -17,7 +17,7 @@ use crate::transport::process;
 
 /// A temporary folder, with the process that watches over it.
 pub(super) struct Workspace {
-    draft: Draft,
+    draft: FolderDraft,
     watcher: Child,
 }
 
@@ -52,7 +52,8 @@ impl Workspace {
         let parent = std::path::absolute(parent).map_err(|error| failed(&error))?;
         let name = name();
         sweep(&parent, &name);
-        let draft = Draft::begin(&parent, &format!("{name}-{}", RunId::new(now()))).map_err(|error| failed(&error))?;
+        let draft =
+            FolderDraft::begin(&parent, &format!("{name}-{}", RunId::new(now()))).map_err(|error| failed(&error))?;
         let folder = draft.folder().display().to_string();
         let watcher = process::watcher(&["rehearse", "--watch", &folder]).map_err(|error| failed(&error))?;
         Ok(Self { draft, watcher })

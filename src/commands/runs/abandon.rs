@@ -284,7 +284,7 @@ pub(super) async fn clear_markers(
 }
 
 /// Reports the hosts that the run has fenced: etcd stays stopped there, also at the next boot.
-fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::Found]) {
+fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::LeftOnHost]) {
     let ui = &context.ui;
     let own = left::fenced_hosts(&stored.plan, &stored.state);
     let fenced =
@@ -322,7 +322,7 @@ mod tests {
 
     #[test]
     fn an_unfinished_addition_is_reported_with_both_ways_out() {
-        let entry = crate::cluster::inventory::Entry::empty("c");
+        let entry = crate::cluster::inventory::ClusterEntry::empty("c");
         let cluster = ClusterConfig { hosts: vec![Host::named("etcd-4")], ..entry.config };
         let told = |name: &str, learner| {
             let member = Member {

@@ -16,7 +16,7 @@ use crate::run::left::{self, Left};
 use crate::run::store::{Store, Stored};
 use crate::transport::Transport;
 use crate::transport::real::RealTransport;
-use crate::ui::runs_view::{self, Row, Standing};
+use crate::ui::runs_view::{self, RunRow, Standing};
 
 /// The longest that a list waits for hosts.
 const BRIEF: Span = Span::seconds(2);
@@ -26,7 +26,7 @@ const BRIEF: Span = Span::seconds(2);
 pub(super) struct Connections(BTreeMap<String, Option<(ClusterConfig, RealTransport)>>);
 
 /// Whether hosts may know more about the run than its record.
-pub(super) fn is_open(row: &Row) -> bool {
+pub(super) fn is_open(row: &RunRow) -> bool {
     row.state.resumable() || row.state != Standing::Running && !row.left.is_empty()
 }
 
@@ -49,7 +49,7 @@ impl Connections {
     }
 
     /// The row of a run, from its record and from what its hosts answer within `BRIEF`.
-    pub(super) async fn row(&self, stored: &Stored) -> Row {
+    pub(super) async fn row(&self, stored: &Stored) -> RunRow {
         let row = runs_view::row(stored);
         let Some(Some((cluster, transport))) = self.0.get(&stored.plan.cluster.name).filter(|_| is_open(&row)) else {
             return row;
@@ -57,7 +57,7 @@ impl Connections {
         let asked = join(newer_record(stored, transport), remaining_leftovers(stored, cluster, transport));
         match tokio::time::timeout(BRIEF.0, asked).await {
             Ok((Some(later), _)) => runs_view::row(&later),
-            Ok((None, left)) => Row { left, ..row },
+            Ok((None, left)) => RunRow { left, ..row },
             Err(_) => row,
         }
     }

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use super::inventory_trust::Trusted;
 use super::overrides::GivenEndpoints;
-use super::{Entry, GlobalOptions, Inventory, Surroundings};
+use super::{ClusterEntry, GlobalOptions, Inventory, Surroundings};
 use crate::base::text::plain;
-use crate::base::yaml::{Diagnostic, Source, render};
+use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::cluster::inventory::address;
 use crate::commands::Failure;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
@@ -83,7 +83,7 @@ fn unreadable(path: &Path, error: &io::Error) -> Failure {
 fn parse(path: &Path, bytes: &[u8], surroundings: &Surroundings) -> Result<Loaded, Failure> {
     let name = path.to_string_lossy();
     let name = name.strip_prefix("./").unwrap_or(&name);
-    let wrong = |source: &Source, problems: &[Diagnostic]| {
+    let wrong = |source: &SourceFile, problems: &[Diagnostic]| {
         let count = count(problems.len(), "mistake");
         Failure::usage(format!("the inventory {name} has {count}")).exhibit(render(
             problems,
@@ -92,10 +92,10 @@ fn parse(path: &Path, bytes: &[u8], surroundings: &Surroundings) -> Result<Loade
             surroundings.columns,
         ))
     };
-    let source = Source::from_bytes(name, bytes).map_err(|problem| {
+    let source = SourceFile::from_bytes(name, bytes).map_err(|problem| {
         let shown = plain(bytes);
         let kept = shown.get(..problem.span.start).unwrap_or_default();
-        wrong(&Source::new(name, String::from_utf8_lossy(kept)), &[*problem])
+        wrong(&SourceFile::new(name, String::from_utf8_lossy(kept)), &[*problem])
     })?;
     let inventory =
         Inventory::load_with_home(&source, surroundings.home.clone()).map_err(|problems| wrong(&source, &problems))?;
@@ -127,12 +127,12 @@ pub(super) fn cluster(
     surroundings: &Surroundings,
     loaded: &Loaded,
     given: Option<&GivenEndpoints>,
-) -> Result<(Entry, Vec<String>), Failure> {
+) -> Result<(ClusterEntry, Vec<String>), Failure> {
     let mut notes = loaded.notes.clone();
     let variable = || surroundings.environment.get("ETCDOPS_CLUSTER");
     if let Some(name) = global.cluster.as_deref().or_else(variable) {
         let is_free = loaded.file.is_none() && given.is_some();
-        let named = || is_free.then(|| Entry::empty(name));
+        let named = || is_free.then(|| ClusterEntry::empty(name));
         let found = loaded.inventory.cluster(name).cloned().or_else(named);
         return found.map(|entry| (entry, notes)).ok_or_else(|| no_such(name, loaded));
     }
@@ -144,10 +144,10 @@ pub(super) fn cluster(
             let (by, file) = (given.origin(), file.display());
             notes.push(format!("the endpoints of {by} belong to no cluster of {file}: nothing of that file is used"));
         }
-        return Ok((Entry::empty(&given.name()), notes));
+        return Ok((ClusterEntry::empty(&given.name()), notes));
     }
     let clusters = &loaded.inventory.clusters;
-    let own: Vec<&Entry> = clusters.iter().filter(|entry| entry.config.name != PLAYGROUND).collect();
+    let own: Vec<&ClusterEntry> = clusters.iter().filter(|entry| entry.config.name != PLAYGROUND).collect();
     match (own.as_slice(), clusters.first()) {
         ([only], _) => Ok(((*only).clone(), notes)),
         ([], Some(playground)) => Ok((playground.clone(), notes)),
@@ -157,7 +157,7 @@ pub(super) fn cluster(
 }
 
 /// The cluster of the inventory that has one of these endpoints, or the same SRV records.
-fn owner<'a>(given: &GivenEndpoints, inventory: &'a Inventory) -> Option<&'a Entry> {
+fn owner<'a>(given: &GivenEndpoints, inventory: &'a Inventory) -> Option<&'a ClusterEntry> {
     inventory.clusters.iter().find(|entry| match given {
         GivenEndpoints::Urls(urls, _) => urls.iter().any(|url| has_endpoint(entry, url)),
         GivenEndpoints::Discovery(discovery, _) => entry.discovery.as_ref() == Some(discovery),
@@ -165,14 +165,14 @@ fn owner<'a>(given: &GivenEndpoints, inventory: &'a Inventory) -> Option<&'a Ent
 }
 
 /// Whether all that is given belongs to this cluster.
-pub(super) fn leads_to(given: &GivenEndpoints, entry: &Entry) -> bool {
+pub(super) fn leads_to(given: &GivenEndpoints, entry: &ClusterEntry) -> bool {
     match given {
         GivenEndpoints::Urls(urls, _) => urls.iter().all(|url| has_endpoint(entry, url)),
         GivenEndpoints::Discovery(discovery, _) => entry.discovery.as_ref() == Some(discovery),
     }
 }
 
-fn has_endpoint(entry: &Entry, given: &str) -> bool {
+fn has_endpoint(entry: &ClusterEntry, given: &str) -> bool {
     let same = |known: &str| {
         let (Ok(known), Ok(given)) = (address::address(known, true), address::address(given, true)) else {
             return false;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{Entry, Inputs, Origin, Settings};
+use super::{ClusterEntry, Inputs, Origin, Settings};
 use crate::base::files::read_private_secret;
 use crate::base::secret::Secret;
 use crate::cluster::host::Credentials;
@@ -50,7 +50,7 @@ impl Settings {
 }
 
 /// Finds the user and the source of the password; sets them in the cluster.
-pub(super) fn source(inputs: &Inputs<'_>, entry: &mut Entry) -> Result<PasswordSource, Failure> {
+pub(super) fn source(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<PasswordSource, Failure> {
     let (user, inline) = given_user(inputs)?;
     let configured = entry.config.auth.user.clone();
     if let Some((user, origin)) = user {

@@ -1,7 +1,7 @@
 //! A named cluster takes precedence over variables that select another one: a shell may export those of production.
 
 use super::choose::{Loaded, leads_to};
-use super::{Entry, Environment, Failure, Inputs, overrides};
+use super::{ClusterEntry, Environment, Failure, Inputs, overrides};
 
 /// The suffixes of variables that select the cluster and its connection.
 const OF_A_CLUSTER: [&str; 9] =
@@ -41,7 +41,7 @@ pub(super) fn effective(inputs: &Inputs<'_>, loaded: &Loaded) -> Result<(Environ
 }
 
 /// The variable with this prefix that selects another cluster than this one.
-fn leads_elsewhere(prefix: &str, inputs: &Inputs<'_>, entry: &Entry) -> Result<Option<String>, Failure> {
+fn leads_elsewhere(prefix: &str, inputs: &Inputs<'_>, entry: &ClusterEntry) -> Result<Option<String>, Failure> {
     if let Some(given) = overrides::endpoints_of_variables(prefix, inputs)? {
         return Ok((!leads_to(&given, entry)).then(|| given.origin().to_string()));
     }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{Discovery, Entry, Inputs, Origin};
+use super::{ClusterEntry, Discovery, Inputs, Origin};
 use crate::base::duration::Span;
 use crate::cluster::host::TlsFiles;
 use crate::cluster::inventory::address::{self, AddressError};
@@ -37,7 +37,7 @@ impl GivenEndpoints {
         }
     }
 
-    pub(super) fn apply(self, entry: &mut Entry) -> Result<(), Failure> {
+    pub(super) fn apply(self, entry: &mut ClusterEntry) -> Result<(), Failure> {
         match self {
             Self::Urls(texts, origin) => {
                 let is_https = entry.config.tls != TlsFiles::default();
@@ -131,7 +131,7 @@ fn discovery_srv_name(inputs: &Inputs<'_>) -> Option<(String, Origin)> {
 }
 
 /// `--discovery-srv-name` alone names another cluster of the domain that the inventory gives.
-pub(super) fn discovery_name(inputs: &Inputs<'_>, entry: &mut Entry) -> Result<(), Failure> {
+pub(super) fn discovery_name(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
     let Some((name, origin)) = discovery_srv_name(inputs) else {
         return Ok(());
     };
@@ -149,7 +149,7 @@ pub(super) fn discovery_name(inputs: &Inputs<'_>, entry: &mut Entry) -> Result<(
 }
 
 /// Certificate files of flags and variables, for the cluster and every host.
-pub(super) fn tls(inputs: &Inputs<'_>, entry: &mut Entry) -> Result<(), Failure> {
+pub(super) fn tls(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
     let given = |flag: &Option<PathBuf>, name: &'static str, variables: [&str; 2]| {
         if let Some(path) = flag {
             return Some((path.clone(), Origin::Flag(name)));
@@ -191,7 +191,7 @@ fn incomplete_pair(what: &str, path: &std::path::Path, missing: &str) -> Failure
 }
 
 /// The private key that opens backups.
-pub(super) fn identity(inputs: &Inputs<'_>, entry: &mut Entry) {
+pub(super) fn identity(inputs: &Inputs<'_>, entry: &mut ClusterEntry) {
     let variable = "ETCDOPS_AGE_IDENTITY";
     let given = match (&inputs.flags.identity, inputs.variables.get(variable)) {
         (Some(path), _) => (path.clone(), Origin::Flag("--identity")),

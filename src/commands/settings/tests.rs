@@ -293,15 +293,15 @@ fn skipping_tls_verification_is_ignored_with_a_note() {
 
 #[test]
 fn the_playgrounds_inventory_describes_its_cluster() {
-    use crate::playground::{layout, state::State};
+    use crate::playground::{layout, state::PlaygroundState};
     let root = tempfile::tempdir().unwrap();
     let version = crate::cluster::version::Version::new(3, 5, 30);
     let created = "2026-11-20T13:00:00Z".parse().unwrap();
-    let state = State::new("/opt/etcd".into(), version, created, &[21, 22, 23, 24, 25, 26], 2);
+    let state = PlaygroundState::new("/opt/etcd".into(), version, created, &[21, 22, 23, 24, 25, 26], 2);
     layout::write_inventory(root.path(), &state).unwrap();
     let bytes = std::fs::read(layout::inventory_path(root.path())).unwrap();
     let name = layout::inventory_path(root.path()).display().to_string();
-    let source = crate::base::yaml::Source::from_bytes(&name, &bytes).unwrap();
+    let source = crate::base::yaml::SourceFile::from_bytes(&name, &bytes).unwrap();
     let inventory = Inventory::load(&source).unwrap();
     let read = &inventory.cluster(layout::CLUSTER).unwrap().config;
     assert_eq!(*read, layout::cluster_config(root.path(), &state));
@@ -314,7 +314,7 @@ fn a_run_is_resumed_with_the_connections_of_the_present_inventory() {
             "clusters:\n  c:\n    endpoints: [https://{host}:2379]\n    tls: {{ca: {folder}/ca, cert: {folder}/c, key: {folder}/k}}\n    ssh: {{config: {folder}/ssh}}\n    backups: {{store: {folder}/backups}}\n    hosts: {{{host}: {{ssh: 'root@{host}{}'}}}}\n",
             folder.replace('/', "-")
         );
-        let source = crate::base::yaml::Source::new("inventory", text);
+        let source = crate::base::yaml::SourceFile::new("inventory", text);
         let inventory = crate::cluster::inventory::Inventory::load(&source).unwrap();
         inventory.cluster("c").unwrap().config.clone()
     };

@@ -65,7 +65,7 @@ fn needs_on_the_same_file_system_are_summed() {
             of: vec!["etcd-1".to_owned()],
             log: 500.0,
             own: 300.0,
-            found: vec![Found {
+            found: vec![HostPaths {
                 host: "etcd-1".to_owned(),
                 data_dir: Some("/srv/data".to_owned()),
                 wal_dir: Some("/srv/log".to_owned()),
@@ -98,7 +98,8 @@ fn needs_on_the_same_file_system_are_summed() {
 #[test]
 fn programs_need_room_where_they_are_installed() {
     site_of(|site| {
-        let found = Found { host: "etcd-1".to_owned(), program_dir: Some("/opt/bin".to_owned()), ..Found::default() };
+        let found =
+            HostPaths { host: "etcd-1".to_owned(), program_dir: Some("/opt/bin".to_owned()), ..HostPaths::default() };
         let disk =
             Disk { of: vec!["etcd-1".to_owned()], own: 300.0, programs: 200.0, found: vec![found], ..needs(100.0) };
         let judge = |free: [u64; 3], devices: [&str; 3]| {
@@ -141,8 +142,11 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
     let old = |packed: u64, data_used: u64| {
         Observation::Host(HostAnswer::OldData(OldDataSeen { holds: true, packed, data_used, ..OldDataSeen::default() }))
     };
-    let found =
-        |host: &str| Found { host: host.to_owned(), data_dir: Some("/srv/data".to_owned()), ..Found::default() };
+    let found = |host: &str| HostPaths {
+        host: host.to_owned(),
+        data_dir: Some("/srv/data".to_owned()),
+        ..HostPaths::default()
+    };
     let disk = Disk {
         found: vec![found("etcd-1"), found("etcd-2")],
         leaving: vec!["etcd-1".to_owned(), "etcd-2".to_owned()],
@@ -154,8 +158,8 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
     site_of(|site| {
         assert_eq!(disk.asks(site).len(), 5, "what leaves, their disks, and that of the keeper");
         let judge = |disk: &Disk, one: u64, room: u64| {
-            let sights = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(room, None)];
-            disk.judged(site, &sights)
+            let answers = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(room, None)];
+            disk.judged(site, &answers)
         };
         assert!(judge(&disk, 400, 1400).is_ok());
         for (one, room, words) in
@@ -173,8 +177,8 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
             found: vec![found("etcd-1"), found("etcd-3")],
             ..disk.clone()
         };
-        let sights = |room| [old(700, 600), has(400, None), has(room, Some("1")), has(room, Some("1"))];
-        assert!(both.judged(site, &sights(1700)).is_ok());
-        assert!(matches!(both.judged(site, &sights(1699)), Err(Unmet::No { .. })));
+        let answers = |room| [old(700, 600), has(400, None), has(room, Some("1")), has(room, Some("1"))];
+        assert!(both.judged(site, &answers(1700)).is_ok());
+        assert!(matches!(both.judged(site, &answers(1699)), Err(Unmet::No { .. })));
     });
 }

@@ -202,7 +202,7 @@ fn advice_for_unread(open: &[&Absent], copies: &Copies<'_>) -> String {
 
 /// Why a copy cannot be the survivor.
 fn unfit(host: &str, copy: &CopySeen) -> String {
-    use crate::op::copy::Part;
+    use crate::op::copy::MemberRole;
     if copy.began_again {
         return format!("etcd on {host} began again without its data, and has no key (is its disk mounted?)");
     }
@@ -214,8 +214,8 @@ fn unfit(host: &str, copy: &CopySeen) -> String {
         return format!("the copy on {host} is damaged: {}", copy.damage.join("; "));
     }
     match copy.part {
-        Part::Learner => format!("the member on {host} is a learner and may lack what was acknowledged"),
-        Part::Removed => format!("the member on {host} was removed from the cluster"),
+        MemberRole::Learner => format!("the member on {host} is a learner and may lack what was acknowledged"),
+        MemberRole::Removed => format!("the member on {host} was removed from the cluster"),
         _ => format!("the copy on {host} does not show that its member votes"),
     }
 }

@@ -10,7 +10,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::condition::tests::WithAnswers;
 use crate::condition::{Unmet, Verdict};
-use crate::op::copy::{CopySeen, Part, SetAsideData};
+use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::host::{HostAnswer, RunOutput};
 use crate::op::{CallError, Fault, HttpAnswer, Look, Observation};
 
@@ -33,7 +33,7 @@ fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> CopySeen {
         commit,
         last_term: last.0,
         last_index: last.1,
-        part: Part::Voter,
+        part: MemberRole::Voter,
         voters: (1..=5).map(Id).collect(),
         members: (1..=5).map(member).collect(),
         ..CopySeen::default()
@@ -181,7 +181,7 @@ fn enough_intact_voters_are_started_instead() {
             panic!("a damaged copy makes no quorum");
         };
         assert!(saw.contains("the copy on etcd-3 is damaged"), "{saw}");
-        let learner = CopySeen { part: Part::Learner, ..copy(9, 8, (2, 8), 2) };
+        let learner = CopySeen { part: MemberRole::Learner, ..copy(9, 8, (2, 8), 2) };
         assert!(judge(site, &newest("etcd-1", dead), copies(read(learner))).is_ok());
     });
 }
@@ -253,10 +253,10 @@ fn a_host_that_answers_any_other_host_is_not_dead() {
     on_five(|site| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
         let looks = condition.asks(site);
-        let with = |place: usize, sight: Observation| {
+        let with = |place: usize, observation: Observation| {
             let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
             seen.resize_with(looks.len(), || gone(Fault::Connect));
-            seen[place] = sight;
+            seen[place] = observation;
             condition.judged(site, &seen)
         };
         let place = |wanted: &dyn Fn(&Look) -> bool| looks.iter().position(wanted).unwrap();

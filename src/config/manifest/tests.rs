@@ -1,4 +1,4 @@
-use super::super::writer::{Wanted, edits};
+use super::super::writer::{WantedSettings, edits};
 use super::*;
 
 /// As kubeadm 1.34 writes it, with two comments of an administrator.
@@ -105,12 +105,16 @@ fn seen(text: &str) -> ConfigSeen {
     read(manifest, None, &|path, kind| ConfigText::new(path, kind, None))
 }
 
-fn wanted(set: &[(&str, &str)], without: &[&str]) -> Wanted {
+fn wanted(set: &[(&str, &str)], without: &[&str]) -> WantedSettings {
     let set = set.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    Wanted { set: set.collect(), without: without.iter().map(|key| (*key).to_owned()).collect(), ready_within: None }
+    WantedSettings {
+        set: set.collect(),
+        without: without.iter().map(|key| (*key).to_owned()).collect(),
+        ready_within: None,
+    }
 }
 
-fn written(text: &str, wanted: &Wanted) -> String {
+fn written(text: &str, wanted: &WantedSettings) -> String {
     let edits = edits("etcd", &seen(text), wanted).unwrap();
     let [edit] = edits.as_slice() else {
         panic!("one file changes: {edits:?}");
@@ -188,7 +192,7 @@ fn a_manifest_with_other_paths_than_the_host_is_not_changed() {
 
 #[test]
 fn the_startup_limit_of_kubelet_can_be_changed() {
-    let patient = Wanted { ready_within: Some(3595), ..Wanted::default() };
+    let patient = WantedSettings { ready_within: Some(3595), ..WantedSettings::default() };
     let changed = written(KUBEADM, &patient);
     assert_eq!(changed, KUBEADM.replace("failureThreshold: 24", "failureThreshold: 360"));
     assert_eq!((ready_within(KUBEADM), ready_within(&changed)), (Some(240), Some(3600)));

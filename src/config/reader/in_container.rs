@@ -1,11 +1,11 @@
 //! Reads a unit whose command starts a container: etcd's command line and variables are arguments of the engine.
 
-use super::{Environment, Reading, values_of};
+use super::{Environment, UnitReading, values_of};
 use crate::base::systemd::{self, Argument};
 use crate::config::container::{self, Container};
 use crate::config::{Blocked, ConfigKind, Doubt, SettingFrom, literal};
 
-impl Reading<'_> {
+impl UnitReading<'_> {
     /// Returns etcd's arguments in the container. There it has the variables that the engine passes, not the unit's.
     pub(super) fn in_container(&mut self, mut arguments: Vec<Argument>) -> Vec<Argument> {
         let words: Vec<&str> = arguments.iter().map(|argument| argument.text.as_str()).collect();

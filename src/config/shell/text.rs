@@ -9,7 +9,7 @@ pub(super) struct Command {
 }
 
 /// The text being read.
-struct Reader {
+struct ShellReader {
     found: Vec<Command>,
     words: Vec<String>,
     word: Option<String>,
@@ -18,7 +18,7 @@ struct Reader {
     first_line: usize,
 }
 
-impl Reader {
+impl ShellReader {
     fn push(&mut self, letter: char) {
         if self.word.is_none() && self.words.is_empty() {
             self.first_line = self.line;
@@ -40,7 +40,7 @@ impl Reader {
 
 /// The commands in their order.
 pub(super) fn commands(text: &str) -> Vec<Command> {
-    let mut reader = Reader { found: Vec::new(), words: Vec::new(), word: None, line: 1, first_line: 1 };
+    let mut reader = ShellReader { found: Vec::new(), words: Vec::new(), word: None, line: 1, first_line: 1 };
     let mut quote = None;
     // Inside `$(…)`, and inside backquotes.
     let (mut depth, mut in_backquotes) = (0_u32, false);

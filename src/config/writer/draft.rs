@@ -23,14 +23,14 @@ const SIBLINGS: [&str; 9] = [
 ];
 
 /// The files being changed.
-pub(super) struct Draft<'a> {
+pub(super) struct SettingsDraft<'a> {
     seen: &'a ConfigSeen,
     unit: &'a str,
     /// By path.
     edits: BTreeMap<String, Edit>,
 }
 
-impl<'a> Draft<'a> {
+impl<'a> SettingsDraft<'a> {
     pub(super) fn new(unit: &'a str, seen: &'a ConfigSeen) -> Self {
         Self { seen, unit: unit.trim_end_matches(".service"), edits: BTreeMap::new() }
     }

@@ -31,8 +31,8 @@ fn seen(files: &Files) -> ConfigSeen {
     })
 }
 
-fn wanted(set: &[(&str, &str)], without: &[&str]) -> Wanted {
-    Wanted {
+fn wanted(set: &[(&str, &str)], without: &[&str]) -> WantedSettings {
+    WantedSettings {
         set: set.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
         without: without.iter().map(|key| (*key).to_owned()).collect(),
         ready_within: None,
@@ -41,7 +41,7 @@ fn wanted(set: &[(&str, &str)], without: &[&str]) -> Wanted {
 
 const CLUSTER: &str = "etcd-1=http://a:2380,etcd-4=http://[::1]:2380,x=http://b%c:1";
 
-fn joining() -> Wanted {
+fn joining() -> WantedSettings {
     wanted(
         &[
             ("name", "etcd-4"),

@@ -3,7 +3,7 @@ use crate::cluster::host::Host;
 use crate::look::sample::member;
 
 fn cluster() -> ClusterConfig {
-    let mut cluster = crate::cluster::inventory::Entry::empty("c").config;
+    let mut cluster = crate::cluster::inventory::ClusterEntry::empty("c").config;
     cluster.hosts = ["etcd-1", "etcd-2", "etcd-3"].map(Host::named).to_vec();
     cluster
 }
@@ -28,16 +28,16 @@ fn observed(id: u64, members: &[u64], revision: u64) -> Observed {
 }
 
 /// The record after one more look, an hour later than the last.
-fn after(before: Option<&Record>, observed: &Observed, keys: u64, is_explained: bool) -> Record {
+fn after(before: Option<&LastKnown>, observed: &Observed, keys: u64, is_explained: bool) -> LastKnown {
     let cluster = cluster();
     let start = "2026-11-20T12:00:00Z".parse().unwrap();
     let last = before.map_or(start, |before| before.at.parse::<jiff::Timestamp>().unwrap());
     let seen =
         LookResult { cluster: &cluster, observed, keys: Some(keys), now: last + jiff::SignedDuration::from_hours(1) };
-    Record::after(before, &seen, &|_, _| is_explained).unwrap()
+    LastKnown::after(before, &seen, &|_, _| is_explained).unwrap()
 }
 
-fn lost(record: &Record) -> Vec<&Lost> {
+fn lost(record: &LastKnown) -> Vec<&Lost> {
     record.findings.iter().map(|finding| &finding.lost).collect()
 }
 
@@ -134,12 +134,12 @@ fn a_record_of_the_first_version_is_read() {
         "members":[{"id":"1","name":"etcd-1","peer_urls":["http://etcd-1:2380"],"client_urls":[],"learner":false}],"hosts":["etcd-1"]}"#;
     let folder = tempfile::tempdir().unwrap();
     crate::base::files::write_private(&folder.path().join("c.json"), text.as_bytes()).unwrap();
-    let record = Record::read(folder.path(), "c").unwrap();
+    let record = LastKnown::read(folder.path(), "c").unwrap();
     assert_eq!((record.revision, record.keys, record.findings.len()), (Some(101), None, 0));
     let missed = after(Some(&record), &observed(7, &[1], 5), 0, false);
     assert_eq!(lost(&missed), [&Lost::Revision { to: 5 }]);
     missed.write(folder.path()).unwrap();
-    assert_eq!(Record::read(folder.path(), "c"), Some(missed));
+    assert_eq!(LastKnown::read(folder.path(), "c"), Some(missed));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::cluster::observed::MemberSeen;
 use crate::look::sample::member;
 use crate::snapshot::manifest::tests::sample;
 use crate::snapshot::wal::Position;
-use crate::snapshot::{Content, Extracted, Form, Source, StoredBackup};
+use crate::snapshot::{BackupContent, BackupSource, Extracted, Form, StoredBackup};
 
 const OLD: Id = Id(0xa);
 const NEW: Id = Id(0xb);
@@ -34,7 +34,7 @@ fn with(mut copy: OldCopy, change: impl FnOnce(&mut CopySeen)) -> OldCopy {
     copy
 }
 
-fn on(host: &str, copies: Vec<OldCopy>) -> Found {
+fn on(host: &str, copies: Vec<OldCopy>) -> CopiesOnHost {
     (host.to_owned(), Ok(OldCopiesSeen { copies }))
 }
 
@@ -58,9 +58,9 @@ fn members(ids: [u64; 3], cluster: Id, index: u64) -> Observed {
 /// A verified backup whose database has all entries up to this index.
 fn backup(cluster: Id, index: u64) -> Manifest {
     let mut manifest = sample("b", Timestamp::from_second(200).unwrap()).manifest;
-    manifest.source = Source { cluster_id: Some(cluster), member_id: Some(Id(1)), ..Source::default() };
+    manifest.source = BackupSource { cluster_id: Some(cluster), member_id: Some(Id(1)), ..BackupSource::default() };
     let members = [1, 2, 3].map(member).into();
-    manifest.content = Content { applied_index: index, revision: index, members, ..Content::default() };
+    manifest.content = BackupContent { applied_index: index, revision: index, members, ..BackupContent::default() };
     manifest
 }
 
@@ -75,7 +75,7 @@ fn shelf(manifest: Manifest) -> Shelf {
     Shelf { backups: vec![StoredBackup::new(manifest, String::new())], broken: Vec::new() }
 }
 
-fn going(found: &[Found], observed: &Observed, shelf: &Shelf) -> Vec<String> {
+fn going(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec<String> {
     let fates = decide(found, observed, shelf);
     fates.into_iter().filter(|fate| fate.goes).map(|fate| fate.copy.path).collect()
 }

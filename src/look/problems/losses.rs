@@ -7,7 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Standing};
 use crate::look::compare::Comparison;
 use crate::look::losses::{Finding, Lost};
-use crate::look::record::Record;
+use crate::look::record::LastKnown;
 use crate::look::verdict::Problem;
 
 const ACCEPT: &str = "if the state is right as it is now: etcdops health --accept-state";
@@ -38,11 +38,11 @@ pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> 
 }
 
 /// The cluster has at least as many revisions and keys as before the loss: its data was put back, or as much was written again.
-fn may_be_back(evidence: &Evidence, record: &Record) -> bool {
+fn may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
     record.keys.is_some() && evidence.keys() >= record.keys && evidence.observed.read_revision >= record.revision
 }
 
-fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &Record, finding: &Finding) -> Problem {
+fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, finding: &Finding) -> Problem {
     let (at, revision) = (&record.at, record.revision.unwrap_or_default());
     let keys = record.keys.map(|keys| format!(" with {}", counted(keys, "key", "keys")));
     let keys = keys.unwrap_or_default();
@@ -100,7 +100,7 @@ fn is_alone(evidence: &Evidence) -> bool {
     evidence.observed.members.iter().filter(|seen| seen.member.is_some()).count() <= 1
 }
 
-fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &Record, names: &[String]) -> Problem {
+fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> Problem {
     let add = add_again(cluster, record, names);
     let took_part = format!("{} took part on {}", names.join(", "), record.at);
     if !is_alone(evidence) {
@@ -135,7 +135,7 @@ fn still_there(evidence: &Evidence, finding: &Finding) -> String {
     format!(". {} did not answer then and may still have the old data", finding.away.join(", "))
 }
 
-fn add_again(cluster: &ClusterConfig, record: &Record, names: &[String]) -> String {
+fn add_again(cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> String {
     let gone = record.members.iter().filter(|member| names.contains(&member.name));
     let hosts = gone.map(|member| cluster.host_of_member(member).map_or(member.name.as_str(), |host| &host.name));
     let lines: Vec<String> = hosts.map(|host| format!("etcdops add-member {}", join([host]))).collect();

@@ -2,11 +2,11 @@
 
 use super::copies::{put_back, restored};
 use super::ways::list;
-use super::{BackupFound, Choice, Choices, Found, Way};
+use super::{BackupFound, Choice, Choices, Findings, Way};
 use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Standing;
-use crate::look::record::Record;
+use crate::look::record::LastKnown;
 use crate::op::copy::CopySeen;
 
 /// The size of the loss.
@@ -16,9 +16,9 @@ pub struct RevisionDrop {
     pub highest: u64,
 }
 
-impl Found {
+impl Findings {
     /// The cluster serves, and an earlier look or a stopped copy knows a later revision of it.
-    pub fn revision_drop(&self, record: Option<&Record>) -> Option<RevisionDrop> {
+    pub fn revision_drop(&self, record: Option<&LastKnown>) -> Option<RevisionDrop> {
         let observed = &self.evidence.observed;
         let leader = observed.by_id(observed.leader?)?;
         let (now, index) = (leader.revision?, leader.raft_index?);

@@ -10,11 +10,11 @@ use crate::cluster::host::Host;
 use crate::cluster::member::{Id, Member};
 use crate::look::sample::{assert_contains, member};
 use crate::op::Fault;
-use crate::op::copy::Part;
+use crate::op::copy::MemberRole;
 use crate::snapshot::manifest::tests::sample;
 
 fn cluster() -> ClusterConfig {
-    let mut cluster = crate::cluster::inventory::Entry::empty("sim").config;
+    let mut cluster = crate::cluster::inventory::ClusterEntry::empty("sim").config;
     let host = |name: &str| Host {
         peer_url: Some(format!("http://{name}:2380")),
         client_url: Some(format!("http://{name}:2379")),
@@ -34,7 +34,7 @@ fn copy(number: u64, commit: u64, last: u64) -> CopySeen {
         last_index: last,
         last_term: 2,
         revision: commit,
-        part: Part::Voter,
+        part: MemberRole::Voter,
         voters: (1..=3).map(Id).collect(),
         members: (1..=3).map(member).collect(),
         ..CopySeen::default()
@@ -46,12 +46,12 @@ fn empty() -> CopySeen {
     CopySeen { unit: true, ..CopySeen::default() }
 }
 
-fn found(copies: &[Option<CopySeen>]) -> Found {
+fn found(copies: &[Option<CopySeen>]) -> Findings {
     let lost = || Err(CallError::new(Fault::Timeout, "read", "etcd", "no answer in time"));
     let copies = copies.iter().cloned().zip(1..);
-    Found {
+    Findings {
         copies: copies.map(|(copy, number)| (format!("etcd-{number}"), copy.map_or_else(lost, Ok))).collect(),
-        ..Found::default()
+        ..Findings::default()
     }
 }
 
@@ -213,12 +213,12 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
 /// After a restore that was broken off before its first start.
 #[test]
 fn data_of_another_cluster_than_the_last_is_not_called_no_loss() {
-    let record = Record {
+    let record = LastKnown {
         schema: String::new(),
         cluster: "c".to_owned(),
         cluster_id: Some(Id(8)),
         at: String::new(),
-        ..Record::default()
+        ..LastKnown::default()
     };
     let all = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), Some(copy(3, 9, 9))]);
     let loses = all.choices(&cluster(), &[], Some(&record)).all[0].loses.clone();

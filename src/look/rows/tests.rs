@@ -70,7 +70,7 @@ fn answering(url: &str, member_id: u64) -> EndpointAnswers {
 
 /// The rows of members 1 to 3 with so many hosts `node-N`, at whose endpoints these members answer.
 fn rows(answers: &[(u64, u64)], hosts: u64) -> Vec<MemberSeen> {
-    let mut cluster = crate::cluster::inventory::Entry::empty("c").config;
+    let mut cluster = crate::cluster::inventory::ClusterEntry::empty("c").config;
     let url = |host: u64| format!("http://10.0.0.{host}:2379");
     cluster.hosts =
         (1..=hosts).map(|host| Host { client_url: Some(url(host)), ..Host::named(&format!("node-{host}")) }).collect();

@@ -11,7 +11,7 @@ fn url(host: u64) -> String {
 }
 
 fn cluster(hosts: u64) -> ClusterConfig {
-    let mut cluster = crate::cluster::inventory::Entry::empty("c").config;
+    let mut cluster = crate::cluster::inventory::ClusterEntry::empty("c").config;
     cluster.hosts = (1..=hosts)
         .map(|number| Host {
             client_url: Some(url(number)),

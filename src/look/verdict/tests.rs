@@ -10,7 +10,7 @@ mod causes;
 mod writes;
 
 fn cluster() -> ClusterConfig {
-    crate::cluster::inventory::Entry::empty("c").config
+    crate::cluster::inventory::ClusterEntry::empty("c").config
 }
 
 fn row(number: u64) -> MemberSeen {

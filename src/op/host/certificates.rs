@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::script::{Script, Values};
-use super::{Op, Prompt, Query};
+use super::{HostPrompt, Op, Query};
 use crate::base::frame::Frame;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::Host;
@@ -24,7 +24,7 @@ impl Op for Certificates {
         Ok(Script::new(&[include_str!("certificates.sh")], "op_certificates"))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(vec!["date".to_owned()])
     }
 }

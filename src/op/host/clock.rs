@@ -1,7 +1,7 @@
 //! Reads the host's clock. The transport times the exchange.
 
 use super::script::Script;
-use super::{Op, Prompt, Query};
+use super::{HostPrompt, Op, Query};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -16,7 +16,7 @@ impl Op for Clock {
         Ok(Script::new(&[include_str!("clock.sh")], "op_clock"))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(vec!["date".to_owned()])
     }
 }

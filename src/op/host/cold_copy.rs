@@ -1,7 +1,7 @@
 //! Copies the data directory of a stopped member, with its log, into an archive on the host.
 
 use super::script::Script;
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 use crate::service::manager;
@@ -29,7 +29,7 @@ impl Op for ColdCopy {
             .flag("v2", self.v2))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         let data = join(["tar", "-C", &self.data_dir, "-cf", &self.to, "./member"]);
         let log = |log: &String| join(["tar", "-C", log, "--transform=s,^[.],./member/wal,", "-rf", &self.to, "."]);
         Some(std::iter::once(data).chain(self.wal_dir.iter().map(log)).collect())

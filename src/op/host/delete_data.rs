@@ -3,7 +3,7 @@
 
 use super::old_data::on_data;
 use super::script::Script;
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 
@@ -31,7 +31,7 @@ impl Op for DeleteData {
         Ok(script.with("sha256", &self.sha256))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         let delete = std::iter::once(&self.data_dir).chain(&self.wal_dir).map(|folder| {
             let within = ["find", folder, "-xdev", "-mindepth", "1"];
             let stays = ["-not", "-path", "*.etcdops-*", "-not", "-path", "*/lost+found*"];

@@ -1,7 +1,7 @@
 //! Removes a file from this run's own folder on the host, and nothing else.
 
 use super::script::Script;
-use super::{Op, Prompt, Restore};
+use super::{HostPrompt, Op, Restore};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 
@@ -20,7 +20,7 @@ impl Op for Discard {
         Ok(Script::new(&[include_str!("discard.sh")], "op_discard").with("path", &self.path).with("proof", proof))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(vec![join(["rm", &self.path])])
     }
 }

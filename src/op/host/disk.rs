@@ -1,7 +1,7 @@
 //! Reads the free and total bytes of the file system that holds a path, or its nearest existing parent.
 
 use super::script::{FILE, Script};
-use super::{Op, Prompt, Query};
+use super::{HostPrompt, Op, Query};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -21,7 +21,7 @@ impl Op for Disk {
         Ok(Script::new(&[FILE, include_str!("disk.sh")], "op_disk").with("path", &self.path))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(vec![join(["df", "-h", &self.path])])
     }
 }

@@ -1,7 +1,7 @@
 //! Takes an override away.
 
 use super::script::Script;
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::cluster::host::Host;
 use crate::service::Intent;
 
@@ -19,7 +19,7 @@ impl Op for DropOverride {
         Script::of_override(host, "op_drop_override", &self.name)
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::DropOverride { name: &self.name })
     }
 }

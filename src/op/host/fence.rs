@@ -1,7 +1,7 @@
 //! Fences etcd with a drop-in and a marker file. A failing start proves the fence.
 
 use super::script::Script;
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::cluster::host::Host;
 use crate::service::Intent;
 
@@ -25,7 +25,7 @@ impl Op for Fence {
         Ok(Script::of_service(host, "op_fence").with("port", port).flag("last", self.last))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::Fence)
     }
 }

@@ -1,7 +1,7 @@
 //! Freezes configuration management with the inventory's command.
 
 use super::script::{COMMAND, Script};
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 
@@ -24,7 +24,7 @@ impl Op for Freeze {
             .maybe("check", freeze.check.as_ref()))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(vec![commands(prompt.host).ok()?.on.clone()])
     }
 }

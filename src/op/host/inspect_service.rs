@@ -1,6 +1,6 @@
 //! Inspects the unit, its settings, process and data directory, the proof that it is stopped, fence and overrides.
 
-use super::{Op, Prompt, Query};
+use super::{HostPrompt, Op, Query};
 use crate::op::Fault;
 use crate::service::{Intent, ServiceSeen};
 
@@ -14,7 +14,7 @@ impl Op for InspectService {
         "look at the service".to_owned()
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::Inspect)
     }
 }

@@ -5,7 +5,7 @@ use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
 
 use super::script::Script;
-use super::{Op, Prompt, Query};
+use super::{HostPrompt, Op, Query};
 use crate::base::duration::Span;
 use crate::base::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
@@ -30,7 +30,7 @@ impl Op for Log {
             .maybe("contains", self.contains.as_ref()))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::Log { lines: self.lines })
     }
 }

@@ -2,7 +2,7 @@
 
 use super::rename;
 use super::script::{FILE, Script, Values};
-use super::{Inspection, Op, Prompt};
+use super::{HostPrompt, Inspection, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 use crate::service::ServiceSeen;
@@ -35,7 +35,7 @@ impl Op for MoveAside {
         Ok(is_etcds.then(|| ("etcds", "yes".to_owned())).into_iter().collect())
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         let Self { path, to } = self;
         Some(vec![
             join(["mv", "-n", "-T", path, to]),

@@ -2,7 +2,7 @@
 
 use super::inspect_service;
 use super::script::{DATA, FILE, Script};
-use super::{Op, Prompt, Query};
+use super::{HostPrompt, Op, Query};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -24,7 +24,7 @@ impl Op for OldData {
         Ok(on_data(host, (include_str!("old_data.sh"), "op_old_data"), &self.data_dir, self.wal_dir.as_deref()))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(vec![join(["du", "-sh", &self.data_dir])])
     }
 }

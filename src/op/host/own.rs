@@ -1,7 +1,7 @@
 //! Sets the owner of a path and of everything in it, and the mode of the path itself.
 
 use super::script::{FILE, Script};
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 
@@ -24,7 +24,7 @@ impl Op for Own {
             .with("owner", &self.owner))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         let mut lines = vec![join(["chown", "-R", &self.owner, &self.path])];
         lines.extend(self.mode.iter().map(|mode| join(["chmod", mode, &self.path])));
         Some(lines)

@@ -2,7 +2,7 @@
 
 use super::inspect_service;
 use super::script::Script;
-use super::{Op, Prompt, Query};
+use super::{HostPrompt, Op, Query};
 use crate::cluster::host::Host;
 use crate::config::ConfigSeen;
 use crate::service::{Intent, manager};
@@ -22,7 +22,7 @@ impl Op for ReadConfig {
         ))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::ReadConfig)
     }
 }

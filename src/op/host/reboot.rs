@@ -1,7 +1,7 @@
 //! Reboots the host, unless it has rebooted since the look.
 
 use super::script::Script;
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::cluster::host::Host;
 
 /// The kernel's file with the ID of the present boot.
@@ -22,7 +22,7 @@ impl Op for Reboot {
         Ok(Script::new(&[include_str!("reboot.sh")], "op_reboot").with("boot", &self.boot))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(vec!["systemctl reboot".to_owned()])
     }
 }

@@ -1,7 +1,7 @@
 //! Makes systemd read its files again.
 
 use super::script::Script;
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::cluster::host::Host;
 use crate::service::Intent;
 
@@ -17,7 +17,7 @@ impl Op for Reload {
         Ok(Script::of_service(host, "op_reload"))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::Reload)
     }
 }

@@ -1,7 +1,7 @@
 //! Restarts etcd with `--no-block` and a /run drop-in that removes the start limit.
 
 use super::script::Script;
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::cluster::host::Host;
 use crate::service::Intent;
 
@@ -17,7 +17,7 @@ impl Op for Restart {
         Ok(Script::of_service(host, "op_restart"))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::Restart)
     }
 }

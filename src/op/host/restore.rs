@@ -2,7 +2,7 @@
 
 use super::rename;
 use super::script::{FILE, Script};
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::base::hash::sha256_hex;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -85,7 +85,7 @@ impl Op for Restore {
             .with("inside", inside))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(typed(self))
     }
 }

@@ -1,7 +1,7 @@
 //! Runs a command of the runbook's author. Its output is the answer, whatever its exit status.
 
 use super::script::{COMMAND, Script};
-use super::{Command, Op, Prompt};
+use super::{Command, HostPrompt, Op};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -25,7 +25,7 @@ impl Op for Run {
             .flag("elevate", self.become_root))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(self.command.by_hand())
     }
 }

@@ -1,7 +1,7 @@
 //! Runs a command that changes nothing.
 
 use super::script::{COMMAND, Script};
-use super::{Command, Op, Prompt, Query, RunOutput};
+use super::{Command, HostPrompt, Op, Query, RunOutput};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 
@@ -22,7 +22,7 @@ impl Op for RunLook {
             .flag("elevate", self.become_root))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(self.command.by_hand())
     }
 }

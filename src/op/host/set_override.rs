@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::script::{Script, Values};
-use super::{Inspection, Op, Prompt};
+use super::{HostPrompt, Inspection, Op};
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
 use crate::config::overriding::draft;
@@ -47,7 +47,7 @@ impl Op for SetOverride {
         Ok(variables)
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::Override { name: &self.name, settings: &self.settings })
     }
 }

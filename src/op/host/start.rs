@@ -1,7 +1,7 @@
 //! Starts etcd with `--no-block` and a /run drop-in that removes the start limit. Returns once the job is queued.
 
 use super::script::Script;
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::cluster::host::Host;
 use crate::service::Intent;
 
@@ -21,7 +21,7 @@ impl Op for Start {
         Ok(Script::of_service(host, "op_start").flag("enable", self.enable).flag("unfence", self.unfence))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::Start { enable: self.enable, unfence: self.unfence })
     }
 }

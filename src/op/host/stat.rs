@@ -1,7 +1,7 @@
 //! Looks at a path: kind, size, mode, owner; the content of a small file.
 
 use super::script::{FILE, Script};
-use super::{Op, Prompt, Query};
+use super::{HostPrompt, Op, Query};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -20,7 +20,7 @@ impl Op for Stat {
         Ok(Script::new(&[FILE, include_str!("stat.sh")], "op_stat").with("path", &self.path))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(vec![join(["stat", &self.path])])
     }
 }

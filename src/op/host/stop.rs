@@ -1,7 +1,7 @@
 //! Stops etcd.
 
 use super::script::Script;
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::service::Intent;
@@ -23,7 +23,7 @@ impl Op for Stop {
         Ok(Script::of_service(host, "op_stop").flag("disable", self.disable).with("again", again))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         prompt.service(Intent::Stop { disable: self.disable })
     }
 }

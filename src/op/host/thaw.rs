@@ -2,7 +2,7 @@
 
 use super::freeze;
 use super::script::{COMMAND, Script};
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -17,7 +17,7 @@ impl Op for Thaw {
         Ok(Script::new(&[COMMAND, include_str!("thaw.sh")], "op_thaw").with("command", &freeze::commands(host)?.off))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         Some(vec![freeze::commands(prompt.host).ok()?.off.clone()])
     }
 }

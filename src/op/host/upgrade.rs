@@ -2,7 +2,7 @@
 //! run's folder.
 
 use super::script::{FILE, Script};
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use super::{inspect_service, read_copy};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Host, Install};
@@ -40,7 +40,7 @@ impl Op for Upgrade {
             .with("name", OFTEN))
     }
 
-    fn by_hand(&self, prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         let version = &self.version;
         let install = match &self.from {
             Install::Binaries(folder) => join(["install", &format!("{folder}/etcd-{version}"), "/usr/bin/etcd"]),

@@ -1,7 +1,7 @@
 //! Replaces a whole file atomically. The old one is kept in the run's folder on the host.
 
 use super::script::{FILE, Script};
-use super::{Op, Prompt};
+use super::{HostPrompt, Op};
 use crate::base::hash::sha256_hex;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
@@ -42,7 +42,7 @@ impl Op for WriteFile {
         Ok(Some(self.content.clone()))
     }
 
-    fn by_hand(&self, _prompt: &Prompt<'_>) -> Option<Vec<String>> {
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         let mut lines = vec![format!("printf %s {} >{}", quote(&self.content), quote(&self.path))];
         lines.extend(self.mode.iter().map(|mode| join(["chmod", mode, &self.path])));
         lines.extend(self.owner.iter().map(|owner| join(["chown", owner, &self.path])));

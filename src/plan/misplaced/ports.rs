@@ -95,13 +95,13 @@ mod tests {
     use super::super::tests::{etcd, member, usual};
     use super::*;
     use crate::cluster::host::{ClusterConfig, Shell};
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::observed::{MemberSeen, Observed, Remembered};
 
     /// The wrong unit of a host that carries this member. `there`: what runs in the unit.
     fn wrong_unit(there: &ServiceSeen, listed: &ServiceSeen, standing: Standing) -> Option<Misplaced> {
         let host = Host { shell: Shell::Local, ..Host::named("etcd-1") };
-        let cluster = ClusterConfig { hosts: vec![host], ..Entry::empty("events").config };
+        let cluster = ClusterConfig { hosts: vec![host], ..ClusterEntry::empty("events").config };
         let seen = MemberSeen {
             member: Some(member(1, listed)),
             host: Some("etcd-1".to_owned()),

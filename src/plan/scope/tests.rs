@@ -14,7 +14,7 @@ fn spare_hosts_are_left_out_also_if_no_member_answers() {
     let mut config = ClusterConfig {
         endpoints: (1..=2).map(|number| format!("http://etcd-{number}:2379")).collect(),
         hosts: (1..=3).map(host).collect(),
-        ..crate::cluster::inventory::Entry::empty("c").config
+        ..crate::cluster::inventory::ClusterEntry::empty("c").config
     };
     let names = |config: &ClusterConfig| -> Vec<String> {
         let around = Around {
@@ -39,7 +39,7 @@ fn every_value_has_the_fields_and_types_of_the_table() {
     let config = ClusterConfig {
         endpoints: vec!["http://127.0.0.1:2379".to_owned()],
         hosts: vec![host],
-        ..crate::cluster::inventory::Entry::empty("c").config
+        ..crate::cluster::inventory::ClusterEntry::empty("c").config
     };
     let member = ModelMember {
         id: Some(crate::cluster::member::Id(0x1a)),

@@ -21,7 +21,7 @@ const BETWEEN_POLLS: Duration = Duration::from_millis(20);
 const EXPECTED_WITHIN: Span = Span(Duration::from_secs(60));
 
 /// What each condition saw, or why the first does not hold.
-type Found = Result<Vec<String>, Refusal>;
+type Verdicts = Result<Vec<String>, Refusal>;
 
 /// Why a call is not made, or does not count as done: what was seen, and what to do about it.
 pub(super) struct Refusal {
@@ -116,7 +116,7 @@ impl Attempt<'_, '_, '_> {
     }
 
     /// What the conditions see now.
-    pub(super) async fn judge(&self, list: &[Named]) -> Result<Found, Halt> {
+    pub(super) async fn judge(&self, list: &[Named]) -> Result<Verdicts, Halt> {
         let site = self.site();
         let conditions = Conditions(self.conditions(list)?);
         Ok(self.driver.observe(|seen| conditions.judge(&site, seen, None)).await.0)
@@ -129,7 +129,7 @@ pub(super) struct Conditions(pub(super) Vec<Box<dyn Condition>>);
 
 impl Conditions {
     /// Judges every one, also after a refusal, so that all of them ask in the same round.
-    pub(super) fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Found {
+    pub(super) fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdicts {
         let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(site, seen, earlier)).collect();
         verdicts.into_iter().map(|verdict| verdict.map_err(Refusal::from)).collect()
     }

@@ -51,9 +51,9 @@ impl Driver<'_, '_> {
     pub(in crate::run) async fn see(&self, looks: &[Look]) -> Vec<Observation> {
         let (cluster, began) = (&self.plan.cluster, self.transport.now());
         let seen = together(looks, |one| look::see(one, cluster, self.transport, cluster.call_timeout)).await;
-        let units = looks.iter().zip(&seen).filter_map(|(look, sight)| Some((unit(look)?, sight)));
-        let answered = units.filter(|(_, sight)| !matches!(sight, Observation::Blind(_)));
-        self.recent.units().extend(answered.map(|(host, sight)| (host.clone(), (began, sight.clone()))));
+        let units = looks.iter().zip(&seen).filter_map(|(look, observation)| Some((unit(look)?, observation)));
+        let answered = units.filter(|(_, observation)| !matches!(observation, Observation::Blind(_)));
+        self.recent.units().extend(answered.map(|(host, observation)| (host.clone(), (began, observation.clone()))));
         seen
     }
 
@@ -93,7 +93,7 @@ impl Driver<'_, '_> {
         let recalled: Vec<Option<Observation>> = {
             let units = self.recent.units();
             let fresh = |(began, _): &&(Timestamp, Observation)| now.duration_since(*began) <= FRESH;
-            let known = |look: &Look| units.get(unit(look)?).filter(fresh).map(|(_, sight)| sight.clone());
+            let known = |look: &Look| units.get(unit(look)?).filter(fresh).map(|(_, observation)| observation.clone());
             looks.iter().map(known).collect()
         };
         let unknown = looks.iter().zip(&recalled).filter(|(_, known)| known.is_none());

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::Checker;
-use super::seen::Seen;
-use super::texts::Known;
+use super::seen::VisibleNames;
+use super::texts::Timing;
 use crate::action::Named;
 use crate::action::registry::{ACTIONS, ActionKind, action, action_kind, is_literal};
 use crate::base::nearest::nearest;
@@ -22,8 +22,8 @@ impl<'a> Checker<'a> {
         &mut self,
         keyed: &Keyed,
         pointer: &str,
-        seen: &Seen<'a>,
-        known: Known,
+        seen: &VisibleNames<'a>,
+        known: Timing,
     ) -> Option<&'static ActionKind> {
         let (name, with) = keyed.iter().next()?;
         let below = child(pointer, name);
@@ -52,7 +52,7 @@ impl<'a> Checker<'a> {
     }
 
     /// A condition with its parameters.
-    pub(super) fn condition(&mut self, keyed: &Keyed, pointer: &str, seen: &Seen<'a>, known: Known) {
+    pub(super) fn condition(&mut self, keyed: &Keyed, pointer: &str, seen: &VisibleNames<'a>, known: Timing) {
         let Some((name, with)) = keyed.iter().next() else {
             return;
         };
@@ -102,17 +102,17 @@ impl<'a> Checker<'a> {
     }
 
     /// Parameters of something unknown: their expressions may still be wrong.
-    fn unread(&mut self, with: &Value, pointer: &str, seen: &Seen<'a>) {
+    fn unread(&mut self, with: &Value, pointer: &str, seen: &VisibleNames<'a>) {
         let _ = misfits(self.place, with, &Value::Bool(true), pointer, "parameter", &mut |pointer, text, _| {
-            seen.template(pointer, text, Known::Deferred, &mut self.found)
+            seen.template(pointer, text, Timing::Deferred, &mut self.found)
         });
     }
 
     /// Parameters against a schema, each text read as a template.
-    pub(super) fn with(&mut self, with: &Value, schema: &Value, pointer: &str, seen: &Seen<'a>, known: Known) {
+    pub(super) fn with(&mut self, with: &Value, schema: &Value, pointer: &str, seen: &VisibleNames<'a>, known: Timing) {
         let mut told = Vec::new();
         let found = misfits(self.place, with, schema, pointer, "parameter", &mut |pointer, text, late| {
-            let known = if late { known } else { Known::Early };
+            let known = if late { known } else { Timing::Early };
             seen.template(pointer, text, known, &mut told)
         });
         self.found.extend(found);

@@ -4,14 +4,14 @@ use serde_json::{Map, Value, json};
 
 use super::Checker;
 use super::parameters::schema_of;
-use super::seen::Seen;
-use super::texts::Known;
+use super::seen::VisibleNames;
+use super::texts::Timing;
 use crate::runbook::catalogue::{Catalogue, CatalogueError};
 use crate::runbook::place::child;
 use crate::runbook::types::{Runbook, Step};
 
 impl<'a> Checker<'a> {
-    pub(super) fn include(&mut self, step: &'a Step, name: &str, pointer: &str, seen: &Seen<'a>) {
+    pub(super) fn include(&mut self, step: &'a Step, name: &str, pointer: &str, seen: &VisibleNames<'a>) {
         let at = child(pointer, "include");
         let included = match self.catalogue.load(name) {
             Ok(document) => &document.runbook,
@@ -38,7 +38,7 @@ impl<'a> Checker<'a> {
     }
 
     /// `with` against the parameters of the included runbook.
-    fn given(&mut self, step: &'a Step, included: &Runbook, pointer: &str, seen: &Seen<'a>) {
+    fn given(&mut self, step: &'a Step, included: &Runbook, pointer: &str, seen: &VisibleNames<'a>) {
         let parameters = included.parameters.iter();
         let required = parameters.clone().filter(|(_, parameter)| parameter.default.is_none());
         let required: Vec<&String> = required.map(|(name, _)| name).collect();
@@ -50,7 +50,7 @@ impl<'a> Checker<'a> {
             "required": required,
             "additionalProperties": false,
         });
-        self.with(&json!(step.with), &schema, &child(pointer, "with"), seen, Known::Early);
+        self.with(&json!(step.with), &schema, &child(pointer, "with"), seen, Timing::Early);
     }
 
     /// The chain of includes that leads back to its start, for people.

@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use self::seen::{Gives, Seen, reaches};
-use self::texts::Known;
+use self::seen::{Gives, VisibleNames, reaches};
+use self::texts::Timing;
 use super::catalogue::Catalogue;
-use super::place::{Document, Place, child};
+use super::place::{CheckedFile, Document, child};
 use super::scope::{RESERVED, Type};
 use super::shape::Given;
 use super::types::{Runbook, Step};
@@ -28,7 +28,7 @@ pub fn check(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
     // Of a doubled ID the first step counts.
     let steps = runbook.all_steps().into_iter().rev();
     let all_steps: BTreeMap<&str, Gives> = steps.map(|step| (step.id.as_str(), gives(step))).collect();
-    let place = Place { source: &document.source, positions: &document.positions };
+    let place = CheckedFile { source: &document.source, positions: &document.positions };
     let mut checker = Checker { runbook, place: &place, catalogue, all_steps: &all_steps, found: Vec::new() };
     checker.head();
     checker.steps();
@@ -40,7 +40,7 @@ pub fn check(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
 
 struct Checker<'a> {
     runbook: &'a Runbook,
-    place: &'a Place<'a>,
+    place: &'a CheckedFile<'a>,
     catalogue: &'a Catalogue,
     all_steps: &'a BTreeMap<&'a str, Gives>,
     found: Vec<Diagnostic>,
@@ -48,8 +48,8 @@ struct Checker<'a> {
 
 impl<'a> Checker<'a> {
     /// Only what the whole runbook sees, such as its title.
-    fn seen(&self) -> Seen<'a> {
-        Seen {
+    fn seen(&self) -> VisibleNames<'a> {
+        VisibleNames {
             place: self.place,
             runbook: self.runbook,
             on_hosts: false,
@@ -71,7 +71,7 @@ impl<'a> Checker<'a> {
 
     fn head(&mut self) {
         let whole = self.seen();
-        whole.template("/title", &self.runbook.title, Known::Early, &mut self.found);
+        whole.template("/title", &self.runbook.title, Timing::Early, &mut self.found);
         for (name, parameter) in &self.runbook.parameters {
             self.parameter(name, parameter);
         }
@@ -82,7 +82,7 @@ impl<'a> Checker<'a> {
             self.fact(name);
         }
         for (index, condition) in self.runbook.requires.iter().enumerate() {
-            self.condition(condition, &format!("/requires/{index}"), &whole, Known::Early);
+            self.condition(condition, &format!("/requires/{index}"), &whole, Timing::Early);
         }
     }
 
@@ -103,7 +103,7 @@ impl<'a> Checker<'a> {
         let rounds = self.runbook.all_steps().into_iter().rev().filter(|step| step.for_each.is_some());
         best.items = rounds.map(|step| (step.item.as_deref().unwrap_or("item"), Type::Any)).collect();
         best.steps = self.all_steps.iter().map(|(id, gives)| (*id, *gives)).collect();
-        best.template(&pointer, text, Known::Deferred, &mut self.found);
+        best.template(&pointer, text, Timing::Deferred, &mut self.found);
     }
 
     fn fact(&mut self, name: &'a str) {
@@ -119,7 +119,7 @@ impl<'a> Checker<'a> {
             seen.on_hosts = true;
         }
         let below = child(&pointer, "do");
-        self.action(&fact.action, &below, &seen, Known::Early);
+        self.action(&fact.action, &below, &seen, Timing::Early);
         if let Some((name, with)) = fact.action.iter().next()
             && is_literal(with)
             && crate::action::registry::risk(name, with).is_some_and(|risk| risk != Risk::Look)
@@ -133,10 +133,10 @@ impl<'a> Checker<'a> {
     }
 
     /// A host, a list of hosts, or an expression that gives one of them; always known early.
-    fn hosts(&mut self, hosts: &Value, pointer: &str, seen: &Seen<'a>) {
+    fn hosts(&mut self, hosts: &Value, pointer: &str, seen: &VisibleNames<'a>) {
         match hosts {
             Value::String(text) => {
-                let Given::Typed(of) = seen.template(pointer, text, Known::Early, &mut self.found) else { return };
+                let Given::Typed(of) = seen.template(pointer, text, Timing::Early, &mut self.found) else { return };
                 let hint = match of {
                     Type::Host | Type::Text | Type::Any | Type::List(Type::Host | Type::Text | Type::Any) => return,
                     Type::Member => "write `.host` behind it",

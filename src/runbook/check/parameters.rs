@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::Checker;
 use crate::base::expr::Expr;
-use crate::base::secret::Source;
+use crate::base::secret::SecretSource;
 use crate::runbook::place::child;
 use crate::runbook::scope::Type;
 use crate::runbook::types::{DefaultValue, Parameter, ParameterType};
@@ -60,9 +60,9 @@ impl Checker<'_> {
                 ParameterType::Choice => {
                     item.as_str().is_some_and(|text| parameter.values.iter().any(|value| value == text))
                 }
-                ParameterType::Secret => {
-                    item.as_str().is_some_and(|text| matches!(text.parse(), Ok(Source::Variable(_) | Source::File(_))))
-                }
+                ParameterType::Secret => item
+                    .as_str()
+                    .is_some_and(|text| matches!(text.parse(), Ok(SecretSource::Variable(_) | SecretSource::File(_)))),
                 _ => item.is_string(),
             };
             if !fits && parameter.kind == ParameterType::Secret {

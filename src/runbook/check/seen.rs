@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::action::registry::ActionKind;
 use crate::base::expr::{Expr, Template};
 use crate::base::nearest::nearest;
-use crate::runbook::place::Place;
+use crate::runbook::place::CheckedFile;
 use crate::runbook::scope::{Field, ROOTS, Type};
 use crate::runbook::types::Runbook;
 
@@ -21,8 +21,8 @@ pub(super) enum Gives {
 
 /// The names at one place.
 #[derive(Clone)]
-pub(super) struct Seen<'a> {
-    pub(super) place: &'a Place<'a>,
+pub(super) struct VisibleNames<'a> {
+    pub(super) place: &'a CheckedFile<'a>,
     pub(super) runbook: &'a Runbook,
     /// The step has hosts: `host` is one of them.
     pub(super) on_hosts: bool,
@@ -69,7 +69,7 @@ impl NoReference {
     }
 }
 
-impl Seen<'_> {
+impl VisibleNames<'_> {
     /// A dotted path such as `steps.add.id`.
     pub(super) fn resolve(&self, path: &str) -> Result<Resolved, NoReference> {
         let parts: Vec<&str> = path.split('.').collect();

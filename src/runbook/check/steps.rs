@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::seen::Seen;
-use super::texts::Known;
+use super::seen::VisibleNames;
+use super::texts::Timing;
 use super::{Checker, gives, identifier, is_identifier};
 use crate::action::registry::ACTIONS;
 use crate::runbook::place::child;
@@ -22,7 +22,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Steps one after another: each sees those before it.
-    fn list(&mut self, steps: &'a [Step], pointer: &str, seen: &mut Seen<'a>, known: &mut BTreeSet<&'a str>) {
+    fn list(&mut self, steps: &'a [Step], pointer: &str, seen: &mut VisibleNames<'a>, known: &mut BTreeSet<&'a str>) {
         for (index, step) in steps.iter().enumerate() {
             let below = child(pointer, &index.to_string());
             self.id(step, &below, known);
@@ -91,7 +91,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn step(&mut self, step: &'a Step, pointer: &str, seen: &mut Seen<'a>, known: &mut BTreeSet<&'a str>) {
+    fn step(&mut self, step: &'a Step, pointer: &str, seen: &mut VisibleNames<'a>, known: &mut BTreeSet<&'a str>) {
         if let Some(text) = &step.for_each {
             self.for_each(step, text, pointer, seen);
         }
@@ -103,16 +103,16 @@ impl<'a> Checker<'a> {
             self.when(text, &child(pointer, "when"), seen);
         }
         if let Some(title) = &step.title {
-            seen.template(&child(pointer, "title"), title, Known::Early, &mut self.found);
+            seen.template(&child(pointer, "title"), title, Timing::Early, &mut self.found);
         }
         if let Some(text) = &step.if_stuck {
-            seen.template(&child(pointer, "if_stuck"), text, Known::Early, &mut self.found);
+            seen.template(&child(pointer, "if_stuck"), text, Timing::Early, &mut self.found);
         }
         if let Some(hold) = &step.hold {
             self.hold(hold, &child(pointer, "hold"), seen);
         }
         if let Some(action) = &step.action {
-            self.action(action, &child(pointer, "do"), seen, Known::Deferred);
+            self.action(action, &child(pointer, "do"), seen, Timing::Deferred);
             self.conditions(step, pointer, seen);
         }
         if let Some(name) = &step.include {
@@ -121,7 +121,7 @@ impl<'a> Checker<'a> {
         self.list(&step.steps, &child(pointer, "steps"), seen, known);
     }
 
-    fn conditions(&mut self, step: &'a Step, pointer: &str, seen: &Seen<'a>) {
+    fn conditions(&mut self, step: &'a Step, pointer: &str, seen: &VisibleNames<'a>) {
         let mut after = seen.clone();
         // The expectations after the call may read the call's own output.
         after.steps.push((&step.id, gives(step)));
@@ -130,12 +130,12 @@ impl<'a> Checker<'a> {
         for (key, conditions, seen) in lists {
             for (index, condition) in conditions.iter().enumerate() {
                 let below = child(&child(pointer, key), &index.to_string());
-                self.condition(condition, &below, seen, Known::Deferred);
+                self.condition(condition, &below, seen, Timing::Deferred);
             }
         }
     }
 
-    fn for_each(&mut self, step: &'a Step, text: &str, pointer: &str, seen: &mut Seen<'a>) {
+    fn for_each(&mut self, step: &'a Step, text: &str, pointer: &str, seen: &mut VisibleNames<'a>) {
         let at = child(pointer, "for_each");
         let item = match seen.bare(&at, text, &mut self.found) {
             Type::List(item) => *item,
@@ -156,7 +156,7 @@ impl<'a> Checker<'a> {
         seen.items.push((name, item));
     }
 
-    fn when(&mut self, text: &str, pointer: &str, seen: &Seen<'a>) {
+    fn when(&mut self, text: &str, pointer: &str, seen: &VisibleNames<'a>) {
         let of = seen.bare(pointer, text, &mut self.found);
         if !matches!(of, Type::Bool | Type::Any) {
             let hint =
@@ -165,8 +165,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn hold(&mut self, hold: &crate::runbook::types::Keyed, pointer: &str, seen: &Seen<'a>) {
-        let Some(kind) = self.action(hold, pointer, seen, Known::Early) else {
+    fn hold(&mut self, hold: &crate::runbook::types::Keyed, pointer: &str, seen: &VisibleNames<'a>) {
+        let Some(kind) = self.action(hold, pointer, seen, Timing::Early) else {
             return;
         };
         if !kind.holds {

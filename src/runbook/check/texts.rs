@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::seen::{Seen, is_path, single};
+use super::seen::{VisibleNames, is_path, single};
 use crate::base::expr::{Expr, ExprError, Template};
 use crate::base::yaml::Diagnostic;
 use crate::runbook::scope::Type;
@@ -13,16 +13,16 @@ const SECRET: &str = "give it to a command as a variable: `secrets: {NAME: \"${{
 
 /// May the value come from an earlier step?
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Known {
+pub(super) enum Timing {
     /// It must be known when the plan is made.
     Early,
     /// It may be an output of an earlier step.
     Deferred,
 }
 
-impl Seen<'_> {
+impl VisibleNames<'_> {
     /// Text with `${{ … }}`: what it gives.
-    pub(super) fn template(&self, pointer: &str, text: &str, known: Known, found: &mut Vec<Diagnostic>) -> Given {
+    pub(super) fn template(&self, pointer: &str, text: &str, known: Timing, found: &mut Vec<Diagnostic>) -> Given {
         let template = match Template::parse(text) {
             Ok(template) => template,
             Err(error) => {
@@ -62,7 +62,7 @@ impl Seen<'_> {
         }
         match Expr::parse(text) {
             Ok(expr) => {
-                let wrong = self.references(pointer, text, (&expr, 0), Known::Early);
+                let wrong = self.references(pointer, text, (&expr, 0), Timing::Early);
                 let of = if wrong.is_empty() { self.infer(text) } else { Type::Any };
                 found.extend(wrong);
                 of
@@ -79,13 +79,13 @@ impl Seen<'_> {
     }
 
     /// The mistakes in the references of one expression of the text.
-    fn references(&self, pointer: &str, text: &str, (expr, start): (&Expr, usize), known: Known) -> Vec<Diagnostic> {
+    fn references(&self, pointer: &str, text: &str, (expr, start): (&Expr, usize), known: Timing) -> Vec<Diagnostic> {
         let mut found = Vec::new();
         let written = expr.as_str().trim();
         for path in expr.references() {
             let (message, hint) = match self.resolve(path) {
                 Err(why) => (why.message, why.hint),
-                Ok(resolved) if resolved.late && known == Known::Early => {
+                Ok(resolved) if resolved.late && known == Timing::Early => {
                     let hint = "an output of an earlier step is allowed only if the reference says `may be known late`";
                     (format!("`{path}` cannot be known when the plan is made"), Some(hint.to_owned()))
                 }

@@ -40,7 +40,7 @@ impl<'b> Item<'b> {
 }
 
 /// Takes a key with its value; `false`: the value cannot be right.
-type Take<'t> = &'t mut dyn FnMut(Item<'_>) -> bool;
+type KeyTaker<'t> = &'t mut dyn FnMut(Item<'_>) -> bool;
 
 /// The number of an entry in a bucket that begins at `at` inside of the page.
 fn number_inside(at: usize, number: usize) -> usize {
@@ -114,9 +114,9 @@ impl<'a, S: ReadAt + ?Sized> DamagedDatabase<'a, S> {
 
 const DISORDER: &str = "refers to pages in disorder";
 
-struct Reading<'r> {
+struct DamagedReading<'r> {
     visited: &'r mut Visited,
-    take: Take<'r>,
+    take: KeyTaker<'r>,
     gaps: Vec<Gap>,
     /// The depth of each gap.
     gap_depths: Vec<usize>,
@@ -133,12 +133,12 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
     }
 
     /// Passes on every readable key of the bucket, and returns the gaps between them.
-    pub fn readable_keys(&self, bucket: &Bucket, visited: &mut Visited, take: Take<'_>) -> Vec<Gap> {
+    pub fn readable_keys(&self, bucket: &Bucket, visited: &mut Visited, take: KeyTaker<'_>) -> Vec<Gap> {
         if bucket.root != 0 {
             return self.readable(bucket.root, visited, take, &mut Vec::new());
         }
         let mut numbered = |item: Item<'_>| take(Item { number: number_inside(bucket.at, item.number), ..item });
-        let mut reading = Reading::new(visited, &mut numbered);
+        let mut reading = DamagedReading::new(visited, &mut numbered);
         match Page::inline(bucket.page, &bucket.inline) {
             Ok(page) => reading.leaf((&page, 0), Bounds::ALL, &mut Vec::new()),
             Err(damage) => reading.add_gap((bucket.page, 0), Bounds::ALL, damage.why),
@@ -146,8 +146,8 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         reading.gaps
     }
 
-    fn readable(&self, root: u64, visited: &mut Visited, take: Take<'_>, buckets: &mut Vec<Bucket>) -> Vec<Gap> {
-        let mut reading = Reading::new(visited, take);
+    fn readable(&self, root: u64, visited: &mut Visited, take: KeyTaker<'_>, buckets: &mut Vec<Bucket>) -> Vec<Gap> {
+        let mut reading = DamagedReading::new(visited, take);
         self.readable_below((root, 0), Bounds::ALL, &mut reading, buckets);
         // All leaves of a tree are at the same depth.
         for (gap, depth) in reading.gaps.iter_mut().zip(&reading.gap_depths) {
@@ -160,7 +160,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         &self,
         (id, depth): (u64, usize),
         bounds: Bounds<'_>,
-        reading: &mut Reading<'_>,
+        reading: &mut DamagedReading<'_>,
         buckets: &mut Vec<Bucket>,
     ) {
         let mut buffer = Vec::new();
@@ -227,8 +227,8 @@ fn intact_keys(keys: &[Option<&[u8]>], bounds: Bounds<'_>) -> Vec<bool> {
     sound
 }
 
-impl<'r> Reading<'r> {
-    fn new(visited: &'r mut Visited, take: Take<'r>) -> Self {
+impl<'r> DamagedReading<'r> {
+    fn new(visited: &'r mut Visited, take: KeyTaker<'r>) -> Self {
         Self { visited, take, gaps: Vec::new(), gap_depths: Vec::new(), leaf_depth: None }
     }
 

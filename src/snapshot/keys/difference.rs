@@ -9,7 +9,7 @@ use crate::snapshot::source::ReadAt;
 
 /// The change of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum KeyDifference {
     Added,
     Changed,
     Removed,
@@ -20,7 +20,7 @@ pub fn difference<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
     from: &A,
     to: &B,
     selection: &Selection,
-    mut take: impl FnMut(Change, &[u8]) -> Result<(), Damage>,
+    mut take: impl FnMut(KeyDifference, &[u8]) -> Result<(), Damage>,
 ) -> Result<(), Damage> {
     let hasher = RandomState::new();
     let mut before = Keys::hashed(from, selection, &hasher)?;
@@ -34,10 +34,10 @@ pub fn difference<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
             (Some((old, _)), Some((new, _))) => old.cmp(new),
         };
         match (order, &old, &new) {
-            (Ordering::Less, Some((key, _)), _) => take(Change::Removed, key)?,
-            (Ordering::Greater, _, Some((key, _))) => take(Change::Added, key)?,
+            (Ordering::Less, Some((key, _)), _) => take(KeyDifference::Removed, key)?,
+            (Ordering::Greater, _, Some((key, _))) => take(KeyDifference::Added, key)?,
             (Ordering::Equal, Some((key, old)), Some((_, new))) if old.value != new.value => {
-                take(Change::Changed, key)?;
+                take(KeyDifference::Changed, key)?;
             }
             _ => {}
         }

@@ -22,7 +22,7 @@ use super::damage::Damage;
 use super::key_value::{KeyValue, Revision};
 use super::source::ReadAt;
 
-pub use difference::{Change, difference};
+pub use difference::{KeyDifference, difference};
 pub use rewrite::rewrite;
 pub use selection::{Selection, namespace_of};
 pub use sorter::{Mark, Sorted, Sorter};
@@ -32,7 +32,7 @@ pub use weight::{Weight, Weights, weigh};
 
 /// A key with its history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Known {
+pub struct KeyHistory {
     pub key: Vec<u8>,
     /// Its last entry; `None`: the key was deleted.
     pub latest: Option<Mark>,
@@ -83,14 +83,14 @@ impl Keys {
 }
 
 impl Iterator for Keys {
-    type Item = Result<Known, Damage>;
+    type Item = Result<KeyHistory, Damage>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let mut next = || {
             let Some((key, mut last)) = self.0.next().transpose()? else {
                 return Ok(None);
             };
-            let mut known = Known { key, ..Known::default() };
+            let mut known = KeyHistory { key, ..KeyHistory::default() };
             while self.0.peek() == Some(known.key.as_slice())
                 && let Some((_, later)) = self.0.next().transpose()?
             {

@@ -128,16 +128,16 @@ impl Sorter {
     /// All entries, sorted by key and revision.
     pub fn sorted(mut self) -> io::Result<Sorted> {
         self.sort();
-        let mut parts: Vec<Part> = Vec::new();
+        let mut parts: Vec<SortedPart> = Vec::new();
         if let Some(spilled) = self.spilled.take() {
             let mut begin = 0;
             for end in spilled.ends {
                 let window = Window { file: Arc::clone(&spilled.file), at: begin, end };
-                parts.push(Part::File(BufReader::with_capacity(AHEAD, window)));
+                parts.push(SortedPart::File(BufReader::with_capacity(AHEAD, window)));
                 begin = end;
             }
         }
-        parts.push(Part::Memory { names: self.names, entries: self.entries.into_iter() });
+        parts.push(SortedPart::Memory { names: self.names, entries: self.entries.into_iter() });
         let mut heads = BinaryHeap::new();
         for (number, part) in parts.iter_mut().enumerate() {
             heads.extend(part.next()?.map(|(key, mark)| Reverse((key, mark, number))));
@@ -172,12 +172,12 @@ impl Read for Window {
     }
 }
 
-enum Part {
+enum SortedPart {
     File(BufReader<Window>),
     Memory { names: Vec<u8>, entries: std::vec::IntoIter<(usize, usize, Mark)> },
 }
 
-impl Part {
+impl SortedPart {
     fn next(&mut self) -> io::Result<Option<(Vec<u8>, Mark)>> {
         match self {
             Self::Memory { names, entries } => {
@@ -201,7 +201,7 @@ impl Part {
 
 /// The sorted entries.
 pub struct Sorted {
-    parts: Vec<Part>,
+    parts: Vec<SortedPart>,
     /// The next entry of each part.
     heads: BinaryHeap<Reverse<(Vec<u8>, Mark, usize)>>,
 }

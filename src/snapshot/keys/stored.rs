@@ -6,10 +6,10 @@ use std::path::Path;
 use crate::snapshot::archive::{entries, is_archive};
 use crate::snapshot::damage::Damage;
 use crate::snapshot::data_dir::DATABASE;
-use crate::snapshot::source::{FileSource, Part, ReadAt};
+use crate::snapshot::source::{FileSource, ReadAt, SourcePart};
 
 /// The part of a file that is a database.
-pub type Stored = Part<FileSource>;
+pub type Stored = SourcePart<FileSource>;
 
 impl Stored {
     /// Opens a backup. If it is an archive, the database in it is used.

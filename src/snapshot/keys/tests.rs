@@ -71,9 +71,9 @@ fn a_difference_compares_values_not_revisions() {
     let mut found = Vec::new();
     difference(&database(OLD), &database(NEW), &selection, |change, key| {
         let sign = match change {
-            Change::Added => '+',
-            Change::Changed => '~',
-            Change::Removed => '-',
+            KeyDifference::Added => '+',
+            KeyDifference::Changed => '~',
+            KeyDifference::Removed => '-',
         };
         found.push(format!("{sign}{}", String::from_utf8_lossy(key)));
         Ok(())

@@ -19,8 +19,8 @@ pub(crate) fn sample(name: &str, taken: Timestamp) -> StoredBackup {
         sha256: "ab".repeat(32),
         blake3: None,
         reader: None,
-        source: Source { cluster_id: Some(Id(0x1a)), ..Source::default() },
-        content: Content::default(),
+        source: BackupSource { cluster_id: Some(Id(0x1a)), ..BackupSource::default() },
+        content: BackupContent::default(),
         v2_data: false,
         forced: None,
         extracted: None,
@@ -48,7 +48,7 @@ fn a_manifest_is_one_flat_json_object() {
 #[test]
 fn the_store_revision_is_at_least_the_compacted_one() {
     let at = |revision, compacted| {
-        let content = Content { revision, compacted, ..Content::default() };
+        let content = BackupContent { revision, compacted, ..BackupContent::default() };
         content.store_revision()
     };
     assert_eq!([at(0, None), at(5, None), at(5, Some(3)), at(5, Some(6))], [1, 5, 5, 6]);

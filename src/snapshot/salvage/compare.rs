@@ -1,7 +1,7 @@
 //! Decides the comparisons of transactions, as far as the state of a key is known.
 
 use super::request::Compare;
-use super::state::{Doubt, State};
+use super::state::{Doubt, KeyState};
 
 /// Whether a comparison is true. Several are as true as the least one of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,7 +23,7 @@ impl Holds {
     }
 }
 
-pub(super) fn compared(state: &State, compare: &Compare) -> Holds {
+pub(super) fn compared(state: &KeyState, compare: &Compare) -> Holds {
     if !compare.end.is_empty() {
         return Holds::Unknown;
     }
@@ -49,7 +49,7 @@ pub(super) fn compared(state: &State, compare: &Compare) -> Holds {
     }
 }
 
-fn by_state(state: &State, compare: &Compare) -> Option<bool> {
+fn by_state(state: &KeyState, compare: &Compare) -> Option<bool> {
     use std::cmp::Ordering::{Equal, Greater, Less};
     let number = |number: i64| u64::try_from(number).unwrap_or_default();
     let ordering = match compare.target {
@@ -75,7 +75,7 @@ fn by_state(state: &State, compare: &Compare) -> Option<bool> {
 
 /// Compares if the revision of the last change is unknown. The client names a revision of the key that it has read: if that is later than the change
 /// before the last one, it is the last one.
-fn by_revision(state: &State, result: i32, read: u64) -> Holds {
+fn by_revision(state: &KeyState, result: i32, read: u64) -> Holds {
     match (result, read) {
         (0, 0) => Holds::of(state.exists.map(|exists| !exists)),
         (0, read) if read <= state.after => Holds::No,

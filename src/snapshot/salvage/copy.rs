@@ -14,20 +14,20 @@ pub(super) const KEYS: &[u8] = b"key";
 
 /// The position of an entry, from which it can be read again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct EntryPosition {
     pub(super) copy: usize,
     pub(super) page: u64,
     pub(super) number: usize,
 }
 
 /// One entry of the bucket `key`.
-pub(super) struct Entry<'b> {
+pub(super) struct KeyEntry<'b> {
     pub(super) revision: Revision,
     pub(super) deleted: bool,
     pub(super) stored: KeyValue<'b>,
 }
 
-impl<'b> Entry<'b> {
+impl<'b> KeyEntry<'b> {
     /// `None`: this is not such an entry, or it was overwritten.
     pub(super) fn read(item: &Item<'b>) -> Option<Self> {
         let (revision, deleted) = Revision::read(item.key)?;
@@ -49,18 +49,18 @@ impl<'b> Entry<'b> {
 pub(super) struct Latest {
     pub(super) revision: Revision,
     pub(super) deleted: bool,
-    pub(super) place: Place,
+    pub(super) place: EntryPosition,
     pub(super) digest: u64,
     pub(super) lease: u64,
     /// The number of copies with this value.
     votes: usize,
     /// Other values under the same revision: place, digest and number of copies.
-    rivals: Vec<(Place, u64, usize)>,
+    rivals: Vec<(EntryPosition, u64, usize)>,
 }
 
 /// The entries of all copies.
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct AllEntries {
     /// By key.
     pub(super) latest: HashMap<Box<[u8]>, Latest>,
     /// The highest revision, and its key. The store has counted up to there, even if the entry itself is not used.
@@ -73,9 +73,9 @@ pub(super) fn digest(value: &[u8], lease: u64) -> u64 {
     u64::from(crc) << 32 | (value.len() as u64 & 0xffff_ffff)
 }
 
-impl Found {
+impl AllEntries {
     /// Keeps the entry if it has the latest revision of its key. If copies have different values for a revision, the most frequent one is kept.
-    pub(super) fn add(&mut self, entry: &Entry<'_>, place: Place) {
+    pub(super) fn add(&mut self, entry: &KeyEntry<'_>, place: EntryPosition) {
         if self.top.0 < entry.revision {
             self.top.0 = entry.revision;
             self.top.1.clear();
@@ -107,7 +107,7 @@ impl Found {
 }
 
 impl Latest {
-    fn add_vote(&mut self, place: Place, digest: u64) {
+    fn add_vote(&mut self, place: EntryPosition, digest: u64) {
         if digest == self.digest {
             self.votes += 1;
             return;
@@ -198,7 +198,7 @@ pub(super) struct Copy<'a> {
 
 impl<'a> Copy<'a> {
     /// Reads the tree of the last transaction. Buckets that are lost there are read from the tree of the transaction before.
-    pub(super) fn read(source: &'a FileSource, number: usize, found: &mut Found) -> Self {
+    pub(super) fn read(source: &'a FileSource, number: usize, found: &mut AllEntries) -> Self {
         let database = DamagedDatabase::of(source);
         let mut copy = Self {
             visited: database.nothing_visited(),
@@ -242,8 +242,8 @@ impl<'a> Copy<'a> {
             };
             (has_keys, keys_age) = (true, age);
             let gaps = tree.readable_keys(keys, &mut visited, &mut |item| {
-                let Some(entry) = Entry::read(&item) else { return false };
-                let place = Place { copy: number, page: item.page, number: item.number };
+                let Some(entry) = KeyEntry::read(&item) else { return false };
+                let place = EntryPosition { copy: number, page: item.page, number: item.number };
                 copy.revisions.push(entry.revision);
                 found.add(&entry, place);
                 true

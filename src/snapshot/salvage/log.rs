@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use super::super::key_value::KeyValue;
 use super::super::source::FileSource;
 use super::super::wal::Entries;
-use super::copy::{Applied, Copy, Found, Latest, digest};
-use super::replay::{Base, Known, Replay};
+use super::copy::{AllEntries, Applied, Copy, Latest, digest};
+use super::replay::{Base, KeyLookup, Replay};
 use super::request::Delete;
 use super::spans::{Span, merge};
-use super::state::{Doubt, State};
+use super::state::{Doubt, KeyState};
 
 /// A key that the log adds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,14 +57,14 @@ impl FromLog {
 /// The state of keys that the databases determine for certain, because no lost entry can be newer.
 struct CertainStates<'a> {
     copies: &'a [Copy<'a>],
-    found: &'a Found,
+    found: &'a AllEntries,
     lost: Vec<Span>,
     /// The revision at which the states are wanted. A more advanced copy may have later ones.
     revision: Option<u64>,
 }
 
 impl<'a> CertainStates<'a> {
-    fn at(databases: Applied, has_gap: bool, copies: &'a [Copy<'a>], lost: &[Span], found: &'a Found) -> Self {
+    fn at(databases: Applied, has_gap: bool, copies: &'a [Copy<'a>], lost: &[Span], found: &'a AllEntries) -> Self {
         let mut lost = lost.to_vec();
         if let Some(revision) = databases.revision {
             lost = lost.into_iter().map(|span| span.up_to(revision)).collect();
@@ -75,17 +75,17 @@ impl<'a> CertainStates<'a> {
         Self { copies, found, lost: merge(lost), revision: databases.revision }
     }
 
-    fn of(&self, key: &[u8]) -> Option<State> {
+    fn of(&self, key: &[u8]) -> Option<KeyState> {
         let Some(latest) = self.found.latest.get(key) else {
-            return self.lost.is_empty().then(State::absent);
+            return self.lost.is_empty().then(KeyState::absent);
         };
         if !self.is_last(latest) || self.revision.is_some_and(|revision| revision < latest.revision.main) {
             return None;
         }
         if latest.deleted {
-            return Some(State::absent());
+            return Some(KeyState::absent());
         }
-        self.read(latest, |stored| State {
+        self.read(latest, |stored| KeyState {
             exists: Some(true),
             modified: Some(stored.modified),
             after: stored.modified,
@@ -93,7 +93,7 @@ impl<'a> CertainStates<'a> {
             version: Some(stored.version),
             value: Some(stored.value.to_vec()),
             lease: Some(stored.lease.cast_signed()),
-            ..State::default()
+            ..KeyState::default()
         })
     }
 
@@ -129,7 +129,7 @@ pub(super) fn from_log(
     entries: &Entries<'_, FileSource>,
     copies: &[Copy<'_>],
     lost: &[Span],
-    found: &mut Found,
+    found: &mut AllEntries,
 ) -> FromLog {
     let begins = entries.begins().unwrap_or_default();
     let mut databases = Applied::of(copies, begins);
@@ -214,7 +214,7 @@ fn without_request(replay: &Replay<'_>, certain: &CertainStates<'_>) -> (Vec<Vec
 }
 
 /// Replays a log that seems to be complete as such, unless it does not lead to the revision of the databases. `top`: their highest one.
-fn replayed<'k>(entries: &Entries<'_, FileSource>, databases: Applied, top: u64, known: Known<'k>) -> Replay<'k> {
+fn replayed<'k>(entries: &Entries<'_, FileSource>, databases: Applied, top: u64, known: KeyLookup<'k>) -> Replay<'k> {
     let run = |whole: bool| {
         let base = match databases.index {
             Some(applied) => Base { applied, revision: databases.revision, known },
@@ -238,11 +238,11 @@ fn replayed<'k>(entries: &Entries<'_, FileSource>, databases: Applied, top: u64,
     whole.filter(leads_there).unwrap_or_else(|| run(false))
 }
 
-fn nothing_known(_: &[u8]) -> Option<State> {
+fn nothing_known(_: &[u8]) -> Option<KeyState> {
     None
 }
 
-fn is_same(latest: &Latest, state: &State) -> bool {
+fn is_same(latest: &Latest, state: &KeyState) -> bool {
     let lease = state.lease.unwrap_or_default().cast_unsigned();
     let value = state.value.as_deref();
     // The same value may have been written again later.
@@ -250,7 +250,7 @@ fn is_same(latest: &Latest, state: &State) -> bool {
     is_this && state.index > 0 && !latest.deleted && value.is_some_and(|value| digest(value, lease) == latest.digest)
 }
 
-fn added(key: &[u8], value: &[u8], state: &State, (created, version): (u64, u64)) -> Added {
+fn added(key: &[u8], value: &[u8], state: &KeyState, (created, version): (u64, u64)) -> Added {
     Added {
         key: key.to_vec(),
         value: value.to_vec(),

@@ -25,7 +25,7 @@ use std::io;
 
 use super::source::FileSource;
 use super::wal::Entries;
-use copy::{Copy, Found};
+use copy::{AllEntries, Copy};
 use log::from_log;
 use report::{MAX_LISTED, USER_CHANGES};
 use spans::{Span, intersect, merge, subtract};
@@ -56,7 +56,7 @@ pub struct SalvagedBackup {
 
 /// Writes a snapshot into the empty file `to`: a database, followed by its digest.
 pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
-    let mut found = Found::default();
+    let mut found = AllEntries::default();
     let databases = wrecks.iter().filter_map(|wreck| wreck.database.as_ref());
     let copies: Vec<Copy<'_>> =
         databases.enumerate().map(|(number, source)| Copy::read(source, number, &mut found)).collect();
@@ -119,7 +119,7 @@ fn lost(copies: &[Copy<'_>]) -> Vec<Span> {
 }
 
 /// Removes entries that another copy has dropped in a compaction, because they are outdated. Returns their keys if the latest change may be lost.
-fn drop_deleted(copies: &[Copy<'_>], lost: &[Span], found: &mut Found) -> Vec<Vec<u8>> {
+fn drop_deleted(copies: &[Copy<'_>], lost: &[Span], found: &mut AllEntries) -> Vec<Vec<u8>> {
     let mut open = Vec::new();
     if copies.len() > 1 {
         found.latest.retain(|key, latest| {

@@ -8,10 +8,10 @@ use prost::Message;
 use super::super::proto::fields;
 use super::compare::{Holds, compared};
 use super::request::{Compare, Delete, Put, Request, Step, Txn};
-use super::state::{Doubt, State};
+use super::state::{Doubt, KeyState};
 
 /// Returns the state of a key in the databases, if that is certain.
-pub(super) type Known<'k> = &'k dyn Fn(&[u8]) -> Option<State>;
+pub(super) type KeyLookup<'k> = &'k dyn Fn(&[u8]) -> Option<KeyState>;
 
 /// The databases, to which the log is applied.
 #[derive(Clone, Copy)]
@@ -20,12 +20,12 @@ pub(super) struct Base<'k> {
     pub(super) applied: u64,
     /// The store's revision after this entry, if that is certain.
     pub(super) revision: Option<u64>,
-    pub(super) known: Known<'k>,
+    pub(super) known: KeyLookup<'k>,
 }
 
 /// The effects of all requests so far.
 pub(super) struct Replay<'k> {
-    pub(super) keys: BTreeMap<Vec<u8>, State>,
+    pub(super) keys: BTreeMap<Vec<u8>, KeyState>,
     /// Deletions of ranges, each with its index. They also affect keys that no request of the log has written.
     pub(super) deletes: Vec<(u64, Delete)>,
     /// The same, if it is uncertain whether they were done.
@@ -136,7 +136,7 @@ impl<'k> Replay<'k> {
     }
 
     /// The state of a key before the request `index`.
-    fn before(&self, index: u64, key: &[u8]) -> State {
+    fn before(&self, index: u64, key: &[u8]) -> KeyState {
         let replayed = self.keys.get(key);
         if index > self.base.applied
             && replayed.is_none_or(|state| state.index <= self.base.applied)
@@ -148,26 +148,26 @@ impl<'k> Replay<'k> {
             return state.clone();
         }
         if self.whole {
-            return State { earlier: Some(0), ..State::absent() };
+            return KeyState { earlier: Some(0), ..KeyState::absent() };
         }
-        if self.deletes.iter().any(|(_, delete)| delete.has(key)) { State::absent() } else { State::default() }
+        if self.deletes.iter().any(|(_, delete)| delete.has(key)) { KeyState::absent() } else { KeyState::default() }
     }
 
     /// The state of a key that no single request has changed since the databases ended, if it is certain.
-    fn stored(&self, key: &[u8]) -> Option<State> {
+    fn stored(&self, key: &[u8]) -> Option<KeyState> {
         let state = (self.base.known)(key)?;
         let is_later = |index: &u64| *index > self.base.applied;
         let has = |deletes: &[(u64, Delete)]| deletes.iter().any(|(index, delete)| is_later(index) && delete.has(key));
         let lease = state.lease.filter(|lease| *lease != 0);
         let revoked = lease.and_then(|lease| self.revoked.get(&lease)).is_some_and(is_later);
         if revoked || has(&self.deletes) {
-            return Some(State { earlier: state.last(), ..State::absent() });
+            return Some(KeyState { earlier: state.last(), ..KeyState::absent() });
         }
         if has(&self.possible_deletes) {
-            return Some(State::default());
+            return Some(KeyState::default());
         }
         // A client may still name a revision from before the key was deleted.
-        Some(State { earlier: state.earlier.or(self.base.revision), ..state })
+        Some(KeyState { earlier: state.earlier.or(self.base.revision), ..state })
     }
 
     /// `true`: a key was changed. The same holds for the other requests; `None`: unknown.
@@ -177,7 +177,7 @@ impl<'k> Replay<'k> {
         }
         let before = self.before(index, &put.key);
         let fresh = before.exists == Some(false);
-        let state = State {
+        let state = KeyState {
             exists: Some(true),
             modified: revision,
             after: self.floor,
@@ -196,8 +196,8 @@ impl<'k> Replay<'k> {
         true
     }
 
-    /// The bound for `State::earlier` after a change.
-    fn earlier(&self, before: &State) -> Option<u64> {
+    /// The bound for `KeyState::earlier` after a change.
+    fn earlier(&self, before: &KeyState) -> Option<u64> {
         let is_certain = before.doubt != Doubt::Condition || self.doubt == Doubt::Condition;
         before.last().filter(|_| is_certain)
     }
@@ -227,7 +227,7 @@ impl<'k> Replay<'k> {
 
     fn remove(&mut self, index: u64, key: Vec<u8>) {
         let earlier = self.earlier(&self.before(index, &key));
-        let state = State { index, after: self.floor, earlier, doubt: self.doubt, ..State::absent() };
+        let state = KeyState { index, after: self.floor, earlier, doubt: self.doubt, ..KeyState::absent() };
         self.keys.insert(key, state);
     }
 
@@ -326,7 +326,7 @@ impl<'k> Replay<'k> {
             for key in keys {
                 // It may not have changed.
                 let after = self.before(index, &key).changed_after();
-                self.keys.insert(key, State { after, index, ..State::default() });
+                self.keys.insert(key, KeyState { after, index, ..KeyState::default() });
             }
         }
     }

@@ -13,7 +13,7 @@ pub(super) enum Doubt {
 
 /// The state of a key after the last request. `None`: unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct State {
+pub(super) struct KeyState {
     pub(super) exists: Option<bool>,
     /// The revision of its last change.
     pub(super) modified: Option<u64>,
@@ -30,7 +30,7 @@ pub(super) struct State {
     pub(super) doubt: Doubt,
 }
 
-impl State {
+impl KeyState {
     pub(super) fn absent() -> Self {
         Self { exists: Some(false), modified: Some(0), created: Some(0), version: Some(0), ..Self::default() }
     }

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use super::super::key_value::Revision;
-use super::copy::{Copy, Entry, Found, Place};
+use super::copy::{AllEntries, Copy, EntryPosition, KeyEntry};
 use super::spans::Span;
 
 /// An entry of such a leaf.
@@ -12,7 +12,7 @@ struct LeafEntry {
     key: Box<[u8]>,
     revision: Revision,
     deleted: bool,
-    place: Place,
+    place: EntryPosition,
 }
 
 /// What is known from unreferenced leaves.
@@ -25,13 +25,13 @@ pub(super) struct Unreferenced {
 }
 
 /// Adds the entries of unreferenced leaves that are in the lost spans.
-pub(super) fn add_unreferenced(copies: &[Copy<'_>], lost: &[Span], found: &mut Found) -> Unreferenced {
+pub(super) fn add_unreferenced(copies: &[Copy<'_>], lost: &[Span], found: &mut AllEntries) -> Unreferenced {
     let mut result = Unreferenced::default();
     let inside = |revision: Revision| lost.iter().any(|span| span.has(revision));
     for (number, copy) in copies.iter().enumerate() {
         let mut pages: Vec<Vec<LeafEntry>> = Vec::new();
         copy.database.unreferenced_leaves(&copy.visited, |items| {
-            let entries: Option<Vec<Entry<'_>>> = items.iter().map(Entry::read).collect();
+            let entries: Option<Vec<KeyEntry<'_>>> = items.iter().map(KeyEntry::read).collect();
             let Some(entries) = entries.filter(|entries| entries.iter().any(|entry| inside(entry.revision))) else {
                 return;
             };
@@ -39,7 +39,7 @@ pub(super) fn add_unreferenced(copies: &[Copy<'_>], lost: &[Span], found: &mut F
                 key: entry.stored.key.into(),
                 revision: entry.revision,
                 deleted: entry.deleted,
-                place: Place { copy: number, page: item.page, number: item.number },
+                place: EntryPosition { copy: number, page: item.page, number: item.number },
             });
             pages.push(kept.collect());
         });
@@ -85,7 +85,7 @@ impl<'a> LeafChecker<'a> {
         // Leaves outside of the lost part may also have later changes of a key.
         if !last.is_empty() {
             copy.database.unreferenced_leaves(&copy.visited, |items| {
-                for entry in items.iter().filter_map(Entry::read) {
+                for entry in items.iter().filter_map(KeyEntry::read) {
                     if let Some(known) = last.get_mut(entry.stored.key) {
                         *known = (*known).max(entry.revision);
                     }
@@ -100,13 +100,13 @@ impl<'a> LeafChecker<'a> {
     }
 
     /// Whether the key was changed or deleted later.
-    fn is_outdated(&self, entry: &LeafEntry, found: &Found) -> bool {
+    fn is_outdated(&self, entry: &LeafEntry, found: &AllEntries) -> bool {
         let known = found.latest.get(&entry.key).map(|latest| latest.revision);
         let last = self.last.get(&*entry.key).copied().max(known);
         last > Some(entry.revision)
     }
 
-    fn is_current(&self, page: &[LeafEntry], found: &Found) -> bool {
+    fn is_current(&self, page: &[LeafEntry], found: &AllEntries) -> bool {
         let compacted = self.copy.compacted;
         let mut old = page.iter().filter(|entry| entry.revision.main <= compacted);
         !old.any(|entry| entry.deleted && entry.revision.main < compacted || self.is_outdated(entry, found))
@@ -131,12 +131,12 @@ fn known_ranges(entries: &[&LeafEntry], compacted: u64) -> Vec<(Revision, Revisi
     old.into_iter().chain(new.into_iter().map(|one| (one, one))).collect()
 }
 
-fn add_entries(copy: &Copy<'_>, places: &[Place], found: &mut Found) {
+fn add_entries(copy: &Copy<'_>, places: &[EntryPosition], found: &mut AllEntries) {
     let mut buffer = Vec::new();
     for page in places.chunk_by(|one, other| one.page == other.page) {
         copy.database.read_leaf(page[0].page, &mut buffer, |item| {
             let place = page.iter().find(|place| place.number == item.number);
-            if let (Some(place), Some(entry)) = (place, Entry::read(&item)) {
+            if let (Some(place), Some(entry)) = (place, KeyEntry::read(&item)) {
                 found.add(&entry, *place);
             }
         });

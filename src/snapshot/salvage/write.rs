@@ -9,7 +9,7 @@ use prost::Message;
 
 use super::super::bolt::Writer;
 use super::super::key_value::{KeyValue, Revision};
-use super::copy::{Copy, Found, KEYS, Place, SmallBucket};
+use super::copy::{AllEntries, Copy, EntryPosition, KEYS, SmallBucket};
 use super::log::{Added, FromLog};
 use super::request::Lease;
 use crate::base::hash::Sha256;
@@ -34,9 +34,9 @@ pub(in crate::snapshot) const BUCKETS: &[&[u8]] = &[
 const AUTH: [&[u8]; 3] = [b"auth", b"authRoles", b"authUsers"];
 
 /// An entry to be written.
-enum Content<'a> {
+enum EntryToWrite<'a> {
     /// An entry of a copy.
-    At(Place),
+    At(EntryPosition),
     New(&'a Added),
     /// The key was deleted.
     Deleted(&'a [u8]),
@@ -45,7 +45,7 @@ enum Content<'a> {
 /// Writes the database. `parts` gets the names of parts other than keys that could not be read.
 pub(super) fn write(
     copies: &[Copy<'_>],
-    found: &Found,
+    found: &AllEntries,
     log: &FromLog,
     to: File,
     parts: &mut Vec<String>,
@@ -69,10 +69,10 @@ pub(super) fn write(
 }
 
 /// The entries by revision and whether they are deletions. Only the last one can be a deletion: it keeps the store's revision.
-fn entries<'a>(found: &'a Found, log: &'a FromLog) -> BTreeMap<(Revision, bool), Content<'a>> {
+fn entries<'a>(found: &'a AllEntries, log: &'a FromLog) -> BTreeMap<(Revision, bool), EntryToWrite<'a>> {
     let mut entries = BTreeMap::new();
     for latest in found.latest.values().filter(|latest| !latest.deleted) {
-        entries.insert((latest.revision, false), Content::At(latest.place));
+        entries.insert((latest.revision, false), EntryToWrite::At(latest.place));
     }
     let (top, key) = &found.top;
     let known = log.added.iter().map(|(_, added)| added.modified).max().unwrap_or_default();
@@ -86,13 +86,13 @@ fn entries<'a>(found: &'a Found, log: &'a FromLog) -> BTreeMap<(Revision, bool),
         while [false, true].iter().any(|deleted| entries.contains_key(&(revision, *deleted))) {
             revision.sub += 1;
         }
-        entries.insert((revision, false), Content::New(added));
+        entries.insert((revision, false), EntryToWrite::New(added));
     }
     let last = entries.keys().next_back().map_or(0, |(revision, _)| revision.main);
     let end = log.end.as_ref().map(|(revision, key)| (Revision::first_of(*revision), key));
     let (end, key) = end.filter(|(end, _)| top < end).unwrap_or((*top, key));
     if last < end.main {
-        entries.insert((end, true), Content::Deleted(key));
+        entries.insert((end, true), EntryToWrite::Deleted(key));
     }
     entries
 }
@@ -100,7 +100,7 @@ fn entries<'a>(found: &'a Found, log: &'a FromLog) -> BTreeMap<(Revision, bool),
 fn write_keys(
     writer: &mut Writer,
     copies: &[Copy<'_>],
-    entries: &BTreeMap<(Revision, bool), Content<'_>>,
+    entries: &BTreeMap<(Revision, bool), EntryToWrite<'_>>,
 ) -> io::Result<()> {
     let mut buffer = Vec::new();
     for ((revision, deleted), content) in entries {
@@ -109,7 +109,7 @@ fn write_keys(
             key.push(b't');
         }
         match content {
-            Content::New(added) => {
+            EntryToWrite::New(added) => {
                 let created = if added.created == 0 { revision.main } else { added.created };
                 let stored = KeyValue {
                     key: &added.key,
@@ -121,11 +121,11 @@ fn write_keys(
                 };
                 writer.put(&key, &stored.written())?;
             }
-            Content::Deleted(name) => {
+            EntryToWrite::Deleted(name) => {
                 let stored = KeyValue { key: name, ..KeyValue::default() };
                 writer.put(&key, &stored.written())?;
             }
-            Content::At(place) => {
+            EntryToWrite::At(place) => {
                 let mut written = Err(io::Error::other("a page that was read before cannot be read any more"));
                 copies[place.copy].database.read_leaf(place.page, &mut buffer, |item| {
                     if item.number == place.number {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::super::crc;
 use super::super::proto::numbers;
 use super::super::source::ReadAt;
-use super::message::{ENTRY_CONF_CHANGE, Entry, HardState, Record, frame_size, kind};
+use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, LogRecord, frame_size, kind};
 use super::reader::{has_other_length, is_torn};
 
 /// Bytes that hold a frame's length.
@@ -67,8 +67,8 @@ impl<'a, S: ReadAt> Entries<'a, S> {
             let offset = at + HEAD as u64;
             let bytes = part(source, offset, length)?;
             let is_right =
-                |record: &Record<'_>| record.kind == kind::CRC || crc::append(sum, record.data) == record.crc;
-            let Some(record) = Record::read(&bytes).filter(is_right) else {
+                |record: &LogRecord<'_>| record.kind == kind::CRC || crc::append(sum, record.data) == record.crc;
+            let Some(record) = LogRecord::read(&bytes).filter(is_right) else {
                 let is_torn = is_torn(&bytes, offset) && !has_other_length(&bytes, offset, length as u64);
                 return (is_torn && is_blank(source, next)).then_some(());
             };
@@ -80,7 +80,7 @@ impl<'a, S: ReadAt> Entries<'a, S> {
     }
 
     /// `None`: the record cannot be read.
-    fn take(&mut self, record: &Record<'_>, spot: Spot) -> Option<()> {
+    fn take(&mut self, record: &LogRecord<'_>, spot: Spot) -> Option<()> {
         match record.kind {
             kind::METADATA => {
                 let [member, cluster] = numbers(record.data)?;
@@ -88,7 +88,7 @@ impl<'a, S: ReadAt> Entries<'a, S> {
             }
             kind::STATE => self.committed = HardState::read(record.data)?.commit,
             kind::ENTRY => {
-                let entry = Entry::read(record.data)?;
+                let entry = LogEntry::read(record.data)?;
                 if entry.kind != ENTRY_CONF_CHANGE {
                     self.began_with_snapshot = self.began_with_snapshot.or(Some(false));
                 }
@@ -142,8 +142,8 @@ impl<'a, S: ReadAt> Entries<'a, S> {
     pub fn each(&self, from: u64, mut take: impl FnMut(u64, &[u8])) {
         for (index, spot) in self.found.range(from..) {
             let bytes = part(self.segments[spot.segment], spot.offset, spot.length);
-            let record = bytes.as_deref().and_then(Record::read);
-            let entry = record.and_then(|record| Entry::read(record.data));
+            let record = bytes.as_deref().and_then(LogRecord::read);
+            let entry = record.and_then(|record| LogEntry::read(record.data));
             if let Some(entry) = entry.filter(|entry| entry.kind != ENTRY_CONF_CHANGE && !entry.data.is_empty()) {
                 take(*index, entry.data);
             }

@@ -11,13 +11,13 @@ pub(super) fn frame_size(head: [u8; 8]) -> (u64, u64) {
 
 /// One record of the log.
 #[derive(Default)]
-pub(super) struct Record<'b> {
+pub(super) struct LogRecord<'b> {
     pub(super) kind: u64,
     pub(super) crc: u32,
     pub(super) data: &'b [u8],
 }
 
-impl<'b> Record<'b> {
+impl<'b> LogRecord<'b> {
     pub(super) fn read(message: &'b [u8]) -> Option<Self> {
         let mut found = Self::default();
         for field in fields(message) {
@@ -70,14 +70,14 @@ impl HardState {
 }
 
 #[derive(Default)]
-pub(super) struct Entry<'b> {
+pub(super) struct LogEntry<'b> {
     pub(super) kind: u64,
     pub(super) term: u64,
     pub(super) index: u64,
     pub(super) data: &'b [u8],
 }
 
-impl<'b> Entry<'b> {
+impl<'b> LogEntry<'b> {
     pub(super) fn read(message: &'b [u8]) -> Option<Self> {
         let mut found = Self::default();
         for field in fields(message) {
@@ -100,7 +100,7 @@ pub(super) const ENTRY_CONF_CHANGE: u64 = 1;
 /// A proposed change of membership. etcd accepts or refuses it when it applies it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(not(etcdops_reader), derive(serde::Deserialize))]
-pub struct Change {
+pub struct MemberChange {
     pub index: u64,
     /// 0: a voter is added, or a learner promoted; 1: a member is removed; 2: its URLs change; 3: a learner is added.
     pub kind: u64,
@@ -109,7 +109,7 @@ pub struct Change {
     pub context: String,
 }
 
-impl Change {
+impl MemberChange {
     pub(super) fn read(index: u64, message: &[u8]) -> Option<Self> {
         let mut found = Self { index, ..Self::default() };
         for field in fields(message) {

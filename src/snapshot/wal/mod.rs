@@ -18,9 +18,9 @@ pub(super) mod tests;
 
 #[cfg(not(etcdops_reader))]
 pub use entries::Entries;
-pub use message::{Change, HardState};
+pub use message::{HardState, MemberChange};
 pub use name::{SegmentName, SnapName, needed};
-pub use reader::{Broken, Flow, Reader};
+pub use reader::{Broken, Flow, SegmentReader};
 pub use replay::{Log, Position, Unapplied};
 #[cfg(not(etcdops_reader))]
 pub use snap::{Snap, read_snap};

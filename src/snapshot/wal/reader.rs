@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::super::crc;
-use super::message::{Record, frame_size, kind};
+use super::message::{LogRecord, frame_size, kind};
 use super::name::SegmentName;
 use super::replay::Log;
 
@@ -41,7 +41,7 @@ const MAX_RECORD: u64 = 256 << 20;
 
 /// Reads segments in order. It keeps one record and the bytes that were fed last in memory.
 #[derive(Debug, Default)]
-pub struct Reader {
+pub struct SegmentReader {
     log: Log,
     crc: u32,
     segment: String,
@@ -53,7 +53,7 @@ pub struct Reader {
     ended: bool,
 }
 
-impl Reader {
+impl SegmentReader {
     /// A reader for a member whose database has applied the log up to `applied`. Entries up to `covered` may be missing, because the raft snapshot
     /// that etcd starts from has them.
     pub fn new(covered: u64, applied: u64) -> Self {
@@ -153,7 +153,7 @@ impl Reader {
     }
 
     fn record(&mut self, data: &[u8]) -> Result<(), String> {
-        let record = Record::read(data).ok_or("no record")?;
+        let record = LogRecord::read(data).ok_or("no record")?;
         if record.kind == kind::CRC {
             if self.crc != 0 && record.crc != self.crc {
                 return Err(format!(
@@ -192,7 +192,7 @@ impl Reader {
 pub(super) fn has_other_length(data: &[u8], offset: u64, length: u64) -> bool {
     let written = usize::try_from(SECTOR - offset % SECTOR).unwrap_or_default();
     let head = data.get(..written).unwrap_or(data);
-    Record::length(head).is_some_and(|whole| whole != length)
+    LogRecord::length(head).is_some_and(|whole| whole != length)
 }
 
 /// Whether a whole sector of the record was never written.

@@ -1,7 +1,7 @@
 //! Collects the results of a log's records.
 
 use super::super::proto::numbers;
-use super::message::{Change, ENTRY_CONF_CHANGE, Entry, HardState, OldRequest, kind};
+use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 
 /// A position in raft's log. Like in raft, the term is compared first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +39,7 @@ pub struct Log {
     /// Bytes of records.
     pub read: u64,
     /// Changes of membership that were proposed.
-    pub changes: Vec<Change>,
+    pub changes: Vec<MemberChange>,
     /// Requests to the v3 store after the index `applied`. A database that has applied the log only up to there lacks their writes.
     pub unapplied: Unapplied,
     /// Segment and offset of an incomplete record at the end, which is normal after a crash.
@@ -85,7 +85,7 @@ impl Log {
                 }
                 self.state = state;
             }
-            kind::ENTRY => self.entry(&Entry::read(data).ok_or_else(|| unreadable("an entry"))?)?,
+            kind::ENTRY => self.entry(&LogEntry::read(data).ok_or_else(|| unreadable("an entry"))?)?,
             kind::SNAPSHOT => {
                 let [index, term] = numbers(data).ok_or_else(|| unreadable("a snapshot's record"))?;
                 let found = Position { term, index };
@@ -101,7 +101,7 @@ impl Log {
         Ok(())
     }
 
-    fn entry(&mut self, entry: &Entry<'_>) -> Result<(), String> {
+    fn entry(&mut self, entry: &LogEntry<'_>) -> Result<(), String> {
         // etcd writes no other kinds.
         if entry.kind > ENTRY_CONF_CHANGE {
             return Err(format!("entry {} is of the unknown kind {}", entry.index, entry.kind));
@@ -127,7 +127,7 @@ impl Log {
         }
         self.last = Some(Position { term: entry.term, index: entry.index });
         if entry.kind == ENTRY_CONF_CHANGE {
-            let change = Change::read(entry.index, entry.data).ok_or("a change of membership cannot be read")?;
+            let change = MemberChange::read(entry.index, entry.data).ok_or("a change of membership cannot be read")?;
             self.changes.push(change);
             return Ok(());
         }

@@ -21,7 +21,7 @@ fn read(segments: &[Vec<u8>], piece: usize) -> Result<Log, Broken> {
 
 /// The first segment's name contains the number of its first entry.
 fn read_from(index: u64, segments: &[Vec<u8>], piece: usize) -> Result<Log, Broken> {
-    let mut reader = Reader::default();
+    let mut reader = SegmentReader::default();
     for (seq, bytes) in segments.iter().enumerate() {
         let name = SegmentName { seq: seq as u64, index };
         reader.open(name, bytes.len() as u64, seq + 1 == segments.len());
@@ -106,7 +106,7 @@ fn requests_that_the_database_lacks_are_counted() {
     writer.state(3, 7);
     let segment = writer.with_tail(64);
     let counted = |applied| {
-        let mut reader = Reader::new(0, applied);
+        let mut reader = SegmentReader::new(0, applied);
         reader.open(SegmentName { seq: 0, index: 0 }, segment.len() as u64, true);
         reader.feed(&segment).unwrap();
         let Unapplied { committed, uncertain } = reader.finish().unapplied;
@@ -191,7 +191,7 @@ fn entries_before_the_raft_snapshot_may_be_missing() {
     writer.snapshot(2, 25);
     let segment = writer.with_tail(64);
     let after = |snapshot| {
-        let mut reader = Reader::new(snapshot, 0);
+        let mut reader = SegmentReader::new(snapshot, 0);
         reader.open(SegmentName { seq: 0, index: 0 }, segment.len() as u64, true);
         reader.feed(&segment).map(|_| reader.finish())
     };
@@ -315,7 +315,7 @@ fn a_torn_raft_snapshot_is_skipped_if_the_log_goes_back_far_enough() {
             ("snap/0000000000000007-0000000000000064.snap", snap),
             ("snap/0000000000000007-00000000000000c8.snap", &whole[..40]),
         ] {
-            entries.push(crate::snapshot::archive::Entry {
+            entries.push(crate::snapshot::archive::ArchiveFile {
                 path: format!("member/{name}"),
                 offset: bytes.len() as u64,
                 size: content.len() as u64,

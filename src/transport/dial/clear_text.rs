@@ -41,10 +41,10 @@ impl ClearText {
 mod tests {
     use super::*;
     use crate::cluster::host::{Discovery, Host};
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
 
     fn cluster(endpoints: &[&str]) -> ClusterConfig {
-        let mut cluster = Entry::empty("c").config;
+        let mut cluster = ClusterEntry::empty("c").config;
         cluster.endpoints = endpoints.iter().map(ToString::to_string).collect();
         cluster
     }

@@ -53,11 +53,11 @@ impl Dialer {
 mod tests {
     use super::*;
     use crate::cluster::host::{Host, TlsFiles};
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
 
     #[test]
     fn a_host_may_have_its_own_route_and_certificates() {
-        let mut cluster = Entry::empty("c").config;
+        let mut cluster = ClusterEntry::empty("c").config;
         cluster.hosts = vec![Host {
             client_url: Some("https://[::1]:2379".into()),
             route: Some(Route::Ssh),
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn ssh_is_tried_after_a_direct_connection_only_if_it_leads_there() {
-        let mut cluster = Entry::empty("c").config;
+        let mut cluster = ClusterEntry::empty("c").config;
         cluster.route = Route::Auto;
         cluster.hosts = vec![Host::named("a")];
         let hosts = Hosts::new(Arc::new(cluster.clone()), None);

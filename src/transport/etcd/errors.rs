@@ -12,48 +12,53 @@ use crate::transport::causes;
 use crate::transport::dial::{DialError, SharedNotes, Stage, with_notes};
 
 /// One kind of error: the code (`None`: any), a part of etcd's message, the fault, and an explanation.
-struct Row(Option<Code>, &'static str, Fault, &'static str);
+struct KnownError(Option<Code>, &'static str, Fault, &'static str);
 
 const AUTH_CHANGED: &str = "users or roles were changed since the log-in";
 const UNKNOWN_USER: &str = "the client certificate's common name is not a user of etcd";
 
 /// The first matching row counts. The explanation follows etcd's own message, unless it is empty.
-const TABLE: &[Row] = &[
+const TABLE: &[KnownError] = &[
     // Up to 3.5 calls of the maintenance API return this with the code Unknown.
-    Row(None, "invalid auth token", Fault::Auth, "the log-in has expired"),
-    Row(None, "revision of auth store is old", Fault::Auth, AUTH_CHANGED),
-    Row(None, "revision in header is old", Fault::Auth, AUTH_CHANGED),
-    Row(
+    KnownError(None, "invalid auth token", Fault::Auth, "the log-in has expired"),
+    KnownError(None, "revision of auth store is old", Fault::Auth, AUTH_CHANGED),
+    KnownError(None, "revision in header is old", Fault::Auth, AUTH_CHANGED),
+    KnownError(
         None,
         "corrupt cluster",
         Fault::Refused,
         "alarm CORRUPT: etcd accepts no writes, for the data of a member differs; `etcdops health` says whose",
     ),
-    Row(
+    KnownError(
         None,
         "user name is empty",
         Fault::Auth,
         "etcd wants a user: give `--user` and a password, or a client certificate whose common name is a user",
     ),
-    Row(None, "invalid user ID or password", Fault::Auth, "wrong user name or password"),
-    Row(None, "user name not found", Fault::Auth, UNKNOWN_USER),
-    Row(None, "auth: user not found", Fault::Auth, UNKNOWN_USER),
-    Row(None, "permission denied", Fault::Auth, "this user may not do that"),
-    Row(Some(Code::Unauthenticated), "", Fault::Auth, ""),
-    Row(None, "etcdserver: request timed out", Fault::Timeout, "etcd itself waited for the quorum in vain"),
-    Row(None, "etcdserver: no leader", Fault::Refused, "no quorum right now"),
-    Row(None, "leader changed", Fault::Lost, "it may have been carried out"),
-    Row(None, "server stopped", Fault::Lost, "it may have been carried out"),
-    Row(None, "member not found", Fault::Missing, ""),
-    Row(None, "database space exceeded", Fault::Refused, "alarm NOSPACE: etcd accepts no writes"),
-    Row(None, "not supported for learner", Fault::Refused, ""),
-    Row(None, "grpc-status header missing", Fault::Garbage, "the HTTP server that answers here is not etcd"),
-    Row(None, "protocol error: received message with invalid compression flag", Fault::Garbage, "no etcd answers here"),
-    Row(Some(Code::Unimplemented), "", Fault::Missing, "this etcd does not know the call"),
-    Row(Some(Code::NotFound), "", Fault::Missing, ""),
-    Row(Some(Code::DeadlineExceeded), "", Fault::Timeout, ""),
-    Row(Some(Code::Cancelled), "", Fault::Timeout, ""),
-    Row(Some(Code::DataLoss), "", Fault::Garbage, ""),
+    KnownError(None, "invalid user ID or password", Fault::Auth, "wrong user name or password"),
+    KnownError(None, "user name not found", Fault::Auth, UNKNOWN_USER),
+    KnownError(None, "auth: user not found", Fault::Auth, UNKNOWN_USER),
+    KnownError(None, "permission denied", Fault::Auth, "this user may not do that"),
+    KnownError(Some(Code::Unauthenticated), "", Fault::Auth, ""),
+    KnownError(None, "etcdserver: request timed out", Fault::Timeout, "etcd itself waited for the quorum in vain"),
+    KnownError(None, "etcdserver: no leader", Fault::Refused, "no quorum right now"),
+    KnownError(None, "leader changed", Fault::Lost, "it may have been carried out"),
+    KnownError(None, "server stopped", Fault::Lost, "it may have been carried out"),
+    KnownError(None, "member not found", Fault::Missing, ""),
+    KnownError(None, "database space exceeded", Fault::Refused, "alarm NOSPACE: etcd accepts no writes"),
+    KnownError(None, "not supported for learner", Fault::Refused, ""),
+    KnownError(None, "grpc-status header missing", Fault::Garbage, "the HTTP server that answers here is not etcd"),
+    KnownError(
+        None,
+        "protocol error: received message with invalid compression flag",
+        Fault::Garbage,
+        "no etcd answers here",
+    ),
+    KnownError(Some(Code::Unimplemented), "", Fault::Missing, "this etcd does not know the call"),
+    KnownError(Some(Code::NotFound), "", Fault::Missing, ""),
+    KnownError(Some(Code::DeadlineExceeded), "", Fault::Timeout, ""),
+    KnownError(Some(Code::Cancelled), "", Fault::Timeout, ""),
+    KnownError(Some(Code::DataLoss), "", Fault::Garbage, ""),
 ];
 
 /// The error of a call, or an answer if the message proves one: a read can be denied after it went through the quorum.
@@ -142,11 +147,12 @@ fn status_meaning(status: &Status, notes: &SharedNotes) -> (Fault, String) {
     if status.source().is_some() || text.contains("hyper::Error") {
         return connection_error(&chain(status), notes);
     }
-    let row =
-        TABLE.iter().find(|Row(code, part, ..)| code.is_none_or(|code| code == status.code()) && text.contains(part));
+    let row = TABLE
+        .iter()
+        .find(|KnownError(code, part, ..)| code.is_none_or(|code| code == status.code()) && text.contains(part));
     match row {
-        Some(Row(_, _, fault, "")) => (*fault, message_of(status)),
-        Some(Row(_, _, fault, why)) => (*fault, format!("{} ({why})", message_of(status))),
+        Some(KnownError(_, _, fault, "")) => (*fault, message_of(status)),
+        Some(KnownError(_, _, fault, why)) => (*fault, format!("{} ({why})", message_of(status))),
         None => (Fault::Refused, message_of(status)),
     }
 }

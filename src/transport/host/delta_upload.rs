@@ -34,10 +34,10 @@ static SUM: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&CRC_32_CKSUM);
 
 /// The checksums of a file's blocks: the file is read only once, even if several hosts receive it.
 #[derive(Default)]
-pub(super) struct Sums(Mutex<Option<Known>>);
+pub(super) struct Sums(Mutex<Option<BlockSums>>);
 
 /// The file, the length of its blocks, and their checksums.
-type Known = (PathBuf, u64, Arc<Vec<u32>>);
+type BlockSums = (PathBuf, u64, Arc<Vec<u32>>);
 
 impl Sums {
     async fn of(&self, path: &Path, block: u64) -> io::Result<Arc<Vec<u32>>> {

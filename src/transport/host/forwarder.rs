@@ -46,11 +46,11 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::cluster::inventory::Entry;
+    use crate::cluster::inventory::ClusterEntry;
 
     #[test]
     fn the_serving_host_is_found_by_url_then_by_name() {
-        let mut cluster = Entry::empty("c").config;
+        let mut cluster = ClusterEntry::empty("c").config;
         let with_url = |name: &str, url: &str| Host { client_url: Some(url.to_owned()), ..Host::named(name) };
         cluster.hosts = vec![
             with_url("a", "https://x:2379"),

@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell, TlsFiles, cluster_word};
 use crate::op::etcd::EtcdOp;
-use crate::op::host::{HostOp, Prompt};
+use crate::op::host::{HostOp, HostPrompt};
 use crate::op::http::HttpRequest;
 use crate::op::{self, Call, To};
 use crate::service::ServiceSeen;
@@ -57,7 +57,7 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, seen: Option<&Serv
         return format!("{pack} | {}", typed(goal, vec![keep]));
     }
     let fence = format!("{}/{}.fenced", host.state_root(), cluster_word(&cluster.name));
-    let lines = op.by_hand(&Prompt { host, fence: &fence, seen });
+    let lines = op.by_hand(&HostPrompt { host, fence: &fence, seen });
     typed(host, lines.unwrap_or_else(|| vec![format!("# {}", op.what())]))
 }
 

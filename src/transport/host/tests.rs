@@ -59,7 +59,7 @@ fn cluster(folder: &Path) -> Arc<ClusterConfig> {
         name: "other".to_owned(),
         ..host.clone()
     };
-    Arc::new(ClusterConfig { hosts: vec![host, other], ..crate::cluster::inventory::Entry::empty("c").config })
+    Arc::new(ClusterConfig { hosts: vec![host, other], ..crate::cluster::inventory::ClusterEntry::empty("c").config })
 }
 
 struct World {

@@ -53,7 +53,7 @@ pub(super) struct Bucket {
 
 /// The content of the cluster's folder.
 #[derive(Default)]
-pub(super) struct Content {
+pub(super) struct FolderListing {
     pub(super) shelf: Shelf,
     /// Files of copies without a manifest: the upload broke off, or is still running.
     pub(super) unfinished: Vec<ObjectMeta>,
@@ -102,7 +102,7 @@ impl Bucket {
     }
 
     /// All copies, the newest first. A copy whose file does not have the size in its manifest counts as damaged.
-    pub(super) async fn list(&self) -> Result<Content, CallError> {
+    pub(super) async fn list(&self) -> Result<FolderListing, CallError> {
         let what = "list the copies";
         let mut folders: BTreeMap<String, Vec<ObjectMeta>> = BTreeMap::new();
         let folder = self.path(&[])?;
@@ -123,9 +123,9 @@ impl Bucket {
             let found = self.manifest(&name).await?;
             Ok((name, objects, found))
         });
-        let mut content = Content {
+        let mut content = FolderListing {
             unfinished: unfinished.into_iter().flat_map(|(_, objects)| objects).collect(),
-            ..Content::default()
+            ..FolderListing::default()
         };
         let mut read = futures_util::stream::iter(read).buffer_unordered(MANIFESTS);
         while let Some((name, objects, found)) = read.try_next().await? {

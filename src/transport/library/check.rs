@@ -12,7 +12,7 @@ use crate::base::id::RunId;
 use crate::op::{CallError, Fault, Watch};
 use crate::snapshot::manifest::Encrypted;
 use crate::snapshot::wal::Position;
-use crate::snapshot::{Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, Wanted};
+use crate::snapshot::{Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, WantedDigests};
 
 impl Library {
     /// Reads every byte of a backup, and records the result. A file that cannot be read now is an error, and nothing is recorded: it
@@ -165,8 +165,8 @@ async fn checked(manifest: &Manifest, path: &Path) -> Result<Checked, CallError>
         return Ok(Checked::new(Compared::Blake3, None));
     }
     let (wanted, compared) = match manifest.blake3 {
-        Some(_) => (Wanted::Blake3, Compared::Blake3),
-        None => (Wanted::Both, Compared::Sha256),
+        Some(_) => (WantedDigests::Blake3, Compared::Blake3),
+        None => (WantedDigests::Both, Compared::Sha256),
     };
     Ok(match read(path, manifest.form, wanted).await? {
         Ok(found) => {

@@ -7,13 +7,13 @@ use std::path::Path;
 use super::check::damaged_error;
 use super::intake::copy_into;
 use super::{Library, on_disk, publish, refused, shelf, stored_sha256, unnamed_file};
-use crate::base::draft::{self, Draft};
+use crate::base::draft::{self, FolderDraft};
 use crate::op::{CallError, Fault, Watch};
 use crate::snapshot::StoredBackup;
 
 impl Library {
     /// The folder for a new backup; no other backup may have its name.
-    pub(super) fn begin(&self, name: &str, what: &str) -> Result<Draft, CallError> {
+    pub(super) fn begin(&self, name: &str, what: &str) -> Result<FolderDraft, CallError> {
         if !shelf::is_name(name) {
             return Err(refused(what, shelf::not_a_name(name)));
         }
@@ -32,7 +32,7 @@ impl Library {
         if goal.exists() {
             return Err(refused(&what, format!("{} already exists", goal.display())));
         }
-        let draft = Draft::begin(Path::new(to), name).map_err(|error| on_disk(&what, &error))?;
+        let draft = FolderDraft::begin(Path::new(to), name).map_err(|error| on_disk(&what, &error))?;
         self.duplicate(kept, draft, &what, watch).map(drop)
     }
 
@@ -41,7 +41,7 @@ impl Library {
     pub(super) fn duplicate(
         &self,
         kept: StoredBackup,
-        draft: Draft,
+        draft: FolderDraft,
         what: &str,
         watch: &dyn Watch,
     ) -> Result<StoredBackup, CallError> {

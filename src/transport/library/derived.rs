@@ -3,7 +3,7 @@
 use std::fs::File;
 
 use super::{Library, SNAPSHOT, publish};
-use crate::base::draft::Draft;
+use crate::base::draft::FolderDraft;
 use crate::op::{CallError, Watch};
 use crate::snapshot::{Extracted, Inspected, Manifest, StoredBackup};
 
@@ -22,7 +22,7 @@ impl Library {
     pub(super) fn store_derived(
         &self,
         made: Derived<'_>,
-        draft: Draft,
+        draft: FolderDraft,
         what: &str,
         watch: &dyn Watch,
     ) -> Result<StoredBackup, CallError> {

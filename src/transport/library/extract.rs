@@ -12,12 +12,12 @@ use super::intake::copy_into;
 use super::take::check_written;
 use super::{Library, SNAPSHOT, unnamed_file, unreadable};
 use crate::op::{CallError, Watch};
-use crate::snapshot::archive::{Entry, entries};
+use crate::snapshot::archive::{ArchiveFile, entries};
 use crate::snapshot::data_dir::DATABASE;
 use crate::snapshot::salvage::{DamagedCopy, salvage};
-use crate::snapshot::source::{FileSource, Part};
+use crate::snapshot::source::{FileSource, SourcePart};
 use crate::snapshot::wal::{SegmentName, Unapplied};
-use crate::snapshot::{Extracted, Inspected, Manifest, StoredBackup, Wanted, inspect, inspect_archive};
+use crate::snapshot::{Extracted, Inspected, Manifest, StoredBackup, WantedDigests, inspect, inspect_archive};
 
 impl Library {
     /// Reads the whole archive before the copy, and the whole database after it. Both must match their digests, and have the same
@@ -56,7 +56,7 @@ impl Library {
         let has_log = written.is_none();
         watch.line("reads every page of it");
         let read = file.try_clone().map_err(|error| unreadable(&path, error))?;
-        let found = inspect(read, Wanted::Both).map_err(|damage| unreadable(&path, damage))?;
+        let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&path, damage))?;
         check_written(has_log || found.sha256 == written, &what, &path)?;
         if !has_log && found.content.hash != whole.content.hash {
             return Err(refused("it changed while its database was copied".to_owned()));
@@ -74,8 +74,8 @@ impl Library {
 /// A new database with the entries that only the log has. `None`: there are none, or their results are not certain.
 fn with_log(
     archive: &Path,
-    database: &Entry,
-    entries: &[Entry],
+    database: &ArchiveFile,
+    entries: &[ArchiveFile],
     whole: &Inspected,
     folder: &Path,
 ) -> io::Result<Option<File>> {
@@ -83,13 +83,14 @@ fn with_log(
     if whole.unapplied == Unapplied::default() || !whole.content.alarms.is_empty() {
         return Ok(None);
     }
-    let source =
-        |entry: &Entry| -> io::Result<FileSource> { Ok(Part::of(File::open(archive)?, entry.offset, entry.size)) };
+    let source = |entry: &ArchiveFile| -> io::Result<FileSource> {
+        Ok(SourcePart::of(File::open(archive)?, entry.offset, entry.size))
+    };
     let segments = entries.iter().filter_map(|entry| {
         let name: SegmentName = entry.path.strip_prefix("member/wal/")?.parse().ok()?;
         Some((name, entry))
     });
-    let segments: BTreeMap<SegmentName, &Entry> = segments.collect();
+    let segments: BTreeMap<SegmentName, &ArchiveFile> = segments.collect();
     let copy = DamagedCopy {
         name: String::new(),
         database: Some(source(database)?),
@@ -100,11 +101,11 @@ fn with_log(
 }
 
 /// The content of the archive, and its files.
-fn read(archive: &Path, manifest: &Manifest) -> Result<(Inspected, Vec<Entry>), CallError> {
+fn read(archive: &Path, manifest: &Manifest) -> Result<(Inspected, Vec<ArchiveFile>), CallError> {
     let open = || File::open(archive).map_err(|error| unreadable(archive, error));
     let wanted = match manifest.blake3 {
-        Some(_) => Wanted::Blake3,
-        None => Wanted::Both,
+        Some(_) => WantedDigests::Blake3,
+        None => WantedDigests::Both,
     };
     let whole = inspect_archive(open()?, wanted).map_err(|damage| unreadable(archive, damage))?;
     let source = FileSource::new(open()?).map_err(|error| unreadable(archive, error))?;
@@ -113,7 +114,7 @@ fn read(archive: &Path, manifest: &Manifest) -> Result<(Inspected, Vec<Entry>), 
 }
 
 /// The content of a file in the archive.
-pub(super) fn part(archive: &Path, entry: &Entry) -> io::Result<Take<File>> {
+pub(super) fn part(archive: &Path, entry: &ArchiveFile) -> io::Result<Take<File>> {
     let mut source = File::open(archive)?;
     source.seek(SeekFrom::Start(entry.offset))?;
     Ok(source.take(entry.size))

@@ -13,7 +13,7 @@ use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
 use crate::op::library::Fetch;
 use crate::op::{CallError, Fault, Watch};
-use crate::snapshot::{How, Manifest, Source, Wanted};
+use crate::snapshot::{BackupSource, How, Manifest, WantedDigests};
 use crate::transport::host::Hosts;
 
 /// The number of bytes that are requested from a host at a time, and the time limit for them.
@@ -30,7 +30,8 @@ impl Library {
             let why = format!("its SHA-256 is {sha256}, on the host it was {}", fetch.sha256);
             return Err(CallError::new(Fault::Refused, what, &fetch.host, why));
         }
-        let found = read(&path, fetch.form, Wanted::Blake3).await?.map_err(|damage| unreadable(&path, damage))?;
+        let found =
+            read(&path, fetch.form, WantedDigests::Blake3).await?.map_err(|damage| unreadable(&path, damage))?;
         check_written(found.blake3 == blake3, &what, &path)?;
         let now = clock::now();
         let mut manifest = Manifest {
@@ -49,8 +50,8 @@ impl Library {
 }
 
 /// The source of a backup. What it lacks is taken from the log.
-pub(super) fn with_identity(source: &Source, identity: Option<(Id, Id)>) -> Source {
-    Source {
+pub(super) fn with_identity(source: &BackupSource, identity: Option<(Id, Id)>) -> BackupSource {
+    BackupSource {
         member_id: source.member_id.or(identity.map(|(member, _)| member)),
         cluster_id: source.cluster_id.or(identity.map(|(_, cluster)| cluster)),
         ..source.clone()

@@ -17,10 +17,10 @@ use crate::base::files::{existing_folder, free_space};
 use crate::base::hash::{Sha256Writer, sha256_reader};
 use crate::op::library::Add;
 use crate::op::{CallError, Unwatched, Watch};
-use crate::snapshot::{How, Inspected, Manifest, Shelf, Source, StoredBackup, inspect_any};
+use crate::snapshot::{BackupSource, How, Inspected, Manifest, Shelf, StoredBackup, inspect_any};
 
 /// The unpacked file to add.
-struct Content {
+struct UnpackedFile {
     file: File,
     taken: Timestamp,
     /// It is the operator's own file, which must stay unchanged.
@@ -125,7 +125,7 @@ impl Library {
     }
 
     /// The unpacked file, or the folder as an archive.
-    fn content(&self, add: &Add, watch: &dyn Watch) -> Result<Content, String> {
+    fn content(&self, add: &Add, watch: &dyn Watch) -> Result<UnpackedFile, String> {
         let from = Path::new(&add.from);
         let metadata = std::fs::metadata(from).map_err(|error| error.to_string())?;
         let free = free_space(&self.folder).map_err(|error| error.to_string())?;
@@ -137,7 +137,7 @@ impl Library {
             let file = unnamed_file::create(&folder).map_err(wrong)?;
             let goal = file.try_clone().map_err(wrong)?;
             let (sha256, taken) = pack::pack(add, &data, goal, watch).map_err(wrong)?;
-            return Ok(Content {
+            return Ok(UnpackedFile {
                 file,
                 taken: taken.unwrap_or_else(clock::now),
                 is_theirs: false,
@@ -159,7 +159,7 @@ impl Library {
         let packed = unpacked.as_ref().and_then(|unpacked| unpacked.modified);
         let was_encrypted = unpacked.as_ref().is_some_and(|unpacked| unpacked.was_encrypted);
         let keys = self.private_keys().ok().filter(|_| was_encrypted);
-        Ok(Content {
+        Ok(UnpackedFile {
             keys: keys.map_or(Vec::new(), |keys| keys.public().to_vec()),
             is_theirs: unpacked.is_none(),
             file: unpacked.map_or(file, |unpacked| unpacked.file),
@@ -173,7 +173,7 @@ impl Library {
         let file = if found.form.is_archive() { ARCHIVE } else { SNAPSHOT };
         Manifest {
             taken,
-            source: with_identity(&Source::default(), found.identity),
+            source: with_identity(&BackupSource::default(), found.identity),
             ..self.new_manifest(name, How::Added, None, (file, found))
         }
     }
@@ -215,10 +215,10 @@ fn read(file: &File, what: &str) -> Result<Inspected, CallError> {
     inspect_any(file).map_err(|damage| damaged_error(what.to_owned(), "this machine".to_owned(), damage.to_string()))
 }
 
-fn copy_to(content: &Content, folder: &Path, watch: &dyn Watch) -> io::Result<Content> {
+fn copy_to(content: &UnpackedFile, folder: &Path, watch: &dyn Watch) -> io::Result<UnpackedFile> {
     let total = content.file.metadata()?.len();
     let (file, digest) = copy_into(from_start(&content.file)?, total, folder, watch)?;
-    Ok(Content { file, sha256: Some(digest), is_theirs: false, taken: content.taken, keys: Vec::new() })
+    Ok(UnpackedFile { file, sha256: Some(digest), is_theirs: false, taken: content.taken, keys: Vec::new() })
 }
 
 /// Copies `source` to a new file in the folder. Returns the file and its SHA-256. `total`: the expected number of bytes, for the progress.

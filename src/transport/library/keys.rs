@@ -65,16 +65,16 @@ impl Library {
         }
     }
 
-    fn source(&self, backup: &str, what: &str) -> Result<Source, CallError> {
+    fn source(&self, backup: &str, what: &str) -> Result<BackupDatabase, CallError> {
         let kept = self.kept(backup, what)?;
         let plain = self.plain(&kept)?;
         let stored = Stored::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
-        Ok(Source { stored, _plain: plain })
+        Ok(BackupDatabase { stored, _plain: plain })
     }
 }
 
 /// The database of a backup. It can be read as long as this value exists.
-struct Source {
+struct BackupDatabase {
     stored: Stored,
     _plain: super::Plain,
 }

@@ -8,10 +8,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 
-use super::bucket::{Bucket, Content};
+use super::bucket::{Bucket, FolderListing};
 use super::take::digest;
 use super::{Library, disk_error, on_disk, publish, shelf, stored_sha256, unreadable};
-use crate::base::draft::Draft;
+use crate::base::draft::FolderDraft;
 use crate::base::files::{create_private_dir, write_private};
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
@@ -77,7 +77,7 @@ impl Library {
         watch: &dyn Watch,
     ) -> Result<(Vec<StoredBackup>, Option<CallError>), CallError> {
         let bucket = self.bucket(place).await?;
-        let Content { shelf, unfinished } = bucket.list().await?;
+        let FolderListing { shelf, unfinished } = bucket.list().await?;
         let library = shelf::list(&self.folder)?;
         let (mut there, now) = (shelf.backups, clock::now());
         let due = due(&library.backups, &there, place.rules(&self.keep), now);
@@ -125,7 +125,7 @@ impl Library {
             return Err(CallError::new(Fault::Refused, what, &kept.path, why));
         }
         let name = format!("{}.copy", manifest.name);
-        let draft = Draft::begin(&self.folder, &name).map_err(|error| on_disk(&what, &error))?;
+        let draft = FolderDraft::begin(&self.folder, &name).map_err(|error| on_disk(&what, &error))?;
         let source = File::open(path).map_err(|error| unreadable(path, error))?;
         tokio::task::block_in_place(|| self.store((&source, draft.folder(), &[]), &mut manifest, &what, watch))?;
         if manifest.encrypted.is_none() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::op::{Call, LibraryAnswer, LibraryOp, Reply, To, Watch};
 use crate::snapshot::StoredBackup;
-use crate::transport::{Answer, Transport};
+use crate::transport::{FutureReply, Transport};
 
 /// A transport, and a backup that its library does not have.
 pub struct PreviewTransport<'a> {
@@ -20,7 +20,7 @@ impl<'a> PreviewTransport<'a> {
 }
 
 impl Transport for PreviewTransport<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> Answer<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         match &call.to {
             To::Library(LibraryOp::Find { name } | LibraryOp::Check { name }) if *name == self.kept.manifest.name => {
                 let found = LibraryAnswer::Found(Some(Box::new(self.kept.clone())));

@@ -4,7 +4,7 @@ use super::derived::Derived;
 use super::{Library, SNAPSHOT, disk_error, refused, shelf, unnamed_file, unreadable};
 use crate::op::{CallError, Watch};
 use crate::snapshot::keys::{Stored, rewrite};
-use crate::snapshot::{Extracted, StoredBackup, Wanted, inspect};
+use crate::snapshot::{Extracted, StoredBackup, WantedDigests, inspect};
 
 impl Library {
     pub fn holds(&self, name: &str) -> bool {
@@ -23,7 +23,7 @@ impl Library {
         let to = unnamed_file::create(folder).map_err(|error| disk_error(&what, folder, &error))?;
         let file = rewrite(&source, to).map_err(|damage| refused(&what, damage))?;
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
-        let found = inspect(read, Wanted::Both).map_err(|damage| unreadable(&folder.join(SNAPSHOT), damage))?;
+        let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&folder.join(SNAPSHOT), damage))?;
         let (had, has) = (kept.manifest.content.keys, found.content.keys);
         if had != has {
             return Err(refused(&what, format!("it has {had} keys, and {has} were written")));

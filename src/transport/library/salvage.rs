@@ -14,7 +14,7 @@ use crate::snapshot::data_dir::DATABASE;
 use crate::snapshot::salvage::{DamagedCopy, SalvagedBackup, salvage};
 use crate::snapshot::source::FileSource;
 use crate::snapshot::wal::SegmentName;
-use crate::snapshot::{How, Manifest, Source, StoredBackup, Wanted, inspect};
+use crate::snapshot::{BackupSource, How, Manifest, StoredBackup, WantedDigests, inspect};
 use crate::transport::host::Hosts;
 
 /// The smallest unreadable part, in bytes.
@@ -39,7 +39,7 @@ impl Library {
         let made = tokio::task::block_in_place(|| salvage(&wrecks, unnamed_file::create(draft.folder())?));
         let made = made.map_err(|error| failed(&error))?;
         let copy = made.file.try_clone().map_err(|error| failed(&error))?;
-        let found = tokio::task::block_in_place(|| inspect(copy, Wanted::Both));
+        let found = tokio::task::block_in_place(|| inspect(copy, WantedDigests::Both));
         let found = found.map_err(|damage| unreadable(&path, damage))?;
         if found.content.keys == 0 {
             let places: Vec<&str> = wrecks.iter().map(|wreck| wreck.name.as_str()).collect();
@@ -78,9 +78,9 @@ async fn collect(
     Ok(wrecks)
 }
 
-fn source(wanted: &Salvage, made: &SalvagedBackup) -> Source {
+fn source(wanted: &Salvage, made: &SalvagedBackup) -> BackupSource {
     let own = wanted.source.clone();
-    Source {
+    BackupSource {
         cluster_id: made.identity.map(|(_, cluster)| Id(cluster)).or(own.cluster_id),
         member_id: made.identity.map(|(member, _)| Id(member)).or(own.member_id),
         ..own

@@ -8,9 +8,11 @@ use std::time::Duration;
 use super::{Library, SNAPSHOT, disk_error, publish, unreadable};
 use crate::cluster::member::Id;
 use crate::op::etcd::StatusAnswer;
-use crate::op::library::Take;
+use crate::op::library::TakeSnapshot;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
-use crate::snapshot::{Damage, Form, How, Inspected, Manifest, Source, Wanted, blake3_of, inspect, inspect_archive};
+use crate::snapshot::{
+    BackupSource, Damage, Form, How, Inspected, Manifest, WantedDigests, blake3_of, inspect, inspect_archive,
+};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "take a snapshot";
@@ -19,7 +21,7 @@ impl Library {
     /// Streams the snapshot, reads it back, and only then gives the backup its name.
     pub(super) async fn take(
         &self,
-        take: &Take,
+        take: &TakeSnapshot,
         etcd: &Etcd,
         bound: Duration,
         watch: &dyn Watch,
@@ -40,7 +42,7 @@ impl Library {
                 None => sync(&path).await,
             }
         };
-        let (found, kept) = tokio::join!(read(&path, Form::Snapshot, Wanted::Blake3), on_disk_by_then);
+        let (found, kept) = tokio::join!(read(&path, Form::Snapshot, WantedDigests::Blake3), on_disk_by_then);
         kept?;
         let found = found?.map_err(|damage| unreadable(&path, damage))?;
         check_written(found.blake3 == blake3, WHAT, &path)?;
@@ -52,7 +54,7 @@ impl Library {
         let mut manifest = Manifest {
             step: take.step.clone(),
             sha256,
-            source: Source {
+            source: BackupSource {
                 cluster_id: Some(Id(status.cluster_id)),
                 member_id: Some(Id(status.member_id)),
                 host: take.host.clone(),
@@ -69,7 +71,7 @@ impl Library {
 
 /// The status of the member, and the present revision of the cluster, which the snapshot must contain.
 async fn current(
-    take: &Take,
+    take: &TakeSnapshot,
     etcd: &Etcd,
     bound: Duration,
     watch: &dyn Watch,
@@ -88,7 +90,7 @@ async fn current(
     Ok((status, revision))
 }
 
-fn unexpected_answer(take: &Take, answer: &EtcdAnswer) -> CallError {
+fn unexpected_answer(take: &TakeSnapshot, answer: &EtcdAnswer) -> CallError {
     let why = format!("an answer of another kind: {answer:?}");
     CallError::new(Fault::Garbage, WHAT, &take.endpoint, why)
 }
@@ -102,7 +104,11 @@ async fn sync(path: &Path) -> Result<(), CallError> {
 }
 
 /// Reads a file of the library outside the threads of the async runtime. If it cannot be read now, that is an error, and not damage.
-pub(super) async fn read(path: &Path, form: Form, wanted: Wanted) -> Result<Result<Inspected, Damage>, CallError> {
+pub(super) async fn read(
+    path: &Path,
+    form: Form,
+    wanted: WantedDigests,
+) -> Result<Result<Inspected, Damage>, CallError> {
     let inspected = move |file| match form {
         Form::Snapshot | Form::Database => inspect(file, wanted),
         Form::DataDir | Form::V2Backup => inspect_archive(file, wanted),

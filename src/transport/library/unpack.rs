@@ -128,7 +128,7 @@ impl<'a> Unpacker<'a> {
     fn unpack_one(&self, archive: &mut dyn Archive) -> Result<Unpacked, String> {
         let names = archive.names();
         match choose(&names)? {
-            Chosen::File(number) => {
+            BackupInArchive::File(number) => {
                 let mut found = None;
                 archive.open(number, &mut |modified, content| {
                     found = Some(self.write_out(content, modified)?);
@@ -136,7 +136,7 @@ impl<'a> Unpacker<'a> {
                 })?;
                 found.ok_or_else(|| "it holds no file".to_owned())
             }
-            Chosen::DataDir(prefix) => {
+            BackupInArchive::DataDir(prefix) => {
                 let inner = |(number, (name, _)): (usize, &(String, u64))| {
                     let name = name.strip_prefix(&prefix)?;
                     name.starts_with("member/").then(|| (number, name.to_owned()))
@@ -207,28 +207,28 @@ fn timestamp(seconds: u64) -> Option<Timestamp> {
 }
 
 /// Receives a file of an archive and the time of its last change.
-type Take<'t> = &'t mut dyn FnMut(Option<Timestamp>, &mut dyn Read) -> Result<(), String>;
+type FileTaker<'t> = &'t mut dyn FnMut(Option<Timestamp>, &mut dyn Read) -> Result<(), String>;
 
 /// An archive of several files.
 trait Archive {
     /// Names without a leading `./`, and sizes.
     fn names(&self) -> Vec<(String, u64)>;
 
-    fn open(&mut self, number: usize, take: Take<'_>) -> Result<(), String>;
+    fn open(&mut self, number: usize, take: FileTaker<'_>) -> Result<(), String>;
 }
 
 struct Tar<'f> {
     file: &'f File,
-    entries: Vec<archive::Entry>,
+    entries: Vec<archive::ArchiveFile>,
 }
 
 impl Archive for Tar<'_> {
     fn names(&self) -> Vec<(String, u64)> {
-        let named = |entry: &archive::Entry| (entry.path.trim_start_matches('/').to_owned(), entry.size);
+        let named = |entry: &archive::ArchiveFile| (entry.path.trim_start_matches('/').to_owned(), entry.size);
         self.entries.iter().map(named).collect()
     }
 
-    fn open(&mut self, number: usize, take: Take<'_>) -> Result<(), String> {
+    fn open(&mut self, number: usize, take: FileTaker<'_>) -> Result<(), String> {
         let wanted = &self.entries[number];
         let text = |error: io::Error| error.to_string();
         let mut file = self.file.try_clone().map_err(text)?;
@@ -257,7 +257,7 @@ impl Archive for ZipArchive<BufReader<File>> {
     }
 
     /// zip records times without a time zone: the time of the archive itself is more reliable.
-    fn open(&mut self, number: usize, take: Take<'_>) -> Result<(), String> {
+    fn open(&mut self, number: usize, take: FileTaker<'_>) -> Result<(), String> {
         let mut file = self.by_index(number).map_err(|error| zip_error(&error))?;
         take(None, &mut file)
     }
@@ -276,14 +276,14 @@ fn zip_error(error: &zip::result::ZipError) -> String {
 
 /// The part of an archive that is the backup.
 #[derive(Debug, PartialEq, Eq)]
-enum Chosen {
+enum BackupInArchive {
     File(usize),
     /// The text before `member/` in its names.
     DataDir(String),
 }
 
 /// Whether the archive is a cold copy by etcdops, or has the same layout.
-fn is_ours(entries: &[archive::Entry]) -> bool {
+fn is_ours(entries: &[archive::ArchiveFile]) -> bool {
     if entries.iter().any(|entry| entry.sparse) {
         return false;
     }
@@ -300,13 +300,13 @@ fn root_of(name: &str) -> Option<&str> {
     })
 }
 
-fn choose(names: &[(String, u64)]) -> Result<Chosen, String> {
+fn choose(names: &[(String, u64)]) -> Result<BackupInArchive, String> {
     let mut roots: Vec<&str> = names.iter().filter_map(|(name, _)| root_of(name)).collect();
     roots.sort_unstable();
     roots.dedup();
     match roots.as_slice() {
         [] => {}
-        [root] => return Ok(Chosen::DataDir((*root).to_owned())),
+        [root] => return Ok(BackupInArchive::DataDir((*root).to_owned())),
         several => {
             return Err(format!(
                 "it holds {} data directories ({}): unpack it, and take one of them",
@@ -329,7 +329,7 @@ fn choose(names: &[(String, u64)]) -> Result<Chosen, String> {
         .collect();
     match (files.as_slice(), databases.as_slice()) {
         ([], _) => Err("it holds no file".to_owned()),
-        ([only], _) | (_, [only]) => Ok(Chosen::File(*only)),
+        ([only], _) | (_, [only]) => Ok(BackupInArchive::File(*only)),
         (several, _) => {
             let shown = several.iter().take(SHOWN).map(|number| names[*number].0.as_str());
             let more = if several.len() > SHOWN { ", …" } else { "" };

@@ -3,7 +3,7 @@
 use minijinja::HtmlEscape;
 
 use super::rows::Call;
-use super::{Outcome, Part};
+use super::{Outcome, ReportPart};
 use crate::base::duration::in_seconds;
 use crate::base::printable::harmless;
 
@@ -14,7 +14,7 @@ fn escaped(text: &str) -> String {
     HtmlEscape(&harmless(text)).to_string()
 }
 
-pub(super) fn page(title: &str, outcome: &Outcome, parts: &[Part]) -> String {
+pub(super) fn page(title: &str, outcome: &Outcome, parts: &[ReportPart]) -> String {
     let title = escaped(title);
     let class = if outcome.is_good { "good" } else { "bad" };
     let mut out = format!(
@@ -29,21 +29,21 @@ pub(super) fn page(title: &str, outcome: &Outcome, parts: &[Part]) -> String {
     out
 }
 
-fn written(part: &Part) -> String {
+fn written(part: &ReportPart) -> String {
     match part {
-        Part::Heading(text) => format!("<h2>{}</h2>\n", escaped(text)),
-        Part::Text(text) => format!("<p>{}</p>\n", escaped(text)),
-        Part::Facts(facts) => {
+        ReportPart::Heading(text) => format!("<h2>{}</h2>\n", escaped(text)),
+        ReportPart::Text(text) => format!("<p>{}</p>\n", escaped(text)),
+        ReportPart::Facts(facts) => {
             let rows = facts.iter();
             let rows: String =
                 rows.map(|(name, value)| format!("<dt>{}</dt><dd>{}</dd>\n", escaped(name), escaped(value))).collect();
             format!("<dl>\n{rows}</dl>\n")
         }
-        Part::List(items) => {
+        ReportPart::List(items) => {
             let items: String = items.iter().map(|item| format!("<li>{}</li>\n", escaped(item))).collect();
             format!("<ul>\n{items}</ul>\n")
         }
-        Part::Table(head, rows) => {
+        ReportPart::Table(head, rows) => {
             let head: String = head.iter().map(|name| format!("<th>{}</th>", escaped(name))).collect();
             let rows = rows.iter().map(|row| {
                 let cells: String = row.iter().map(|cell| format!("<td>{}</td>", escaped(cell))).collect();
@@ -52,14 +52,14 @@ fn written(part: &Part) -> String {
             let rows: String = rows.collect();
             format!("<table>\n<thead><tr>{head}</tr></thead>\n<tbody>\n{rows}</tbody>\n</table>\n")
         }
-        Part::Steps(calls) => {
+        ReportPart::Steps(calls) => {
             let rows: String = calls.iter().map(step).collect();
             format!(
                 "<table class=\"steps\">\n<thead><tr><th>Step</th><th>What</th><th>Began</th><th>Took</th>\
                  <th class=\"time\">When</th></tr></thead>\n<tbody>\n{rows}</tbody>\n</table>\n"
             )
         }
-        Part::Verbatim(text) => format!("<pre>{}</pre>\n", escaped(text)),
+        ReportPart::Verbatim(text) => format!("<pre>{}</pre>\n", escaped(text)),
     }
 }
 

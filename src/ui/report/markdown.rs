@@ -1,7 +1,7 @@
 //! The report as Markdown, for a ticket or a repository.
 
 use super::rows::Call;
-use super::{Outcome, Part};
+use super::{Outcome, ReportPart};
 use crate::base::duration::in_seconds;
 use crate::base::printable::harmless;
 
@@ -19,7 +19,7 @@ fn escaped(text: &str) -> String {
     out
 }
 
-pub(super) fn page(title: &str, outcome: &Outcome, parts: &[Part]) -> String {
+pub(super) fn page(title: &str, outcome: &Outcome, parts: &[ReportPart]) -> String {
     let mut out = format!("# {}: {}\n", escaped(title), escaped(outcome.words));
     for part in parts {
         out.push('\n');
@@ -28,19 +28,21 @@ pub(super) fn page(title: &str, outcome: &Outcome, parts: &[Part]) -> String {
     out
 }
 
-fn write(out: &mut String, part: &Part) {
+fn write(out: &mut String, part: &ReportPart) {
     match part {
-        Part::Heading(text) => out.push_str(&format!("## {text}\n")),
-        Part::Text(text) => out.push_str(&format!("{}\n", escaped(text))),
-        Part::Facts(facts) => out.extend(facts.iter().map(|(name, value)| format!("- {name}: {}\n", escaped(value)))),
-        Part::List(items) => out.extend(items.iter().map(|item| format!("- {}\n", escaped(item)))),
-        Part::Table(head, rows) => table(out, head, rows),
-        Part::Steps(calls) => {
+        ReportPart::Heading(text) => out.push_str(&format!("## {text}\n")),
+        ReportPart::Text(text) => out.push_str(&format!("{}\n", escaped(text))),
+        ReportPart::Facts(facts) => {
+            out.extend(facts.iter().map(|(name, value)| format!("- {name}: {}\n", escaped(value))));
+        }
+        ReportPart::List(items) => out.extend(items.iter().map(|item| format!("- {}\n", escaped(item)))),
+        ReportPart::Table(head, rows) => table(out, head, rows),
+        ReportPart::Steps(calls) => {
             let rows: Vec<Vec<String>> = calls.iter().map(row).collect();
             table(out, &["Step", "What", "Result", "Output", "Began", "Took"], &rows);
         }
         // No line of the text can end the block.
-        Part::Verbatim(text) => out.extend(text.lines().map(|line| format!("    {}\n", harmless(line)))),
+        ReportPart::Verbatim(text) => out.extend(text.lines().map(|line| format!("    {}\n", harmless(line)))),
     }
 }
 

@@ -16,14 +16,14 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
         members[1].client_urls = vec!["http://localhost:2379".to_owned(), "http://0.0.0.0:2379".to_owned()];
         let condition = Newest { members, forced: true, ..newest("etcd-1", &[2, 3]) };
         let looks = condition.asks(site);
-        let with = |port: &str, sight: Observation| {
+        let with = |port: &str, observation: Observation| {
             let knocks = |look: &Look| {
                 let command = |command: &Command| matches!(command, Command::Argv(words) if words.ends_with(&["etcd-2".to_owned(), port.to_owned()]));
                 matches!(look, Look::Host { host, op: HostOp::RunLook(op::RunLook { command: asked, .. }) } if host == "etcd-1" && command(asked))
             };
             let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
             seen.resize_with(looks.len(), || gone(Fault::Connect));
-            seen[looks.iter().position(knocks).unwrap()] = sight;
+            seen[looks.iter().position(knocks).unwrap()] = observation;
             condition.judged(site, &seen)
         };
         let told = refused(with("2380", ran(0)), "etcd-2 is not dead: its peer port, asked from etcd-1");

@@ -3,7 +3,7 @@
 use super::*;
 
 /// The way back from a backup, on three hosts of which these were read.
-fn from_backup(found: &Found, backups: &[BackupFound]) -> Vec<Choice> {
+fn from_backup(found: &Findings, backups: &[BackupFound]) -> Vec<Choice> {
     let choices = found.choices(&cluster(), backups, None);
     let all = choices.all.into_iter();
     all.filter(|choice| choice.way == Way::FromBackup).collect()
@@ -40,7 +40,7 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
         // It joined after the backup was taken, or was removed because it was lost: the larger number of members counts.
         for (recorded, in_backup, hinders) in [(3, 2, true), (2, 3, true), (2, 2, false)] {
             let numbers: Vec<usize> = (1..=in_backup).collect();
-            let record = Record { members: copy(1, 1, 1).members[..recorded].to_vec(), ..Record::default() };
+            let record = LastKnown { members: copy(1, 1, 1).members[..recorded].to_vec(), ..LastKnown::default() };
             let choices = shut.choices(&cluster(), &[on(&numbers)], Some(&record));
             let choice = choices.all.into_iter().find(|choice| choice.way == Way::FromBackup).unwrap();
             assert_eq!(choice.refused.is_some(), hinders, "{:?}", choice.refused);
@@ -74,7 +74,7 @@ fn a_backup_is_not_recommended_next_to_unmanaged_members() {
     assert_eq!(choice.anyway, None, "two majorities cannot be accepted");
 
     // Only the backup contains them: another cluster's members may be restored on new hosts.
-    let new = Found { copies: vec![("etcd-1".to_owned(), Ok(CopySeen::default()))], ..Found::default() };
+    let new = Findings { copies: vec![("etcd-1".to_owned(), Ok(CopySeen::default()))], ..Findings::default() };
     let strange = BackupFound { members: copy(1, 1, 1).members, ..backup(1) };
     let choice = new.choices(&cluster, &[strange], None).all.remove(1);
     let anyway = "etcdops recover --from-backup b1 --accept strangers";
@@ -152,7 +152,7 @@ fn the_backup_from_before_a_cluster_began_again_is_offered() {
 
     let gone = found(&[Some(empty()), Some(empty()), Some(empty())]);
     let best = |revision| {
-        let record = Record { revision: Some(revision), ..Record::default() };
+        let record = LastKnown { revision: Some(revision), ..LastKnown::default() };
         let choices = gone.choices(&cluster(), &backups, Some(&record));
         choices.all[choices.recommended.unwrap()].from.clone().unwrap()
     };

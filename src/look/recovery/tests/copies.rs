@@ -78,7 +78,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
 
     // The same before the first key was written: etcd itself calls that revision 1.
     let unused = |number: u64| moved(number).map(|copy| CopySeen { revision: 0, ..copy });
-    let record = Record { revision: Some(1), ..Record::default() };
+    let record = LastKnown { revision: Some(1), ..LastKnown::default() };
     let choices = found(&[unused(1), unused(2), unused(3)]).choices(&cluster(), &[], Some(&record));
     assert_eq!(recommended(&choices), Some(wanted));
 
@@ -154,7 +154,7 @@ fn a_way_that_has_just_failed_is_not_recommended_again() {
 fn with_objects_of_kubernetes_the_revision_is_raised() {
     let mut all = found(&[Some(empty()), Some(empty()), Some(empty())]);
     let of_kubernetes = BackupFound { kubernetes: true, ..backup(5) };
-    let command = |all: &Found| {
+    let command = |all: &Findings| {
         let choices = all.choices(&cluster(), std::slice::from_ref(&of_kubernetes), None);
         choices.all[1].command.clone()
     };
@@ -229,7 +229,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
         let beside = vec![old(number, 191)];
         Some(CopySeen { cluster: Some(Id(8)), last_term: 1, beside, ..sound(number, 3, 151) })
     };
-    let record = Record { cluster_id: Some(Id(9)), revision: Some(191), ..Record::default() };
+    let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(191), ..LastKnown::default() };
     let choices = found(&[restored(1), restored(2), restored(3)]).choices(&cluster(), &[backup(151)], Some(&record));
     let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing");
     assert_eq!(recommended(&choices), Some(wanted));
@@ -244,7 +244,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
 /// The copies that can be read began again, and the one that has the data cannot be read.
 #[test]
 fn less_than_was_seen_is_not_started_while_a_copy_is_out_of_reach() {
-    let record = Record { cluster_id: Some(Id(9)), revision: Some(101), ..Record::default() };
+    let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(101), ..LastKnown::default() };
     let begun_again = |third| found(&[third, Some(copy(2, 7, 7)), Some(copy(3, 7, 7))]);
     let choices = begun_again(None).choices(&cluster(), &[], Some(&record));
     let refused = choices.all[0].refused.as_deref().unwrap();
@@ -270,7 +270,7 @@ fn ways(choices: &Choices) -> Vec<Way> {
 #[test]
 fn a_copy_without_a_key_is_no_data_if_the_cluster_had_some() {
     let blank = CopySeen { running: true, cluster: Some(Id(8)), ..sound(1, 3, 0) };
-    let record = Record { members: copy(1, 1, 1).members, revision: Some(3411), ..Record::default() };
+    let record = LastKnown { members: copy(1, 1, 1).members, revision: Some(3411), ..LastKnown::default() };
     let off = found(&[Some(blank.clone()), None, Some(empty())]);
     for (backups, record) in [(vec![backup(3000)], None), (vec![backup(3000)], Some(&record))] {
         let choices = off.choices(&cluster(), &backups, record);
@@ -315,8 +315,11 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
     let before = |number| SetAsideData { cluster: Some(Id(8)), changed: 10, commit: 900, ..old(number, 50) };
     let after = |number| SetAsideData { path: "/srv/after".to_owned(), changed: 20, commit: 7, ..old(number, 41) };
     let aside = |beside: Vec<SetAsideData>| Some(CopySeen { beside, ..empty() });
-    let record =
-        |cluster, revision| Record { cluster_id: Some(Id(cluster)), revision: Some(revision), ..Record::default() };
+    let record = |cluster, revision| LastKnown {
+        cluster_id: Some(Id(cluster)),
+        revision: Some(revision),
+        ..LastKnown::default()
+    };
 
     let both = found(&[1, 2, 3].map(|number| aside(vec![after(number), before(number)])));
     for record in [None, Some(record(8, 50)), Some(record(9, 41))] {

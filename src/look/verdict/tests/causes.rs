@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::look::losses::{Finding, Lost};
-use crate::look::record::Record;
+use crate::look::record::LastKnown;
 use crate::snapshot::manifest::tests::sample;
 use crate::snapshot::{Shelf, StoredBackup};
 
@@ -285,11 +285,11 @@ fn a_learner_that_was_not_promoted_is_a_notice() {
 fn of_lost_data_the_backup_from_before_is_named() {
     let at = |text: &str| text.parse::<Timestamp>().unwrap();
     let mut emptied = evidence(true, vec![row(1), row(2), row(3)]);
-    emptied.lost = Some(Record {
+    emptied.lost = Some(LastKnown {
         revision: Some(900),
         keys: Some(800),
         findings: vec![Finding { lost: Lost::Keys, found: "2026-11-20T11:00:00Z".to_owned(), away: Vec::new() }],
-        ..Record::default()
+        ..LastKnown::default()
     });
     let hint = |backups: Vec<StoredBackup>| {
         let mut health = judge(&emptied);
@@ -357,9 +357,9 @@ fn a_removed_member_is_a_warning_and_a_forced_start_is_critical() {
     let after = |members: Vec<MemberSeen>| {
         let names = vec!["e4".to_owned()];
         let finding = Finding { lost: Lost::Members { names }, found: String::new(), away: Vec::new() };
-        let record = Record { members: (1..=4).filter_map(|at| row(at).member).collect(), ..Record::default() };
+        let record = LastKnown { members: (1..=4).filter_map(|at| row(at).member).collect(), ..LastKnown::default() };
         let mut seen = evidence(true, members);
-        seen.lost = Some(Record { findings: vec![finding], ..record });
+        seen.lost = Some(LastKnown { findings: vec![finding], ..record });
         let health = judge(&seen);
         (health.problems[0].severity, health.alert)
     };

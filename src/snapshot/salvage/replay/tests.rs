@@ -14,7 +14,7 @@ fn guarded(key: &str, read: i64, value: &str) -> Request {
     }
 }
 
-fn replayed<'k>(whole: bool, applied: u64, known: Known<'k>, requests: &[Request]) -> Replay<'k> {
+fn replayed<'k>(whole: bool, applied: u64, known: KeyLookup<'k>, requests: &[Request]) -> Replay<'k> {
     replayed_on(whole, Base { applied, revision: None, known }, requests)
 }
 
@@ -81,8 +81,8 @@ fn a_comparison_with_an_earlier_revision_is_not_taken_for_certain() {
 /// A restored cluster: its database was at revision 6 when the log began.
 #[test]
 fn the_log_continues_with_the_revision_of_the_database() {
-    let stored = State { exists: Some(true), modified: Some(5), version: Some(1), ..State::default() };
-    let known = |key: &[u8]| Some(if key == b"old" { stored.clone() } else { State::absent() });
+    let stored = KeyState { exists: Some(true), modified: Some(5), version: Some(1), ..KeyState::default() };
+    let known = |key: &[u8]| Some(if key == b"old" { stored.clone() } else { KeyState::absent() });
     let base = Base { applied: 0, revision: Some(6), known: &known };
     let requests = [
         guarded("new", 0, "1"), // 7
@@ -117,7 +117,7 @@ fn writes_of_users_and_changes_of_users_are_marked() {
 /// The database has applied the first request; what it has of the key decides about the second.
 #[test]
 fn a_certain_state_of_the_database_decides() {
-    let known = |_: &[u8]| Some(State { exists: Some(true), modified: Some(7), ..State::default() });
+    let known = |_: &[u8]| Some(KeyState { exists: Some(true), modified: Some(7), ..KeyState::default() });
     let refused = replayed(false, 1, &known, &[guarded("a", 5, "1"), guarded("a", 6, "2")]);
     assert_eq!(value(&refused, "a"), Some("1".into()));
     let done = replayed(false, 1, &known, &[guarded("a", 5, "1"), guarded("a", 7, "2")]);

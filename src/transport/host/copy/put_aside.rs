@@ -3,7 +3,7 @@
 use super::Request;
 use crate::cluster::inventory::address::parse_url;
 use crate::op::CallError;
-use crate::op::copy::{CopySeen, Part, SetAsideData};
+use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::host::read_copy;
 use crate::op::host::script::Script;
 use crate::service::ServiceSeen;
@@ -88,7 +88,7 @@ impl Request<'_> {
                 let further = !copy.intact()
                     || other.cluster != copy.cluster && !copy.has_served()
                     || other.cluster == copy.cluster && other.reaches() > copy.reaches();
-                let fits = other.intact() && other.part == Part::Voter && !older && further;
+                let fits = other.intact() && other.part == MemberRole::Voter && !older && further;
                 if !fits || !(old.path.starts_with(data) || is_of_this_host(&other, service)) {
                     continue;
                 }

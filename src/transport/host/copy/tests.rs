@@ -2,13 +2,18 @@
 
 use super::verdict::{fill, refused_by_etcd};
 use super::*;
-use crate::op::copy::Part;
+use crate::op::copy::MemberRole;
 use crate::snapshot::judge::Judged;
 use crate::snapshot::summary::Summary;
-use crate::snapshot::wal::{Change, HardState, Log};
+use crate::snapshot::wal::{HardState, Log, MemberChange};
 
-fn joined(index: u64, member: u64) -> Change {
-    Change { index, kind: 0, member, context: format!(r#"{{"id":{member},"peerURLs":["http://{member}:2380"]}}"#) }
+fn joined(index: u64, member: u64) -> MemberChange {
+    MemberChange {
+        index,
+        kind: 0,
+        member,
+        context: format!(r#"{{"id":{member},"peerURLs":["http://{member}:2380"]}}"#),
+    }
 }
 
 /// Three voters; the log calls 8 of 10 entries committed, the database has 9.
@@ -45,7 +50,7 @@ fn seen(judged: &Judged, snap: Option<Snap>) -> CopySeen {
 fn an_intact_copy_shows_its_last_entry_and_the_voters() {
     let copy = seen(&sound(), None);
     assert!(copy.intact() && copy.sound_database && copy.unread.is_none(), "{copy:?}");
-    assert_eq!((copy.part, copy.committed(), copy.uncommitted()), (Part::Voter, 9, 1));
+    assert_eq!((copy.part, copy.committed(), copy.uncommitted()), (MemberRole::Voter, 9, 1));
     assert_eq!(copy.voters.len(), 3);
 }
 

@@ -45,7 +45,7 @@ impl Request<'_> {
             names.drain(..names.len() - 1);
             format!("only the last segment of the log was read: all of it is {} MB", total >> 20)
         });
-        let mut reader = wal::Reader::new(folder.covered(), applied);
+        let mut reader = wal::SegmentReader::new(folder.covered(), applied);
         for (place, name) in names.iter().enumerate() {
             let size = sizes.get(name).copied().unwrap_or_default();
             reader.open(*name, size, place + 1 == names.len());
@@ -61,7 +61,7 @@ impl Request<'_> {
 
     async fn segment(
         &self,
-        reader: &mut wal::Reader,
+        reader: &mut wal::SegmentReader,
         path: &str,
         size: u64,
     ) -> Result<Result<(), wal::Broken>, CallError> {

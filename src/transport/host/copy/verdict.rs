@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::Folder;
 use super::listing::Listing;
 use crate::cluster::member::{Id, Member};
-use crate::op::copy::{CopySeen, Part};
+use crate::op::copy::{CopySeen, MemberRole};
 use crate::snapshot::judge::Judged;
 use crate::snapshot::summary::Summary;
 use crate::snapshot::voters::{Applied, Voters};
@@ -69,7 +69,7 @@ fn database(copy: &mut CopySeen, folder: &Folder<'_>, log: &Log, summary: &Summa
     let applied = Applied { index: summary.applied_index, members: &members, removed: &removed };
     parts(copy, folder, log, applied, &members);
     if copy.member.is_some_and(|id| removed.contains(&id.0)) {
-        copy.part = Part::Removed;
+        copy.part = MemberRole::Removed;
     }
     copy.damage.extend(between(copy, folder, summary.applied_index));
 }
@@ -104,10 +104,10 @@ fn parts(copy: &mut CopySeen, folder: &Folder<'_>, log: &Log, applied: Applied<'
     if let Some(known) = Voters::after(log, &base, from, commit, applied) {
         copy.voters = known.voters.iter().copied().map(Id).collect();
         copy.part = match log.identity {
-            Some((own, _)) if known.voters.contains(&own) => Part::Voter,
-            Some((own, _)) if known.learners.contains(&own) => Part::Learner,
-            Some(_) if !known.voters.is_empty() => Part::Removed,
-            _ => Part::Unknown,
+            Some((own, _)) if known.voters.contains(&own) => MemberRole::Voter,
+            Some((own, _)) if known.learners.contains(&own) => MemberRole::Learner,
+            Some(_) if !known.voters.is_empty() => MemberRole::Removed,
+            _ => MemberRole::Unknown,
         };
     }
     // Up to 3.4 a restore leaves former members in the database: the voters that raft knows decide.
@@ -120,8 +120,8 @@ fn parts(copy: &mut CopySeen, folder: &Folder<'_>, log: &Log, applied: Applied<'
         copy.voters = voters.map(|member| member.id).collect();
         let own = copy.members.iter().find(|member| Some(member.id) == copy.member);
         copy.part = match own {
-            Some(member) if member.learner => Part::Learner,
-            Some(_) => Part::Voter,
+            Some(member) if member.learner => MemberRole::Learner,
+            Some(_) => MemberRole::Voter,
             None => copy.part,
         };
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::task::block_in_place;
 
-use super::list::{Difference, Draft};
+use super::list::{Difference, ListDraft};
 use super::live::Live;
 use super::{Library, Member, refused};
 use crate::op::etcd::COMPACTED;
@@ -42,7 +42,7 @@ impl Library {
         let source = block_in_place(|| self.source(&compare.backup, WHAT))?;
         let mut tries = 1;
         loop {
-            let draft = Draft::begin(&self.list_folder(&compare.run))?;
+            let draft = ListDraft::begin(&self.list_folder(&compare.run))?;
             match compare_all(&source.stored, compare, member, draft).await {
                 Err(error) if error.message.contains(COMPACTED) && tries < TRIES => tries += 1,
                 Err(error) => {
@@ -59,7 +59,7 @@ async fn compare_all(
     stored: &Stored,
     compare: &CompareKeys,
     member: Member<'_>,
-    draft: Draft,
+    draft: ListDraft,
 ) -> Result<KeysCompared, CallError> {
     let hasher = RandomState::new();
     let keys = block_in_place(|| Keys::hashed(stored, &compare.selection, &hasher));
@@ -101,7 +101,7 @@ struct Comparison<'a> {
     compare: &'a CompareKeys,
     member: Member<'a>,
     hasher: RandomState,
-    draft: Draft,
+    draft: ListDraft,
     /// Differences, and keys that are in both: their values are not compared yet.
     waiting: Vec<(Difference, Mark)>,
     /// The number of open keys, and the bytes of their values in the backup.

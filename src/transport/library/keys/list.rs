@@ -75,12 +75,12 @@ pub(super) struct Progress {
 }
 
 /// A new list. Its digest becomes its name.
-pub(super) struct Draft {
+pub(super) struct ListDraft {
     folder: PathBuf,
     out: Blake3Writer<BufWriter<NamedTempFile>>,
 }
 
-impl Draft {
+impl ListDraft {
     pub(super) fn begin(folder: &Path) -> Result<Self, CallError> {
         create_private_dir(folder).map_err(|error| refused("keep a list of keys", error))?;
         let begin = || {

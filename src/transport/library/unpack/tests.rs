@@ -1,18 +1,18 @@
 use super::*;
 use crate::op::Unwatched;
 
-fn choose(names: &[&str]) -> Result<Chosen, String> {
+fn choose(names: &[&str]) -> Result<BackupInArchive, String> {
     let names: Vec<(String, u64)> = names.iter().map(|name| ((*name).to_owned(), 1)).collect();
     super::choose(&names)
 }
 
 #[test]
 fn the_backup_among_the_files_of_an_archive_is_found() {
-    assert_eq!(choose(&["s.db"]), Ok(Chosen::File(0)));
-    assert_eq!(choose(&["notes.txt", "2026/s.db"]), Ok(Chosen::File(1)));
-    assert_eq!(choose(&["__MACOSX/._s", "dump"]), Ok(Chosen::File(1)));
+    assert_eq!(choose(&["s.db"]), Ok(BackupInArchive::File(0)));
+    assert_eq!(choose(&["notes.txt", "2026/s.db"]), Ok(BackupInArchive::File(1)));
+    assert_eq!(choose(&["__MACOSX/._s", "dump"]), Ok(BackupInArchive::File(1)));
     let data = ["var/lib/etcd/member/snap/db", "var/lib/etcd/member/wal/0.wal"];
-    assert_eq!(choose(&data), Ok(Chosen::DataDir("var/lib/etcd/".to_owned())));
+    assert_eq!(choose(&data), Ok(BackupInArchive::DataDir("var/lib/etcd/".to_owned())));
     let several = choose(&["a.db", "b.db"]).unwrap_err();
     assert!(several.contains("2 files (a.db, b.db)"), "{several}");
     let several = choose(&["a/member/snap/db", "b/member/snap/db"]).unwrap_err();
