@@ -1,19 +1,17 @@
 //! A run's record on this machine, and the copies of it on hosts: decides which one is used.
 
-use super::calls::on_host;
 use super::runs::current::newer_record;
 use super::{Context, Exit, Failure, folders};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::event::RunOutcome;
-use crate::op::host::HostAnswer;
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{self, Reply, Unwatched};
+use crate::op::{self};
 use crate::run::copies::{self, Relation};
 use crate::run::journal::FileJournal;
 use crate::run::operator;
 use crate::run::store::{Store, Stored};
-use crate::transport::Transport;
+use crate::transport::{Transport, ask_host};
 
 /// A run that can be resumed here. Nothing is written before the operator agrees.
 pub(super) struct AdoptedRun {
@@ -205,9 +203,5 @@ pub(super) async fn read_copies(
 }
 
 async fn read_copy(host: &str, run: &RunId, transport: &dyn Transport) -> Result<Option<String>, Failure> {
-    let call = on_host(host, op::ReadJournal { run: run.clone() }, HOST_LOOK_BOUND);
-    match transport.perform(&call, &Unwatched).await? {
-        Reply::Host(HostAnswer::Journal(text)) => Ok(text),
-        _ => Ok(None),
-    }
+    Ok(ask_host(host, op::ReadJournal { run: run.clone() }, transport, HOST_LOOK_BOUND).await?)
 }

@@ -7,7 +7,6 @@ use futures_util::future::join_all;
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::calls::on_host;
 use super::remembered::last_record;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, misplaced, signals};
@@ -17,10 +16,10 @@ use crate::base::nearest::nearest;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::Observed;
 use crate::look::{self, Depth};
-use crate::op::host::{HostAnswer, LogSeen};
-use crate::op::{self, Call, CallError, Reply, Unwatched};
+use crate::op::host::LogSeen;
+use crate::op::{self, CallError};
 use crate::service;
-use crate::transport::Transport;
+use crate::transport::{Transport, ask_host};
 
 /// The most lines that the first query reads from a host.
 const MAX_LINES: u32 = 20_000;
@@ -116,7 +115,7 @@ async fn poll(
 ) {
     let looks = hosts.iter().map(|host| {
         let look = stream.look(&host.name, args.grep.as_deref(), context.now(), bound);
-        async move { (read(transport, look).await, context.now()) }
+        async move { (ask_host(&host.name, look, transport, bound).await, context.now()) }
     });
     let answers = join_all(looks).await;
     let mut records = Vec::new();
@@ -164,13 +163,6 @@ pub(super) fn select_hosts(settings: &Settings, named: &[String]) -> Result<Vec<
     Ok(cluster.hosts.iter().filter(is_chosen).cloned().collect())
 }
 
-async fn read(transport: &dyn Transport, call: Call) -> Result<LogSeen, CallError> {
-    match transport.perform(&call, &Unwatched).await? {
-        Reply::Host(HostAnswer::Log(log)) => Ok(log),
-        _ => Ok(LogSeen::default()),
-    }
-}
-
 /// The lines already shown, and the problems already reported.
 #[derive(Default)]
 struct LogStream {
@@ -193,16 +185,15 @@ impl LogStream {
     }
 
     /// The query for what a host has logged since the last one. Both queries may take the whole time limit.
-    fn look(&self, host: &str, contains: Option<&str>, now: Timestamp, bound: Span) -> Call {
+    fn look(&self, host: &str, contains: Option<&str>, now: Timestamp, bound: Span) -> op::Log {
         let read = self.read.get(host);
         let since = now.duration_since(*read.unwrap_or(&self.oldest)).unsigned_abs();
         let most = if read.is_some() { MAX_NEW_LINES } else { MAX_LINES };
-        let op = op::Log {
+        op::Log {
             since: Some(Span(since + OVERLAP + 2 * bound.0)),
             lines: contains.map_or(most, |_| MAX_SEARCHED_LINES),
             contains: contains.map(ToOwned::to_owned),
-        };
-        on_host(host, op, bound)
+        }
     }
 
     /// The message if a host has logged more than one look reads, with the command that shows the rest.
@@ -283,7 +274,6 @@ fn show(context: &Context, record: &LogLine) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::{HostOp, To};
 
     #[test]
     fn each_query_shows_only_new_lines() {
@@ -317,10 +307,7 @@ mod tests {
         let mut stream = LogStream::since(began, Span::seconds(600));
         let reaches = |stream: &LogStream, after: u64| {
             let now = began + Duration::from_secs(after);
-            match stream.look("h", None, now, Span::seconds(10)).to {
-                To::Host { op: HostOp::Log(op::Log { since: Some(since), .. }), .. } => since.0.as_secs(),
-                other => panic!("{other:?}"),
-            }
+            stream.look("h", None, now, Span::seconds(10)).since.unwrap().0.as_secs()
         };
         assert!(reaches(&stream, 0) >= 600);
         assert!(reaches(&stream, 60) >= 660, "it has not been read yet");

@@ -37,9 +37,9 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::host::HostOp;
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{Call, CallError, Fault, Look, Observation, Query, Reply, To, Unwatched};
+use crate::op::{Call, CallError, Look, Observation, Query, To, Unwatched};
 use crate::service::ServiceSeen;
-use crate::transport::Transport;
+use crate::transport::{Transport, ask_host};
 
 use self::alarms::Alarm;
 use self::answers::Counted;
@@ -163,20 +163,8 @@ pub fn observe_with_evidence<'a>(
     })
 }
 
-/// Sends one read-only request to a host.
-async fn ask_host<Q: Query<Answer: Clone>>(
-    host: &str,
-    query: Q,
-    transport: &dyn Transport,
-    timeout: Span,
-) -> Result<Q::Answer, CallError> {
-    let to = To::Host { host: host.to_owned(), op: query.into(), tag: None };
-    let seen = observation(transport.perform(&Call { to, timeout }, &Unwatched).await);
-    seen.read().cloned().map_err(Clone::clone)
-}
-
 /// Sends the same read-only request to several hosts in parallel. Returns the answer of each.
-async fn ask_hosts<Q: Query<Answer: Clone> + Clone>(
+async fn ask_hosts<Q: Query + Clone>(
     hosts: &[&Host],
     query: Q,
     transport: &dyn Transport,
@@ -223,20 +211,6 @@ pub fn see<'a>(
             Look::Host { op: HostOp::PeerListen(_) | HostOp::PeerReach(_), .. } => bound.max(HOST_LOOK_BOUND),
             _ => bound,
         };
-        observation(transport.perform(&Call { to, timeout }, &Unwatched).await)
+        transport.perform(&Call { to, timeout }, &Unwatched).await.into()
     })
-}
-
-fn observation(reply: Result<Reply, CallError>) -> Observation {
-    match reply {
-        Ok(Reply::Host(answer)) => Observation::Host(answer),
-        Ok(Reply::Http(answer)) => Observation::Http(answer),
-        Ok(Reply::Library(answer)) => Observation::Library(answer),
-        Ok(Reply::Ran(ran)) => Observation::Ran(ran),
-        Ok(Reply::Etcd(_)) => {
-            let why = "an answer of etcd to a question for a host";
-            Observation::Blind(CallError::new(Fault::Garbage, "look", "transport", why))
-        }
-        Err(error) => Observation::Blind(error),
-    }
 }

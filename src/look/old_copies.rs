@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::join_all;
 
 use self::history::History;
+use super::ask_hosts;
 use super::problems::notice;
 use super::verdict::Problem;
-use super::{ask_host, ask_hosts};
 use crate::base::duration::Span;
 use crate::base::size;
 use crate::cluster::host::Host;
@@ -21,7 +21,7 @@ use crate::op::copy::CopySeen;
 use crate::op::host::{OldCopiesSeen, OldCopy};
 use crate::op::{self, CallError};
 use crate::snapshot::{Manifest, Shelf};
-use crate::transport::Transport;
+use crate::transport::{Transport, ask_host};
 
 /// A host, and what is on it.
 pub type CopiesOnHost = (String, Result<OldCopiesSeen, CallError>);

@@ -17,7 +17,7 @@ use serde::Serialize;
 pub use self::fallen::RevisionDrop;
 pub use self::loss::Loss;
 use super::record::LastKnown;
-use super::{Depth, Evidence, READING_BOUND, ask_host, observe_with_evidence, see};
+use super::{Depth, Evidence, READING_BOUND, observe_with_evidence, see};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
@@ -32,7 +32,7 @@ use crate::plan::scope::restored_hosts;
 use crate::snapshot::choice::{ClusterIdentity, doubt};
 use crate::snapshot::kubernetes::has_kubernetes;
 use crate::snapshot::{Shelf, StoredBackup};
-use crate::transport::Transport;
+use crate::transport::{Transport, ask_host};
 
 /// A host, and the copy on it.
 type CopyOnHost = (String, Result<CopySeen, CallError>);

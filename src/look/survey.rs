@@ -19,7 +19,7 @@ use super::{Depth, FIRST_PATIENCE};
 use crate::base::duration::{Span, in_seconds};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::op::{Call, CallError, EtcdAnswer, Fault, HostAnswer, Reply, Unwatched};
+use crate::op::{Call, CallError, EtcdAnswer, Fault, Reply, Unwatched, answer_in};
 use crate::transport::{SUSPICIOUS, Transport};
 
 /// The minimum time that a brief look waits for silent members after the others have answered and the quorum is proved.
@@ -310,11 +310,7 @@ impl<'a> Survey<'a> {
         let Some(host) = self.host(endpoint).map(|host| host.name.clone()) else {
             return;
         };
-        let seen = reply.and_then(|reply| match reply {
-            Reply::Host(HostAnswer::Service(seen)) => Ok(*seen),
-            _ => Err(another_answer(&host)),
-        });
-        self.answers.services.insert(host, seen);
+        self.answers.services.insert(host, answer_in(reply));
         let error = self.answers.endpoints[endpoint].status_error();
         if error.is_some_and(follow::is_timeout) {
             self.ask(endpoint, Question::Metrics, self.short_timeout());

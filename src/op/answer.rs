@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use super::Reply;
 use super::copy::CopySeen;
 use super::error::{CallError, Fault};
 use super::host::{
@@ -37,6 +38,24 @@ impl Observation {
             other => T::of(other).ok_or(&WRONG_TYPE),
         }
     }
+}
+
+impl From<Result<Reply, CallError>> for Observation {
+    fn from(reply: Result<Reply, CallError>) -> Self {
+        match reply {
+            Ok(Reply::Host(answer)) => Self::Host(answer),
+            Ok(Reply::Http(answer)) => Self::Http(answer),
+            Ok(Reply::Library(answer)) => Self::Library(answer),
+            Ok(Reply::Ran(ran)) => Self::Ran(ran),
+            Ok(Reply::Etcd(_)) => Self::Blind(WRONG_TYPE.clone()),
+            Err(error) => Self::Blind(error),
+        }
+    }
+}
+
+/// The answer in a reply, as the type that its query names.
+pub fn answer_in<T: Answer + Clone>(reply: Result<Reply, CallError>) -> Result<T, CallError> {
+    Observation::from(reply).read().cloned().map_err(Clone::clone)
 }
 
 /// Makes `HostAnswer` from the types that hosts answer with. `in` names the box of a large one.

@@ -130,7 +130,7 @@ pub trait Op: Sync {
 
 /// An operation that changes nothing, and has an answer.
 pub trait Query: Op + Into<HostOp> {
-    type Answer: Answer + Into<HostAnswer>;
+    type Answer: Answer + Clone + Into<HostAnswer>;
 
     /// The answer in the records that its script reports. The transport makes the answer of a query that takes several steps.
     fn read(_records: &Frame) -> Result<Self::Answer, String> {

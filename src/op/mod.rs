@@ -1,4 +1,4 @@
-//! Operations on hosts, etcd and the backup library, and their answers: data only. `transport` carries out each [`Call`].
+//! Operations on hosts, etcd and the backup library, and their answers. Nothing here does I/O: `transport` carries out each [`Call`].
 
 pub mod answer;
 pub mod copy;
@@ -11,7 +11,7 @@ pub mod library;
 pub mod look;
 mod observations;
 
-pub use answer::Answer;
+pub use answer::{Answer, answer_in};
 pub use copy::{CopySeen, MemberRole};
 pub use error::{CallError, FIND_OUT, Fault};
 pub use etcd::{EtcdAnswer, EtcdOp};

@@ -9,13 +9,13 @@ use futures_util::future::join_all;
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::event::Operator;
-use crate::op::host::{HostAnswer, HostOp, Life, Marker};
+use crate::op::host::{HostOp, Life, Marker};
 use crate::op::{self, Call, CallError, Fault, Reply, To, Unwatched};
 use crate::plan::types::Plan;
-use crate::transport::{SUSPICIOUS, Transport};
+use crate::transport::{SUSPICIOUS, Transport, ask_host};
 
 /// The time limit of one marker operation.
-const TIME_LIMIT: Span = Span(Duration::from_secs(10));
+pub(super) const TIME_LIMIT: Span = Span(Duration::from_secs(10));
 
 /// The number of attempts to remove a marker, one second apart.
 const CLEAR_ATTEMPTS: u32 = 3;
@@ -210,10 +210,7 @@ impl Locking<'_> {
 
 /// The cluster's marker on a host.
 pub async fn read(transport: &dyn Transport, host: &str) -> Result<Option<Marker>, CallError> {
-    match call_host(transport, host, op::ReadMarker.into()).await? {
-        Reply::Host(HostAnswer::Marker(marker)) => Ok(marker),
-        _ => Ok(None),
-    }
+    ask_host(host, op::ReadMarker, transport, TIME_LIMIT).await
 }
 
 /// Why this process no longer has the lock.

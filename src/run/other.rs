@@ -9,9 +9,9 @@ use super::{left, operator};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::event::RunOutcome;
-use crate::op::host::{HostAnswer, Marker};
-use crate::op::{self, Reply};
-use crate::transport::Transport;
+use crate::op::host::Marker;
+use crate::op::{self};
+use crate::transport::{Transport, ask_host};
 
 /// How far another run is, by its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -176,10 +176,8 @@ impl EarlierRun {
 /// The copies of a run's record on hosts that answer.
 async fn copies_of<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport) -> Vec<(&'h str, Stored)> {
     let looks = hosts.iter().map(async |host| {
-        match lock::call_host(transport, host, op::ReadJournal { run: run.clone() }.into()).await {
-            Ok(Reply::Host(HostAnswer::Journal(Some(text)))) => Some((*host, Store::parsed(&text).ok()?)),
-            _ => None,
-        }
+        let text = ask_host(host, op::ReadJournal { run: run.clone() }, transport, lock::TIME_LIMIT).await.ok()??;
+        Some((*host, Store::parsed(&text).ok()?))
     });
     join_all(looks).await.into_iter().flatten().collect()
 }

@@ -20,7 +20,8 @@ use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::op::{Call, CallError, Reply, Watch};
+use crate::base::duration::Span;
+use crate::op::{Call, CallError, Query, Reply, To, Unwatched, Watch, answer_in};
 
 /// A boxed future, so that `Transport` can be used as a trait object.
 pub type FutureReply<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;
@@ -61,4 +62,15 @@ fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn
 /// Data that a thread held while it panicked can still be used.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Sends one query to a host, and returns the answer as the query's own type.
+pub async fn ask_host<Q: Query>(
+    host: &str,
+    query: Q,
+    transport: &dyn Transport,
+    timeout: Span,
+) -> Result<Q::Answer, CallError> {
+    let to = To::Host { host: host.to_owned(), op: query.into(), tag: None };
+    answer_in(transport.perform(&Call { to, timeout }, &Unwatched).await)
 }

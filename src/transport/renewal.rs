@@ -15,7 +15,7 @@ use crate::op::host::{
     AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issuer, Renewed, ShownSeen, StatSeen,
     certificate_mismatch,
 };
-use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Tag, Watch};
+use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Query, Tag, Watch};
 use crate::service::ServiceSeen;
 
 /// New connections must get the new certificates within this time.
@@ -51,8 +51,8 @@ impl HostAccess<'_> {
         })
     }
 
-    async fn ask(&self, op: HostOp) -> Result<HostAnswer, CallError> {
-        self.change(&op, None).await
+    async fn ask<Q: Query>(&self, query: Q) -> Result<Q::Answer, CallError> {
+        self.hosts.ask(self.host, query, self.bound, self.watch).await
     }
 
     async fn change(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostAnswer, CallError> {
@@ -63,18 +63,9 @@ impl HostAccess<'_> {
         CallError::new(Fault::Refused, what, self.host, why)
     }
 
-    async fn certificates(&self) -> Result<CertificatesSeen, CallError> {
-        match self.ask(op::Certificates.into()).await? {
-            HostAnswer::Certificates(seen) => Ok(seen),
-            _ => Err(self.refused("look at etcd's certificates", "the host gave another answer")),
-        }
-    }
-
     /// The certificates that the ports of a running etcd send.
     async fn served_certificates(&self) -> Result<Vec<ShownSeen>, CallError> {
-        let HostAnswer::Service(service) = self.ask(op::InspectService.into()).await? else {
-            return Err(self.refused("look at the service", "the host gave another answer"));
-        };
+        let service = self.ask(op::InspectService).await?;
         let urls = ports(&service);
         let each = urls.into_iter().map(async |(setting, url)| {
             let seen = ShownSeen { setting: setting.to_owned(), url, ..ShownSeen::default() };
@@ -101,7 +92,7 @@ impl HostAccess<'_> {
     /// The authority that belongs to a key, and where the key was found.
     async fn authority(&self, wanted: &AuthorityKey) -> Result<(Authority, String), CallError> {
         let what = "read the key of the certificate authority";
-        let trusted = self.certificates().await?.files;
+        let trusted = self.ask(op::Certificates).await?.files;
         let trusted = trusted.iter().filter(|file| file.setting.ends_with("trusted-ca-file"));
         let among = issuers(wanted.certificate.as_deref(), trusted.clone().map(|file| file.pem.as_str()));
         if let Some(place) = &wanted.key {
@@ -125,7 +116,7 @@ impl HostAccess<'_> {
 
     async fn issued(&self, issue: &op::IssueCertificate) -> Result<AuthoritySeen, CallError> {
         let (authority, key) = self.authority(&issue.authority).await?;
-        let terms = Terms { names: &[], now: self.certificates().await?.now, valid_for: issue.valid_for };
+        let terms = Terms { names: &[], now: self.ask(op::Certificates).await?.now, valid_for: issue.valid_for };
         let new = authority
             .renew(&first_certificate(&issue.old), terms)
             .map_err(|why| self.refused("issue a certificate", why))?;
@@ -146,7 +137,7 @@ impl HostAccess<'_> {
 
     /// Replaces the certificates that were not replaced yet, and puts the old ones back if etcd does not use the new ones.
     async fn renew(&self, renewal: &op::RenewCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
-        let seen = self.certificates().await?;
+        let seen = self.ask(op::Certificates).await?;
         let open: Vec<&Renewed> = renewal.files.iter().filter(|file| is_old(file, &seen)).collect();
         match &renewal.by {
             _ if open.is_empty() => {}
@@ -177,9 +168,7 @@ impl HostAccess<'_> {
     ) -> Result<HostOp, CallError> {
         let what = format!("renew {}", file.path);
         let look = op::Stat { path: file.path.clone() };
-        let HostAnswer::Stat(StatSeen { content: Some(text), sha256: Some(sha256), .. }) =
-            self.ask(look.into()).await?
-        else {
+        let StatSeen { content: Some(text), sha256: Some(sha256), .. } = self.ask(look).await? else {
             return Err(self.refused(&what, "it is not a text file"));
         };
         if text.contains("PRIVATE KEY") {
@@ -210,7 +199,7 @@ impl HostAccess<'_> {
         let run = op::Run { command: Command::Script(command.to_owned()), become_root: true };
         let why = match self.change(&run.into(), sub_tag(tag, 1).as_ref()).await? {
             HostAnswer::Ran(ran) if ran.code == 0 => {
-                let seen = self.certificates().await?;
+                let seen = self.ask(op::Certificates).await?;
                 match renewal.files.iter().find(|file| is_old(file, &seen)) {
                     None => return Ok(()),
                     Some(file) => {
@@ -234,7 +223,7 @@ impl HostAccess<'_> {
     async fn why_not_in_use(&self) -> Result<Option<String>, CallError> {
         let until = Instant::now() + PROOF;
         loop {
-            let (seen, shown) = (self.certificates().await?, self.served_certificates().await?);
+            let (seen, shown) = (self.ask(op::Certificates).await?, self.served_certificates().await?);
             let why = certificate_mismatch(&seen.files, &shown);
             if why.is_none() || Instant::now() >= until {
                 return Ok(why);

@@ -6,13 +6,12 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::{replace, write_public};
 use crate::cluster::certificate::Certificate;
-use crate::commands::calls::on_host;
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::settings::Settings;
 use crate::commands::{Context, Exit, Failure};
 use crate::op::host::{AuthorityKey, AuthoritySeen};
-use crate::op::{self, HostAnswer, Reply, Unwatched};
-use crate::transport::Transport;
+use crate::op::{self};
+use crate::transport::{Transport, ask_host};
 
 const BOUND: Span = Span::seconds(60);
 
@@ -60,10 +59,8 @@ async fn issue(
             old: old.to_owned(),
             valid_for: args.valid_for,
         };
-        let call = on_host(&host.name, issue, BOUND);
-        match transport.perform(&call, &Unwatched).await {
-            Ok(Reply::Host(HostAnswer::Authority(issued))) => return Ok(issued),
-            Ok(_) => return Err(Failure::bug("the host gave another answer")),
+        match ask_host(&host.name, issue, transport, BOUND).await {
+            Ok(issued) => return Ok(issued),
             Err(error) => {
                 failure =
                     Failure::of(Exit::Refused, &error).hint("etcdops certs renew --client --ca-key FILE, or HOST:FILE");

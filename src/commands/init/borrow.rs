@@ -9,9 +9,9 @@ use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::{Context, Exit, Failure, folders};
 use crate::look::see;
-use crate::op::host::{FilePart, HostAnswer};
+use crate::op::host::FilePart;
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{self, Look, Observation};
+use crate::op::{self, Look};
 use crate::service::ServiceSeen;
 use crate::transport::real::RealTransport;
 
@@ -87,9 +87,7 @@ impl HostFiles<'_> {
 
     async fn read(&self, path: &str) -> Option<Vec<u8>> {
         let op = op::ReadPart { path: path.to_owned(), offset: 0, length: LARGEST };
-        match see(&Look::on_host(self.host, op), self.cluster, self.transport, HOST_LOOK_BOUND).await {
-            Observation::Host(HostAnswer::Part(FilePart { bytes, .. })) if !bytes.is_empty() => Some(bytes),
-            _ => None,
-        }
+        let seen = see(&Look::on_host(self.host, op), self.cluster, self.transport, HOST_LOOK_BOUND).await;
+        seen.read::<FilePart>().ok().map(|part| part.bytes.clone()).filter(|bytes| !bytes.is_empty())
     }
 }

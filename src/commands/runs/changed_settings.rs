@@ -3,16 +3,15 @@
 use crate::base::diff;
 use crate::base::quote::{join, quote};
 use crate::commands::Context;
-use crate::commands::calls::on_host;
 use crate::config::ConfigSeen;
 use crate::config::manifest::runs_etcd;
 use crate::look::next_start;
-use crate::op::host::{HostAnswer, StatSeen};
-use crate::op::{self, Reply, Unwatched};
+use crate::op::host::StatSeen;
+use crate::op::{self};
 use crate::plan::build::CALL_BOUND;
 use crate::run::left;
 use crate::run::store::Stored;
-use crate::transport::Transport;
+use crate::transport::{Transport, ask_host};
 
 /// Names each file that the run has changed and that is not as before again, and where the old one is kept.
 pub(super) async fn report(context: &Context, stored: &Stored, transport: &dyn Transport) {
@@ -68,11 +67,7 @@ fn put_back(kept: &str, path: &str) -> String {
 
 /// `None`: the host does not answer.
 async fn file(host: &str, path: &str, transport: &dyn Transport) -> Option<StatSeen> {
-    let look = on_host(host, op::Stat { path: path.to_owned() }, CALL_BOUND);
-    match transport.perform(&look, &Unwatched).await {
-        Ok(Reply::Host(HostAnswer::Stat(seen))) => Some(seen),
-        _ => None,
-    }
+    ask_host(host, op::Stat { path: path.to_owned() }, transport, CALL_BOUND).await.ok()
 }
 
 #[cfg(test)]

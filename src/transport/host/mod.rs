@@ -36,7 +36,7 @@ use crate::base::secret::Secret;
 use crate::cluster::host::{ClusterConfig, Host, Route, Shell};
 use crate::op::host::script::Values;
 use crate::op::host::{FilePart, HostAnswer, HostOp, Tag};
-use crate::op::{self, CallError, Fault, Watch};
+use crate::op::{self, CallError, Fault, Query, Reply, Watch, answer_in};
 use crate::transport::dial::silent::Silent;
 use crate::transport::dial::target_of;
 use crate::transport::lock;
@@ -183,6 +183,17 @@ impl Hosts {
         }
     }
 
+    /// Carries out a query, and returns the answer as the query's own type.
+    pub async fn ask<Q: Query>(
+        &self,
+        host: &str,
+        query: Q,
+        bound: Duration,
+        watch: &dyn Watch,
+    ) -> Result<Q::Answer, CallError> {
+        answer_in(Box::pin(self.perform(host, &query.into(), None, bound, watch)).await.map(Reply::Host))
+    }
+
     /// Reads a part of a file, from an offset on and with a length; it is shorter at the end of the file. Also returns the size of the file.
     pub async fn read_part(
         &self,
@@ -191,11 +202,8 @@ impl Hosts {
         bound: Duration,
         watch: &dyn Watch,
     ) -> Result<(Vec<u8>, u64), CallError> {
-        let op = HostOp::from(op::ReadPart { path: path.to_owned(), offset, length });
-        match self.perform(host, &op, None, bound, watch).await? {
-            HostAnswer::Part(FilePart { bytes, size }) => Ok((bytes, size)),
-            _ => Err(CallError::new(Fault::Garbage, op.what(), host, "an answer of another kind")),
-        }
+        let part = self.ask(host, op::ReadPart { path: path.to_owned(), offset, length }, bound, watch).await?;
+        Ok((part.bytes, part.size))
     }
 
     /// A Unix socket that leads through ssh to `target` as the host sees it; the same one as long as the connection lasts.

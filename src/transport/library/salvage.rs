@@ -9,7 +9,7 @@ use super::{Library, SNAPSHOT, disk_error, hosts_missing, publish, refused, shel
 use crate::cluster::member::Id;
 use crate::op::host::Command;
 use crate::op::library::{Damaged, Salvage};
-use crate::op::{self, CallError, Fault, HostAnswer, Watch};
+use crate::op::{self, CallError, Fault, Watch};
 use crate::snapshot::data_dir::DATABASE;
 use crate::snapshot::salvage::{DamagedCopy, SalvagedBackup, salvage};
 use crate::snapshot::source::FileSource;
@@ -154,10 +154,8 @@ impl HostCopier<'_> {
     async fn names(&self, folder: &str) -> Result<Vec<String>, CallError> {
         let words = ["ls", "-1", "--", folder].map(str::to_owned);
         let op = op::RunLook { command: Command::Argv(words.to_vec()), become_root: true };
-        match Box::pin(self.hosts.perform(self.host, &op.into(), None, PART_BOUND, self.watch)).await? {
-            HostAnswer::Ran(output) => Ok(segments(output.stdout.lines().map(str::to_owned))),
-            _ => Ok(Vec::new()),
-        }
+        let output = self.hosts.ask(self.host, op, PART_BOUND, self.watch).await?;
+        Ok(segments(output.stdout.lines().map(str::to_owned)))
     }
 
     /// `None`: the file does not exist.

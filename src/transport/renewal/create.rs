@@ -2,7 +2,7 @@
 
 use super::{HostAccess, sub_tag};
 use crate::cluster::certificate::{Authority, Terms, all};
-use crate::op::{self, CallError, HostAnswer, Tag};
+use crate::op::{self, CallError, Tag};
 
 impl HostAccess<'_> {
     /// The certificate is written last: if it is there, the other files are, too.
@@ -11,11 +11,10 @@ impl HostAccess<'_> {
         let key = self.key(&making.ca_key).await?;
         let authority =
             Authority::of(&key, &all(&making.ca)).map_err(|why| refused(format!("{}: {why}", making.ca_key)))?;
-        let terms = Terms { names: &making.names, now: self.certificates().await?.now, valid_for: making.valid_for };
+        let terms =
+            Terms { names: &making.names, now: self.ask(op::Certificates).await?.now, valid_for: making.valid_for };
         let made = authority.issue(self.host, terms).map_err(refused)?;
-        let HostAnswer::Service(service) = self.ask(op::InspectService.into()).await? else {
-            return Err(refused("the host gave another answer".to_owned()));
-        };
+        let service = self.ask(op::InspectService).await?;
         let write = |path: &str, content: String, mode: &str| op::WriteFile {
             path: path.to_owned(),
             content,
