@@ -1,13 +1,12 @@
 """The base image: a minimal Debian 12 with systemd, sshd, sudo and the users, made once and shared read-only."""
 
-import fcntl
 import hashlib
 import os
 import shutil
 import subprocess
 import time
 
-from system import CACHE, LabError, need_root, need_tools, read, run, write
+from system import CACHE, LabError, locked, need_root, need_tools, read, run, write
 
 SUITE = "bookworm"
 PACKAGES = ("systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,nftables,curl,openssl,procps,util-linux,"
@@ -71,9 +70,7 @@ def ensure():
         return image
     need_root()
     need_tools("debootstrap", "systemd-nspawn")
-    os.makedirs(CACHE, exist_ok=True)
-    with open(os.path.join(CACHE, "lock-base"), "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with locked(os.path.join(CACHE, "lock-base")):
         if os.path.isdir(image):
             return image
         print(f"lab: making the hosts' base image in {image}", flush=True)

@@ -4,7 +4,7 @@ import os
 
 import etcdconf
 import pods
-from system import CACHE, LabError
+from system import CACHE, LabError, locked
 
 # What an engine keeps there is laid container upon container, which the host's own overlay does not bear.
 STORES = {"podman": "/var/lib/containers", "docker": "/var/lib/docker"}
@@ -104,9 +104,10 @@ def images():
 
 
 def make_images(versions):
-    for number in versions:
-        programs = {name: os.path.join(CACHE, "etcd", number, name) for name in ("etcd", "etcdctl", "etcdutl")}
-        pods.make_image(images(), f"etcd-{number}.tar", f"{IMAGE}:v{number}", programs)
+    with locked(os.path.join(images(), "lock")):
+        for number in versions:
+            programs = {name: os.path.join(CACHE, "etcd", number, name) for name in ("etcd", "etcdctl", "etcdutl")}
+            pods.make_image(images(), f"etcd-{number}.tar", f"{IMAGE}:v{number}", programs)
 
 
 def files(lab, host):

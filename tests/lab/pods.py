@@ -3,7 +3,6 @@
 What is written here is kubeadm's own: certificates, and the manifest of etcd.
 """
 
-import fcntl
 import hashlib
 import io
 import json
@@ -12,7 +11,7 @@ import shutil
 import tarfile
 
 import etcdconf
-from system import CACHE, LabError, caller_ids, read, run, write
+from system import CACHE, LabError, caller_ids, locked, read, run, write
 
 ETCD = "/etc/kubernetes/pki/etcd"
 MANIFESTS = "/etc/kubernetes/manifests"
@@ -136,11 +135,11 @@ def image_names():
 
 def make_images(versions):
     """Container images from the static programs at hand; like kubeadm's, etcd's has no etcdutl."""
-    os.makedirs(images(), exist_ok=True)
-    with open(os.path.join(images(), "lock"), "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with locked(os.path.join(images(), "lock")):
         etcd, pause = image_names()
-        write(os.path.join(images(), "pause"), pause)
+        name = os.path.join(images(), "pause")
+        if read(name) != pause:  # other labs read it without the lock
+            write(name, pause)
         make_image(images(), "pause.tar", pause, {"pause": f"{layer()}/usr/lib/etcdops-lab/pause"})
         for number in versions:
             programs = {name: os.path.join(CACHE, "etcd", number, name) for name in ("etcd", "etcdctl")}
@@ -148,8 +147,7 @@ def make_images(versions):
 
 
 def make_image(folder, file, name, programs):
-    """An archive as `docker save` writes it: one layer, its configuration, and a list of both."""
-    os.makedirs(folder, exist_ok=True)
+    """An archive as `docker save` writes it: one layer, its configuration, and a list of both. The caller locks the folder."""
     path = os.path.join(folder, file)
     if os.path.exists(path):
         return

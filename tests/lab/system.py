@@ -2,6 +2,7 @@
 
 import contextlib
 import ctypes
+import fcntl
 import os
 import shutil
 import signal
@@ -40,6 +41,15 @@ def need_tools(*names):
     missing = [name for name in names if not shutil.which(name)]
     if missing:
         raise LabError(f"missing on this machine: {', '.join(missing)}; `tests/setup test` installs what the lab needs")
+
+
+@contextlib.contextmanager
+def locked(path):
+    """Labs that start together share the cache: only one at a time fills a part of it."""
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
 
 
 def write(path, text, mode=0o644, owner=None):
