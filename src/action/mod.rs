@@ -217,7 +217,8 @@ pub trait Action: Send + Sync {
     fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
         Ok(())
     }
-    /// Whether the goal is already reached. It asks `seen` for all that it needs, and so do `before` and `call`. `before` is the value of `before()` from the first start of this call, if there was one.
+    /// Whether the goal is already reached. It asks `seen` for all that it needs, and so do `before` and `call`.
+    /// `before` is the value of `before()` from the first start of this call, if there was one.
     fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe;
     /// Data to record before the first call, which the probe needs later to recognize its effect (such as an InvocationID).
     fn before(&self, _site: &Site<'_>, _seen: &Observations) -> Value {
