@@ -221,6 +221,21 @@ fn both_recoveries_of_a_control_plane_survive_kills_and_a_power_cut() {
     nothing_is_left(&lab, &HOSTS);
 }
 
+#[test]
+#[ignore = "needs a real kubelet: make test-pods"]
+fn a_boot_puts_the_manifest_back_and_leaves_nothing_behind() {
+    let Some(lab) = Lab::up(&["--pods", "--members", "3"]) else {
+        return;
+    };
+    ends(&lab, &["debug-log", "on", "etcd-3", "--for", "1h", "--yes"], 0);
+    lab.exec("etcd-3", "test -e /etc/systemd/system/etcdops-manifest.service");
+    lab.kill("etcd-3");
+    lab.start("etcd-3");
+    wait_until("all are healthy", || lab.etcdops(&["health"]).code == Some(0));
+    assert!(!flags(&lab, "etcd-3").contains("--log-level=debug"));
+    nothing_is_left(&lab, &HOSTS);
+}
+
 /// Kubelet kills a member that finds no quorum, again and again. Here it waits half a minute, not four.
 #[test]
 #[ignore = "needs a real kubelet: make test-pods"]

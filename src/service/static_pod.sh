@@ -116,11 +116,13 @@ put_in() {
   sync -- "$manifests" "$aside"
 }
 # Makes the next boot put the manifest back before kubelet reads its folder, in case etcdops has not done it by then.
+# The unit then removes itself: a resumed run takes that boot for its restart, and does not come here again.
 back_at_boot() {
   [ -n "$out" ] || return 0
   private_dir "$root"
   printf '%s\n%s\n' "$manifests/${out##*/}" "$out" >"$at_boot" &&
-    printf '%s\n' 'exec <"${0%.sh}" && IFS= read -r to && IFS= read -r from || exit' '[ -e "$to" ] || mv -f -T -- "$from" "$to"' >"$at_boot.sh" &&
+    printf '%s\n' 'exec <"${0%.sh}" && IFS= read -r to && IFS= read -r from || exit' '[ -e "$to" ] || mv -f -T -- "$from" "$to" || exit' \
+      'sync -- "${to%/*}"' "rm -f -- $boot_wish $boot_unit"' "${0%.sh}" "$0"' "rmdir -- ${boot_wish%/*} 2>/dev/null" 'exit 0' >"$at_boot.sh" &&
     printf '%s\n' '[Unit]' "Description=The manifest of etcd that etcdops had moved" Before=kubelet.service '' '[Service]' Type=oneshot "ExecStart=/bin/sh $at_boot.sh" >"$boot_unit" ||
     fail disk-full "cannot write $boot_unit"
   try mkdir -p -- "${boot_wish%/*}"
@@ -128,7 +130,7 @@ back_at_boot() {
   sync -- "$at_boot" "$at_boot.sh" "$boot_unit" "$root" "${boot_unit%/*}" "${boot_wish%/*}"
 }
 stay_at_boot() {
-  [ -L "$boot_wish" ] || return 0
+  [ -L "$boot_wish" ] || [ -e "$at_boot" ] || return 0
   try rm -f -- "$boot_wish" "$boot_unit" "$at_boot" "$at_boot.sh"
   rmdir -- "${boot_wish%/*}" 2>/dev/null
   sync -- "${boot_unit%/*}"
