@@ -20,7 +20,9 @@ const READER: &[&str] = &[
 ];
 
 fn main() {
-    list_runbooks();
+    list_runbooks("runbooks", "", "runbooks.rs");
+    list_runbooks("runbooks/parts", "parts/", "parts.rs");
+    println!("cargo::rerun-if-changed=runbooks");
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rustc-check-cfg=cfg(etcdops_reader)");
     if let Err(why) = build_reader() {
@@ -28,21 +30,20 @@ fn main() {
     }
 }
 
-/// Every file `runbooks/NAME.yaml` is embedded.
-fn list_runbooks() {
-    println!("cargo::rerun-if-changed=runbooks");
-    let folder = std::path::absolute("runbooks").expect("a current folder");
-    let files = std::fs::read_dir(&folder).expect("the folder `runbooks`");
+/// Embeds every file `NAME.yaml` of a folder: the list goes to the file `list`, and its names begin with `prefix`.
+fn list_runbooks(folder: &str, prefix: &str, list: &str) {
+    let folder = std::path::absolute(folder).expect("a current folder");
+    let files = std::fs::read_dir(&folder).expect("a folder of runbooks");
     let mut names: Vec<String> =
         files.filter_map(|file| Some(file.ok()?.file_name().to_str()?.strip_suffix(".yaml")?.to_owned())).collect();
     names.sort();
     let entries = names.iter().map(|name| {
         let path = folder.join(format!("{name}.yaml")).display().to_string();
-        format!("    ({name:?}, include_str!({path:?})),\n")
+        format!("    (\"{prefix}{name}\", include_str!({path:?})),\n")
     });
-    let list = format!("&[\n{}]\n", entries.collect::<String>());
+    let text = format!("&[\n{}]\n", entries.collect::<String>());
     let output = PathBuf::from(var("OUT_DIR").expect("cargo sets it"));
-    std::fs::write(output.join("runbooks.rs"), list).expect("a writable output folder");
+    std::fs::write(output.join(list), text).expect("a writable output folder");
 }
 
 /// One static program that needs nothing on the host. An empty file stands for one that could not be built.

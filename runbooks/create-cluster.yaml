@@ -18,6 +18,7 @@ let:
   filled: ${{ facts.etcd.all | rejectattr('data_dir_empty') | map(attribute='host') | list }}
   found_by: "${{ {'discovery-srv': domain, 'discovery-srv-name': domain_name} if domain_name else {'discovery-srv': domain} if domain else {} }}"
   running: ${{ facts.etcd.all | selectattr('active') | map(attribute='host') | list }}
+  begun: ${{ (running + filled) | unique | sort }}
 requires:
   - unused: {found: "${{ facts.copies.all }}"}
   - configurable: {of: "${{ hosts }}", begins: "${{ begins }}", urls_of_inventory: true, settings: "${{ found_by }}"}
@@ -31,13 +32,12 @@ requires:
   - certificates: {of: "${{ hosts }}", needed: "${{ ca is none }}"}
 steps:
   - id: there
-    when: filled | length > 0 or running | length > 0
+    when: begun | length > 0
     do:
       confirm:
-        about:
-          - {if: "${{ running }}", say: "Etcd runs already on ${{ running | join(', ') }}, without data of clients, as packages start it."}
-          - {if: "${{ filled }}", say: "The data directory is renamed on ${{ filled | join(', ') }}."}
-        question: Stop it, and begin a new cluster?
+        question: >-
+          etcd has already been started on ${{ begun | join(', ') }}, as packages do, and has no data of clients. Stop it, rename its data
+          directory, and begin a new cluster?
   - id: founded
     hosts: ${{ hosts }}
     hold: {config.freeze: {at_most: 1h}}

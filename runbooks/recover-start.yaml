@@ -11,28 +11,17 @@ parameters:
     default: inventory.alive
     help: The hosts to look at.
 facts:
-  copies: {hosts: "${{ hosts }}", do: {etcd.survey: {}}}
-let:
-  # Where etcd began again without any key, it stays stopped: it would vote and know nothing.
-  filled: ${{ facts.copies.all | rejectattr('blank') | selectattr('intact') | list }}
-  sound: "${{ filled or facts.copies.all | selectattr('intact') | list }}"
-  usable: ${{ sound | selectattr('voter') | sort(attribute='commit, last_term, last_index') | list }}
-  voters: ${{ (usable | last).voters if usable else [] }}
-  mute: ${{ facts.copies.all | rejectattr('read') | list }}
-  freed: "${{ [] if mute else usable | selectattr('fenced') | selectattr('member_id', 'in', voters) | map(attribute='host') | list }}"
-  whole: ${{ (sound | rejectattr('fenced') | map(attribute='host') | list) + freed }}
-  # The addresses of the dead, if the inventory lacks them.
-  known: ${{ facts.copies.all | sum(attribute='members', start=cluster.known_members) | unique | list }}
-  rising: ${{ run.dead_quorum or (facts.copies.all | selectattr('dead_quorum') | list | length > 0) }}
+  dead: {do: {recovery.dead: {copies_on: "${{ hosts }}", known: "${{ cluster.known }}"}}}
+  hosts: {do: {recovery.start: {among: "${{ hosts }}"}}}
 requires:
   - startable: {hosts: "${{ hosts }}", seen: "${{ cluster.revision }}", of_cluster: "${{ cluster.known_id }}"}
-  - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ rising }}", members: "${{ known }}"}
+  - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
 steps:
   - id: start
-    hosts: ${{ whole }}
+    hosts: ${{ facts.hosts.started }}
     at_once: 1
     unreachable: skip
-    do: {service.start: {unfence: "${{ host.name in freed }}"}}
+    do: {service.start: {unfence: "${{ host.name in facts.hosts.unfenced }}"}}
     expect: [{service: {running: true}}]
     within: 2m
   - id: verify

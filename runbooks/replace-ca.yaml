@@ -9,7 +9,6 @@ parameters:
   ca_key: {type: text, help: "Its private key: a file of this machine, or HOST:FILE."}
   valid_for: {type: duration, default: 8760h, help: For how long the new certificates are valid.}
 facts:
-  trust: {hosts: "${{ cluster.hosts }}", do: {authorities.inspect: {add: "${{ ca }}"}}}
   spares: {hosts: "${{ inventory.spare_hosts }}", unreachable: skip, do: {authorities.inspect: {add: "${{ ca }}", spare: true}}}
 let:
   ready: ${{ facts.spares.all | selectattr('ready') | map(attribute='host') | list }}
@@ -17,21 +16,7 @@ let:
 requires:
   - cluster: {healthy: true}
 steps:
-  - id: trust
-    for_each: cluster.hosts | sort(attribute='leads, name')
-    hosts: ${{ item }}
-    when: facts.trust.changed
-    hold: {config.freeze: {at_most: 1h}}
-    steps:
-      - {id: write, do: {authorities.trust: {files: "${{ facts.trust.changes }}"}}}
-      - {id: restart, include: restart, with: {hosts: ["${{ host }}"]}}
-  - id: spares
-    for_each: ready
-    hosts: ${{ item }}
-    when: facts.spares.changed
-    hold: {config.freeze: {at_most: 1h}}
-    steps:
-      - {id: write_there, do: {authorities.trust: {files: "${{ facts.spares.changes }}"}}}
+  - {id: trust, include: parts/change-authorities, with: {add: "${{ ca }}"}}
   - id: renew
     include: renew-certificates
     with: {hosts: "${{ cluster.hosts | map(attribute='name') | list + ready }}", ca: "${{ ca }}", ca_key: "${{ ca_key }}", valid_for: "${{ valid_for }}"}
@@ -40,7 +25,7 @@ steps:
     do:
       note:
         text: >-
-          Left out, for it carries no member: ${{ unusable | join('; ') }}. Before it joins, put that right and run the same command again.
+          Left out, because it carries no member: ${{ unusable | join('; ') }}. Before it joins, fix that and run the same command again.
   - id: next
     do:
       note:

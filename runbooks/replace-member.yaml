@@ -32,14 +32,18 @@ steps:
           etcd on ${{ member.host }} is stopped and has data: to start it may be enough (etcdops start ${{ member.host }}); a replacement copies the
           whole database
   - id: alive
-    when: member.is_member and (member.up or runs)
+    when: member.is_member and member.up
     do:
       confirm:
-        about:
-          - say: ${{ known_as }} is not dead.
-          - {if: "${{ member.up }}", say: It answers as healthy.}
-          - {if: "${{ not member.up }}", say: "Its unit is active on ${{ member.host }}, although it does not answer here as healthy."}
-        question: To replace it anyway, type its name
+        question: ${{ known_as }} is not dead. It answers as healthy. To replace it anyway, type its name
+        typed: ${{ known_as }}
+  - id: running
+    when: member.is_member and not member.up and runs
+    do:
+      confirm:
+        question: >-
+          ${{ known_as }} is not dead. Its unit is active on ${{ member.host }}, although it does not answer here as healthy. To replace it anyway,
+          type its name
         typed: ${{ known_as }}
   - id: ready
     title: Before a member is missing

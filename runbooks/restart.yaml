@@ -18,14 +18,4 @@ steps:
         do: {service.restart: {}}
         expect: [{service: {running: true}}]
         within: 2m
-      - id: back
-        when: host.is_member
-        do: {wait: {}}
-        expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
-        within: 15m
-      - id: stays
-        # etcd ends again once another member reports that it was removed.
-        when: cluster.has_quorum and not host.is_member
-        do: {wait: {}}
-        expect: [{served: {by: ["${{ host }}"]}}]
-        within: 5m
+      - {id: await, include: parts/await-member, with: {host: "${{ host }}"}}

@@ -27,21 +27,6 @@ steps:
     when: dropped != ''
     do:
       confirm:
-        about:
-          - say: "Clients with a certificate of ${{ dropped }} are refused from then on."
-        question: Does every client have a certificate of another authority?
-  - id: each
-    for_each: cluster.hosts | sort(attribute='leads, name')
-    hosts: ${{ item }}
-    when: facts.trust.changed
-    hold: {config.freeze: {at_most: 1h}}
-    steps:
-      - {id: write, do: {authorities.trust: {files: "${{ facts.trust.changes }}"}}}
-      - {id: restart, include: restart, with: {hosts: ["${{ host }}"]}}
-  - id: spares
-    for_each: inventory.spare_hosts
-    hosts: ${{ item }}
-    when: facts.spares.changed
-    hold: {config.freeze: {at_most: 1h}}
-    steps:
-      - {id: write_there, do: {authorities.trust: {files: "${{ facts.spares.changes }}"}}}
+        question: >-
+          Clients with a certificate of ${{ dropped }} are refused from then on. Does every client have a certificate of another authority?
+  - {id: trust, include: parts/change-authorities, with: {drop_unused: true, clients: "${{ clients }}"}}

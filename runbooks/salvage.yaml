@@ -21,15 +21,17 @@ requires:
   # The copies with their logs, and what is made of them.
   - disk: {of: ["${{ hosts | first }}"], own: 1048576, library: "${{ size * 2 + 536870912 }}"}
 steps:
+  - id: needless
+    when: whole | length > 0
+    do:
+      confirm:
+        question: "The data on ${{ whole | join(', ') }} is whole: etcdops recover shows how to use it without a loss. Salvage it anyway?"
   - id: consent
     do:
       confirm:
-        about:
-          - say: "This reads damaged data: keys on unreadable pages are lost, and other keys may lack their latest changes."
-          - if: ${{ whole }}
-            say: "The data on ${{ whole | join(', ') }} is whole: etcdops recover shows how to use it without a loss."
-          - say: Continue only if there is no whole copy on any host, and no backup.
-        question: Type the cluster's name to agree
+        question: >-
+          This reads damaged data: keys on unreadable pages are lost, and other keys may lack their latest changes. Continue only if there is no
+          whole copy on any host, and no backup. Type the cluster's name to agree
         typed: ${{ cluster.name }}
   - id: host_work
     hosts: ${{ hosts }}

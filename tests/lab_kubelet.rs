@@ -211,7 +211,7 @@ fn both_recoveries_of_a_control_plane_survive_kills_and_a_power_cut() {
     }
     // The survivor loses its power while it is alone.
     lose_two();
-    let mut run = begun(lab.bastion(), &survivor, "frozen/clients/alone/restart");
+    let mut run = begun(lab.bastion(), &survivor, "frozen/clients/alone/unforced/restart");
     stilled(&run, || lab.kill("etcd-1"));
     assert!(matches!(run.wait().unwrap().code(), Some(1 | 6)));
     lab.start("etcd-1");

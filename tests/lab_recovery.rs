@@ -268,7 +268,7 @@ fn a_full_disk_a_power_cut_and_an_agent_that_starts_etcd_lose_nothing() {
         ),
     );
     lab.etcdctl(&["put", "after", "the backup"]);
-    let mut child = begun(lab.bastion(), &again, "frozen/clients/swap");
+    let mut child = begun(lab.bastion(), &again, "frozen/clients/new/swap");
     stilled(&child, || lab.kill("etcd-3"));
     let code = child.wait().unwrap().code();
     assert!(matches!(code, Some(1 | 6)), "{code:?}");

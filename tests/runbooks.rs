@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use etcdops::base::yaml::{SourceFile, render};
 use etcdops::runbook::catalogue::Catalogue;
 use etcdops::runbook::check::check;
-use etcdops::runbook::embedded::EMBEDDED;
+use etcdops::runbook::embedded::{EMBEDDED, PARTS};
 use etcdops::runbook::parse::parse;
 use etcdops::runbook::schema::json_schema;
 use proptest::prelude::*;
@@ -75,13 +75,73 @@ fn the_embedded_runbooks_are_the_folder() {
 #[test]
 fn the_embedded_runbooks_have_no_mistake() {
     let mut wrong = Vec::new();
-    for (name, text) in EMBEDDED {
+    for (name, text) in EMBEDDED.iter().chain(PARTS) {
         let told = told(&format!("{name}.yaml"), text);
         if !told.is_empty() {
             wrong.push(told);
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// The lines of a runbook's checks and steps that say something, without their indentation.
+fn statements(text: &str) -> Vec<&str> {
+    let lines = text.lines().skip_while(|line| !matches!(*line, "requires:" | "steps:")).map(str::trim);
+    lines
+        .filter(|line| !line.is_empty() && !line.starts_with('#') && !matches!(*line, "requires:" | "steps:" | "do:"))
+        .collect()
+}
+
+#[test]
+fn no_runbook_repeats_a_block_of_another() {
+    const BLOCK: usize = 7;
+    let all: Vec<(&str, Vec<&str>)> =
+        EMBEDDED.iter().chain(PARTS).map(|(name, text)| (*name, statements(text))).collect();
+    let mut seen = std::collections::BTreeMap::new();
+    for (name, lines) in &all {
+        for block in lines.windows(BLOCK) {
+            let first = *seen.entry(block).or_insert(name);
+            assert_eq!(first, name, "make a file in runbooks/parts of:\n{}", block.join("\n"));
+        }
+    }
+}
+
+#[test]
+fn runbooks_have_no_long_expression_and_no_question_with_conditions() {
+    for (name, text) in EMBEDDED.iter().chain(PARTS) {
+        for line in text.lines() {
+            assert_eq!(
+                line.matches("${{").count(),
+                line.split("${{").skip(1).filter(|rest| rest.contains("}}")).count(),
+                "{name}: {line}"
+            );
+        }
+        let runbook: etcdops::runbook::types::Runbook = serde_yaml::from_str(text).unwrap();
+        for confirm in runbook.all_steps().iter().filter_map(|step| step.action.as_ref()?.get("confirm")) {
+            let question = confirm["question"].as_str().unwrap();
+            let mut expressions = question.split("${{").skip(1).filter_map(|rest| rest.split("}}").next());
+            assert!(
+                confirm.get("about").is_none() && !expressions.any(|one| one.contains(" if ")),
+                "{name}: {confirm}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_part_is_included_but_not_run() {
+    let mut catalogue = Catalogue::embedded();
+    for (name, _) in PARTS {
+        assert!(catalogue.find(name).unwrap_err().to_string().contains("cannot be run alone"), "{name}");
+        assert!(catalogue.names().all(|listed| listed != *name));
+        assert!(EMBEDDED.iter().any(|(_, text)| text.contains(name)), "nothing includes {name}");
+    }
+    let required =
+        |part: &str| told("x.yaml", &format!("title: x\nrequires: [{part}]\nsteps: [{{id: a, do: {{wait: {{}}}}}}]"));
+    assert_eq!(required("parts/replaceable: {backup: nightly}"), "");
+    assert!(required("parts/replaceable: {}").contains("the parameter `backup` is missing"));
+    assert!(required("parts/replacable: {}").contains("did you mean `parts/replaceable`?"));
+    assert!(required("parts/await-member: {host: etcd-1}").contains("make it a step: `include: parts/await-member`"));
 }
 
 /// After a reboot the action sets again what the runbook's override has set.
@@ -112,8 +172,8 @@ fn the_schema_file_is_current() {
 
 #[test]
 fn the_schema_accepts_the_embedded_runbooks_and_refuses_mistakes() {
-    let right: Vec<&str> = EMBEDDED.iter().map(|(_, text)| *text).collect();
-    for ((name, _), wrong) in EMBEDDED.iter().zip(mistakes(&right)) {
+    let right: Vec<&str> = EMBEDDED.iter().chain(PARTS).map(|(_, text)| *text).collect();
+    for ((name, _), wrong) in EMBEDDED.iter().chain(PARTS).zip(mistakes(&right)) {
         assert_eq!(wrong, None, "{name}");
     }
     let wrong = [

@@ -92,7 +92,6 @@ impl Action for EtcdSurvey {
 fn output(site: &Site<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read: bool, why: &str) -> Value {
     let hosts = copy.members.iter().filter_map(|member| site.cluster.host_of_member(member));
     let member_hosts: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
-    let voters = copy.members.iter().filter(|member| copy.voters.contains(&member.id));
     let mut place = copy.data_dir.clone().unwrap_or_default();
     if old.is_some_and(|old| old.only_member) {
         place.push_str("/member");
@@ -100,10 +99,10 @@ fn output(site: &Site<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read
     json!({
         "members": copy.members,
         "member_hosts": member_hosts,
-        "dead_quorum": site.cluster.quorum_on(voters, site.dead),
+        "dead_quorum": site.cluster.quorum_on(copy.voting_members(), site.dead),
         "read": read,
         "intact": copy.intact(),
-        "empty": copy.data_dir.is_some() && !copy.there,
+        "empty": copy.is_empty(),
         "blank": copy.is_blank(),
         "why": why,
         "running": copy.running,

@@ -58,6 +58,7 @@ pub mod messages;
 pub mod observation;
 pub mod programs_send;
 pub mod raft_snapshot;
+pub mod recovery;
 pub mod registry;
 pub mod service_inspect;
 pub mod service_listen;
@@ -119,6 +120,11 @@ impl Site<'_> {
     /// A file of this name in the run's own folder on the host.
     pub fn own_file(&self, name: &str) -> Option<String> {
         Some(format!("{}/{}/files/{name}", self.host?.state_root(), self.run))
+    }
+
+    /// The time at which the run was begun, so that ages do not change when its plan is built again.
+    pub fn began(&self) -> jiff::Timestamp {
+        self.run.begun_by().unwrap_or(jiff::Timestamp::MAX)
     }
 
     /// A call with the step's timeout.

@@ -1,6 +1,6 @@
 //! `service.inspect`: the unit, its settings, its process and its data directory.
 
-mod member;
+pub(super) mod member;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -88,7 +88,7 @@ impl Action for ServiceInspect {
         }
         let level = level(service, log);
         Ok(json!({
-        "exists": service.exists,
+            "exists": service.exists,
             "active": service.is_active(),
             "enabled": service.enabled != Some(false),
             "version": service.version,

@@ -118,12 +118,19 @@ impl MemberSeen {
 }
 
 /// What was known about the cluster before this query.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remembered {
     pub cluster_id: Option<Id>,
     /// The highest revision that was seen; 0: none is known.
     pub revision: u64,
     pub members: Vec<Member>,
+}
+
+impl Remembered {
+    /// The highest revision that was seen of this cluster; 0 if another one was seen.
+    pub fn revision_of(&self, cluster: Option<Id>) -> u64 {
+        if self.cluster_id.is_none() || self.cluster_id == cluster { self.revision } else { 0 }
+    }
 }
 
 /// Everything that the members reported.

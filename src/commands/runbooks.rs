@@ -85,6 +85,9 @@ impl From<CatalogueError> for Failure {
             CatalogueError::Broken { name, text } => {
                 Self::usage(format!("the runbook `{name}` cannot be read")).exhibit(text)
             }
+            CatalogueError::Part { ref name } => {
+                Self::usage(error.to_string()).hint(format!("etcdops runbooks show {name}"))
+            }
             CatalogueError::Unreadable { .. } => Self::usage(error.to_string()),
         }
     }
@@ -92,7 +95,7 @@ impl From<CatalogueError> for Failure {
 
 fn show(context: &Context, word: &str) -> Result<Exit, Failure> {
     let mut catalogue = catalogue()?;
-    let name = catalogue.find(word)?.name.clone();
+    let name = catalogue.find_or_part(word)?.name.clone();
     let document = catalogue.load(&name)?;
     let entry = catalogue.entry(&name)?;
     if let Some(note) = entry.shadow_note() {
@@ -106,7 +109,7 @@ fn check_all(context: &Context, words: &[String]) -> Result<Exit, Failure> {
     let mut catalogue = catalogue()?;
     let mut names = Vec::new();
     for word in words {
-        names.push(catalogue.find(word)?.name.clone());
+        names.push(catalogue.find_or_part(word)?.name.clone());
     }
     if names.is_empty() {
         names = catalogue.names().map(str::to_owned).collect();

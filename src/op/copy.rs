@@ -204,6 +204,16 @@ impl CopySeen {
         self.member.is_some_and(|own| self.voters == [own])
     }
 
+    /// The data directory was searched, and has no data.
+    pub fn is_empty(&self) -> bool {
+        self.data_dir.is_some() && !self.there
+    }
+
+    /// The members that vote, according to this copy.
+    pub fn voting_members(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| self.voters.contains(&member.id))
+    }
+
     /// The entry for this copy's own member in its member list.
     pub fn own(&self) -> Option<&Member> {
         self.members.iter().find(|member| Some(member.id) == self.member)

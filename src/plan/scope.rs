@@ -114,6 +114,7 @@ impl ExpressionCache<'_> {
         json!({
             "name": self.around.config.name,
             "id": self.model.cluster_id,
+            "known": self.known,
             "known_id": self.known.cluster_id,
             "known_members": known,
             "known_peer_urls": known.iter().flat_map(|member| &member.peer_urls).collect::<Vec<_>>(),
@@ -330,7 +331,7 @@ impl ExpressionCache<'_> {
             "taken": crate::base::clock::rfc3339(manifest.taken),
             "age": manifest.age(self.around.now()),
             "verified": manifest.is_good(),
-            "peer_urls": manifest.content.members.iter().flat_map(|member| &member.peer_urls).collect::<Vec<_>>(),
+            "peer_urls": manifest.content.peer_urls().collect::<Vec<_>>(),
             "member_hosts": restored_hosts(self.around.config, &self.known.members, &manifest.content.members),
             "alarms": manifest.content.alarms,
             "auth": manifest.content.auth,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::embedded::EMBEDDED;
+use super::embedded::{EMBEDDED, PARTS};
 use super::parse::parse;
 use super::place::Document;
 use crate::base::nearest::nearest;
@@ -50,6 +50,8 @@ pub enum CatalogueError {
     /// The text is made for people, with the place of each mistake.
     #[error("the runbook `{name}` cannot be read:\n{text}")]
     Broken { name: String, text: String },
+    #[error("`{name}` is a part of other runbooks: it relies on their checks, and cannot be run alone")]
+    Part { name: String },
     #[error("cannot read {}: {why}", path.display())]
     Unreadable { path: PathBuf, why: String },
 }
@@ -58,18 +60,20 @@ pub enum CatalogueError {
 #[derive(Clone, Debug)]
 pub struct Catalogue {
     entries: BTreeMap<String, CatalogueEntry>,
+    /// They are found by name, but not listed.
+    parts: BTreeMap<String, CatalogueEntry>,
 }
 
 impl Catalogue {
     /// The embedded runbooks alone.
     pub fn embedded() -> Self {
-        let entries = EMBEDDED.iter().map(|(name, text)| {
+        let entry = |(name, text): &(&str, &str)| {
             let name = (*name).to_owned();
             let source = SourceFile::new(format!("{name}.yaml"), *text);
             let document = parse(source.clone());
             (name.clone(), CatalogueEntry { name, origin: Origin::Embedded, shadows: false, source, document })
-        });
-        Self { entries: entries.collect() }
+        };
+        Self { entries: EMBEDDED.iter().map(entry).collect(), parts: PARTS.iter().map(entry).collect() }
     }
 
     /// The embedded runbooks and those of the user's folder, which need not exist. A file there that cannot be read as a runbook is an entry
@@ -93,11 +97,19 @@ impl Catalogue {
     /// Finds a runbook by name, or by its path if the word looks like a path.
     pub fn find(&mut self, word: &str) -> Result<&CatalogueEntry, CatalogueError> {
         let path = PathBuf::from(word);
+        if self.parts.contains_key(word) && !path.exists() {
+            return Err(CatalogueError::Part { name: word.to_owned() });
+        }
         if word.contains('/') || is_yaml(&path) {
             let name = self.add(&path, Origin::Path(path.clone()))?;
             return self.entry(&name);
         }
         self.entry(word)
+    }
+
+    /// The same, but also finds a part: for reading, not for running.
+    pub fn find_or_part(&mut self, word: &str) -> Result<&CatalogueEntry, CatalogueError> {
+        if self.parts.contains_key(word) { self.entry(word) } else { self.find(word) }
     }
 
     /// The runbook of a name. A path is found only after [`Catalogue::find`] has read it.
@@ -111,9 +123,9 @@ impl Catalogue {
 
     /// The entry of a name, also of a broken runbook.
     pub fn entry(&self, name: &str) -> Result<&CatalogueEntry, CatalogueError> {
-        self.entries.get(name).ok_or_else(|| CatalogueError::Unknown {
+        self.entries.get(name).or_else(|| self.parts.get(name)).ok_or_else(|| CatalogueError::Unknown {
             name: name.to_owned(),
-            near: nearest(name, self.names()).map(str::to_owned),
+            near: nearest(name, self.names().chain(self.parts.keys().map(String::as_str))).map(str::to_owned),
         })
     }
 

@@ -2,3 +2,11 @@
 
 /// Name and text, in the order of their names.
 pub static EMBEDDED: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/runbooks.rs"));
+
+/// The same for `runbooks/parts`. A part relies on the checks of the runbook that includes it, so it cannot be run alone.
+pub static PARTS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/parts.rs"));
+
+/// Whether this is the name of a part, and not of a runbook or a condition.
+pub fn is_part(name: &str) -> bool {
+    name.starts_with("parts/")
+}

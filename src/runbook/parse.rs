@@ -43,7 +43,8 @@ fn steps(place: &CheckedFile<'_>, around: &Value, pointer: &str, found: &mut Vec
         return;
     };
     let pointer = child(pointer, "steps");
-    if all.is_empty() {
+    // A part may consist of conditions.
+    if all.is_empty() && around.get("requires").is_none() {
         found
             .push(place.at_key(&pointer, "this runbook has no steps").hint("a runbook or group has at least one step"));
     }

@@ -21,12 +21,15 @@ pub fn json_schema() -> Value {
     definitions.insert("action".to_owned(), one_of("action", ACTIONS.iter().map(|kind| kind.name)));
     definitions.insert("hold".to_owned(), one_of("action", holds.map(|kind| kind.name)));
     definitions.insert("condition".to_owned(), one_of("condition", CONDITIONS.iter().map(|kind| kind.name)));
+    let part =
+        json!({"type": "object", "propertyNames": {"pattern": "^parts/"}, "minProperties": 1, "maxProperties": 1});
+    definitions.insert("requirement".to_owned(), json!({"anyOf": [{"$ref": "#/$defs/condition"}, part]}));
     definitions.insert("expression".to_owned(), json!({"type": "string", "pattern": "\\$\\{\\{"}));
     refer(&mut definitions);
     if let Some(fields) = schema.as_object_mut() {
         fields.insert("title".to_owned(), json!("etcdops runbook"));
         fields.insert("$defs".to_owned(), Value::Object(definitions));
-        put(&mut schema, "/properties/requires/items", "condition");
+        put(&mut schema, "/properties/requires/items", "requirement");
     }
     schema
 }

@@ -26,7 +26,7 @@ pub struct Runbook {
     /// Looks made before the plan: `facts.NAME.FIELD`.
     #[serde(default)]
     pub facts: BTreeMap<String, Fact>,
-    /// Must hold before anything is changed; all told at once.
+    /// Conditions that must hold before anything is changed, or parts that consist of such; all are reported at once.
     #[serde(default)]
     pub requires: Vec<Keyed>,
     pub steps: Vec<Step>,

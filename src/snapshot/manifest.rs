@@ -112,6 +112,11 @@ impl BackupContent {
         self.revision.max(self.compacted.unwrap_or(0)).max(1)
     }
 
+    /// Those of all recorded members.
+    pub fn peer_urls(&self) -> impl Iterator<Item = &String> {
+        self.members.iter().flat_map(|member| &member.peer_urls)
+    }
+
     /// The number of keys that a client can read.
     pub fn readable_keys(&self) -> u64 {
         self.keys.saturating_sub(u64::from(self.nameless))

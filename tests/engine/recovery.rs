@@ -66,7 +66,7 @@ fn a_host_without_etcd_is_neither_stopped_nor_in_the_way() {
         lost.wipe_data(host);
     }
     let plan = recovered(&lost, &cluster, "recover-from-survivor", &[]);
-    assert_eq!(hosts_of(&plan, "frozen/clients/stop"), ["etcd-1", "etcd-2", "etcd-3"]);
+    assert_eq!(hosts_of(&plan, "frozen/clients/old/stop"), ["etcd-1", "etcd-2", "etcd-3"]);
     assert!(
         last_note(&plan)
             .contains("Nothing was stopped or fenced on hosts without a unit of etcd, or with a masked one: etcd-4")
@@ -84,7 +84,7 @@ fn a_host_without_etcd_is_neither_stopped_nor_in_the_way() {
     let words = "unit that the inventory names does not exist on etcd-2 and etcd-3";
     assert!(refusals.len() == 1 && refusals[0].why.contains(words), "{refusals:#?}");
     let plan = recovered(&world, &cluster, "recover-from-backup", &[("members", "etcd-1,etcd-2")]);
-    assert_eq!(hosts_of(&plan, "frozen/clients/stop"), ["etcd-1", "etcd-2"]);
+    assert_eq!(hosts_of(&plan, "frozen/clients/old/stop"), ["etcd-1", "etcd-2"]);
     assert!(last_note(&plan).contains("masked one: etcd-3, etcd-4"));
 }
 
@@ -97,7 +97,7 @@ fn an_empty_spare_host_is_left_alone_by_a_recovery_from_a_survivor() {
     }
     let plan = recovered(&world, &cluster, "recover-from-survivor", &[]);
     assert!(plan.calls().all(|(_, call)| call.host.as_deref() != Some("etcd-4")), "{:?}", plan.hosts());
-    assert_eq!(hosts_of(&plan, "frozen/clients/stop"), ["etcd-1", "etcd-2", "etcd-3"]);
+    assert_eq!(hosts_of(&plan, "frozen/clients/old/stop"), ["etcd-1", "etcd-2", "etcd-3"]);
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn a_masked_host_hinders_only_what_would_start_etcd_there() {
     let (world, cluster) = backed_up();
     world.mask_unit("etcd-4");
     let plan = recovered(&world.fork(), &cluster, "recover-from-backup", &[]);
-    assert_eq!(hosts_of(&plan, "frozen/clients/stop"), ["etcd-1", "etcd-2", "etcd-3"]);
+    assert_eq!(hosts_of(&plan, "frozen/clients/old/stop"), ["etcd-1", "etcd-2", "etcd-3"]);
 
     world.stop_etcd("etcd-3");
     world.mask_unit("etcd-3");
@@ -266,7 +266,7 @@ fn an_etcd_with_unknown_data_is_stopped_with_the_others() {
     let (world, cluster) = backed_up();
     world.write_file("etcd-4", ENV, "ETCD_DATA_DIR=default.etcd\n");
     let plan = recovered(&world, &cluster, "recover-from-backup", &[]);
-    assert_eq!(hosts_of(&plan, "frozen/clients/stop").len(), 4);
+    assert_eq!(hosts_of(&plan, "frozen/clients/old/stop").len(), 4);
 }
 
 /// `member update` moved a peer to another URL, and etcd minds no more what its unit advertised at the beginning.
@@ -328,7 +328,7 @@ fn a_recovery_expects_silence_until_it_replaces_the_cluster() {
         [("recover-from-survivor", &survivor[..], "/forced/start"), ("recover-from-backup", &survivor[..0], "/swap")]
     {
         let plan = recovered(&lost.fork(), &cluster, runbook, parameters);
-        for (step, silent) in [("clients/stop", true), (replaces, false)] {
+        for (step, silent) in [("clients/old/stop", true), (replaces, false)] {
             let ends =
                 |kind: &EventKind| matches!(kind, EventKind::StepEnded { step: path, .. } if path.ends_with(step));
             let kept = killed_behind(&lost.fork(), &plan, ends);

@@ -323,7 +323,7 @@ fn a_member_that_only_this_machine_cannot_see_is_not_taken_for_dead() {
         let texts: Vec<String> = plan
             .steps
             .iter()
-            .filter(|step| ["alive", "stopped"].contains(&step.path.as_str()))
+            .filter(|step| ["alive", "running", "stopped"].contains(&step.path.as_str()))
             .map(|step| format!("{}: {}", step.path, step.calls[0].action.with))
             .collect();
         texts.join("\n")
@@ -336,11 +336,11 @@ fn a_member_that_only_this_machine_cannot_see_is_not_taken_for_dead() {
     moved.kill_etcd("etcd-3");
     moved.pass(Duration::from_secs(30));
     let asked = replacing(&moved);
-    assert!(asked.contains("alive: ") && asked.contains("\"typed\":\"etcd-3\""), "{asked}");
+    assert!(asked.contains("running: ") && asked.contains("\"typed\":\"etcd-3\""), "{asked}");
     world.stop_etcd("etcd-3");
     world.pass(Duration::from_secs(30));
     let told = replacing(&world);
-    assert!(told.contains("etcdops start etcd-3") && !told.contains("alive"), "{told}");
+    assert!(told.contains("etcdops start etcd-3") && !told.contains("is not dead"), "{told}");
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
     assert!((1..=3).all(|number| !lives(play.pid(number))), "nothing was started");
     let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0).shows(&["restore", "done"]);
     // They were stopped before etcd was, and came back before the last look at all members.
-    let around = ["clients/hold", "clients/stop", "clients/agreed", "clients/give-back", "frozen/verify"];
+    let around = ["clients/hold", "clients/old/stop", "clients/agreed", "clients/give-back", "frozen/members/verify"];
     assert_in_order(&play.steps(), &around);
     assert_eq!(fs::read_to_string(saw).unwrap().lines().count(), 3);
     let health = play.run(&["health"]).code(0).stdout;
@@ -117,7 +117,7 @@ fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
         }
         let saw = play.with_clients(&folder, urls[0]);
         let _ = play.run(&["recover", "--from-survivor", "--yes"]).code(0);
-        let around = ["clients/hold", "clients/stop", "alone/prove", "clients/give-back", "grow[etcd-2]/fetch"];
+        let around = ["clients/hold", "clients/old/stop", "alone/prove", "clients/give-back", "grow[etcd-2]/fetch"];
         assert_in_order(&play.steps(), &around);
         assert_eq!(fs::read_to_string(saw).unwrap().lines().count(), 1, "it is alone");
         let _ = play.run(&["health"]).code(0).shows(&["3 of 3 voters healthy"]);

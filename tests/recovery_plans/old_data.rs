@@ -34,13 +34,13 @@ fn old_data_leaves_full_disks_before_anything_is_restored_and_the_plan_says_so()
     };
     let order = [
         "frozen/clients/hold",
-        "frozen/clients/stop",
-        "frozen/clients/fenced",
+        "frozen/clients/old/stop",
+        "frozen/clients/old/fenced",
         "frozen/clients/moved_off/send",
         "frozen/clients/moved_off/delete",
         "frozen/clients/restored/upload",
         "frozen/clients/restored/restore",
-        "frozen/clients/swap",
+        "frozen/clients/new/swap",
     ];
     // The hold of clients exists only if the inventory names them.
     let order = order.into_iter().filter(|path| !path.ends_with("clients/hold"));

@@ -16,6 +16,7 @@ use crate::world::{Builder, World};
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::version::Version;
 use etcdops::runbook::catalogue::Catalogue;
+use etcdops::runbook::embedded::PARTS;
 use etcdops::runbook::types::Runbook;
 use serde_json::{Value, json};
 
@@ -152,8 +153,12 @@ fn ways(name: &str) -> Vec<Way> {
 /// All scenarios.
 pub fn of(catalogue: &Catalogue) -> Vec<Scenario> {
     let names: Vec<String> = catalogue.names().map(str::to_owned).collect();
-    let books: BTreeMap<String, Runbook> =
-        names.iter().filter_map(|name| Some((name.clone(), catalogue.load(name).ok()?.runbook.clone()))).collect();
+    let books: BTreeMap<String, Runbook> = names
+        .iter()
+        .map(String::as_str)
+        .chain(PARTS.iter().map(|(name, _)| *name))
+        .filter_map(|name| Some((name.to_owned(), catalogue.load(name).ok()?.runbook.clone())))
+        .collect();
     let books = Arc::new(books);
     std::thread::scope(|scope| {
         let of_each = names.iter().map(|name| scope.spawn(|| of_runbook(name, &books)));

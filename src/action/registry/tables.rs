@@ -9,8 +9,8 @@ use crate::action::{
     etcd_send_data, etcd_survey, etcd_swap, etcd_upgrade, file_carry, file_discard, file_move, file_move_aside,
     file_own, file_put, file_swap, file_write, host_reboot, host_run, http_request, keys_compare, keys_restore,
     leader_move, member_add, member_order, member_promote, member_remove, member_update, members_tell, messages,
-    programs_send, raft_snapshot, service_inspect, service_listen, service_override, service_restart, service_start,
-    service_stop, upgrade_path,
+    programs_send, raft_snapshot, recovery, service_inspect, service_listen, service_override, service_restart,
+    service_start, service_stop, upgrade_path,
 };
 
 /// The actions, in the order of the reference.
@@ -266,6 +266,11 @@ pub static ACTIONS: &[ActionKind] = &[
         "Reads the data directory of a host without changing it: whose it is, how far its log and database go.",
         etcd_survey::OUTPUT,
     ),
+    ActionKind::of::<recovery::dead::RecoveryDead>("recovery.dead", "Finds the members of hosts that are declared dead, and whether they alone would have a quorum. A look: for `facts`.", recovery::dead::OUTPUT),
+    ActionKind::of::<recovery::start::RecoveryStart>("recovery.start", "Finds the hosts on which etcd can be started without a loss. A look: for `facts`.", recovery::start::OUTPUT),
+    ActionKind::of::<recovery::from_backup::RecoveryFromBackup>("recovery.from_backup", "Finds the part of each host in a restore, and says what the restore loses. A look: for `facts`.", recovery::from_backup::OUTPUT),
+    ActionKind::of::<recovery::from_survivor::RecoveryFromSurvivor>("recovery.from_survivor", "Finds the newest copy and the part of each other host, and says what a recovery from it loses. A look: for `facts`.", recovery::from_survivor::OUTPUT),
+    ActionKind::of::<recovery::from_v2_backup::RecoveryFromV2Backup>("recovery.from_v2_backup", "Finds the part of each host when data of the v2 API comes back, and says what that loses. A look: for `facts`.", recovery::from_v2_backup::OUTPUT),
     ActionKind::of::<backup_take::BackupTake>(
         "backup.take",
         "Takes a backup: a snapshot from a healthy member, verified before it gets its name.",

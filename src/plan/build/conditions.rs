@@ -8,6 +8,7 @@ use crate::condition::registry::{condition, host_fields, is_acceptable};
 use crate::op::{Look, Observations};
 use crate::plan::bind::Scope;
 use crate::plan::types::Checked;
+use crate::runbook::embedded::is_part;
 use crate::runbook::types::Keyed;
 
 use super::{Builder, Refusal};
@@ -80,7 +81,16 @@ impl Builder<'_> {
             let at = keyed.keys().next().map_or(place.to_owned(), |name| {
                 if place.is_empty() { format!("requires {name}") } else { format!("{place}: requires {name}") }
             });
-            if let Err(why) = self.require(&at, keyed, scope) {
+            let checked = match keyed.iter().next().filter(|(name, _)| is_part(name)) {
+                Some((name, with)) => {
+                    let with = with.as_object().into_iter().flatten();
+                    self.inside(name, with, scope, |builder, part, inner| {
+                        builder.requires(place, &part.requires, inner);
+                    })
+                }
+                None => self.require(&at, keyed, scope),
+            };
+            if let Err(why) = checked {
                 self.refusals.push(Refusal::at(&at, why));
             }
         }

@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::action::{Undone, registry};
 use crate::base::quote::quote;
+use crate::runbook::embedded::is_part;
 use crate::runbook::types::{Fact, Keyed, Unreachable};
 
 use super::super::bind::{self, Scope};
@@ -72,7 +73,10 @@ impl Builder<'_> {
     /// Whether the runbook supports `--dead`, and checks that such hosts do not answer.
     pub(super) fn takes_the_word_for_dead(&self) -> bool {
         let checks = |keyed: &Keyed| keyed.contains_key("dead") || keyed.contains_key("newest");
-        self.request.runbook.requires.iter().any(checks)
+        let requires = &self.request.runbook.requires;
+        let mut parts = requires.iter().flat_map(Keyed::keys).filter(|name| is_part(name));
+        requires.iter().any(checks)
+            || parts.any(|name| (self.request.includes)(name).is_ok_and(|part| part.requires.iter().any(checks)))
     }
 
     /// How to continue without hosts that do not answer.

@@ -6,7 +6,7 @@ use crate::action::{Action, Named, registry};
 use crate::plan::bind::{self, Scope};
 use crate::plan::types::HoldRole;
 use crate::runbook::scope::plain;
-use crate::runbook::types::{Keyed, Step, Unreachable};
+use crate::runbook::types::{Keyed, Runbook, Step, Unreachable};
 
 use super::{Builder, Refusal};
 
@@ -204,19 +204,32 @@ impl<'a> Builder<'a> {
         hosts: &[String],
         scope: &Scope<'_>,
     ) -> Result<(), String> {
+        let outer = self.on_only_host(scope, hosts);
+        self.inside(name, &step.with, &outer, |builder, runbook, inner| {
+            builder.requires(path, &runbook.requires, inner);
+            builder.walk(&runbook.steps, path, &[], inner);
+        })
+    }
+
+    /// Calls `work` with another runbook and its scope, unless that has parameters or facts that are refused or not known yet.
+    pub(super) fn inside<'w>(
+        &mut self,
+        name: &str,
+        with: impl IntoIterator<Item = (&'w String, &'w Value)>,
+        outer: &Scope<'_>,
+        work: impl FnOnce(&mut Self, &Runbook, &mut Scope<'a>),
+    ) -> Result<(), String> {
         if self.including.iter().any(|known| known == name) {
             return Err(format!("runbooks include each other in a circle: {} → {name}", self.including.join(" → ")));
         }
         let runbook = (self.request.includes)(name)?;
-        let outer = self.on_only_host(scope, hosts);
         let mut given = std::collections::BTreeMap::new();
-        for (parameter, value) in &step.with {
+        for (parameter, value) in with {
             given.insert(parameter.clone(), outer.value(value)?);
         }
         self.including.push(name.to_owned());
         if let Some(mut inner) = self.enter(&runbook, &given) {
-            self.requires(path, &runbook.requires, &inner);
-            self.walk(&runbook.steps, path, &[], &mut inner);
+            work(self, &runbook, &mut inner);
         }
         self.including.pop();
         Ok(())

@@ -7,23 +7,24 @@ use super::parameters::schema_of;
 use super::seen::VisibleNames;
 use super::texts::Timing;
 use crate::runbook::catalogue::{Catalogue, CatalogueError};
+use crate::runbook::embedded::is_part;
 use crate::runbook::place::child;
-use crate::runbook::types::{Runbook, Step};
+use crate::runbook::types::{Keyed, Runbook};
 
 impl<'a> Checker<'a> {
-    pub(super) fn include(&mut self, step: &'a Step, name: &str, pointer: &str, seen: &VisibleNames<'a>) {
-        let at = child(pointer, "include");
+    /// `at` and `with_at`: the places of the name and of the parameters.
+    pub(super) fn include(&mut self, name: &str, with: &Value, (at, with_at): (&str, &str), seen: &VisibleNames<'a>) {
         let included = match self.catalogue.load(name) {
             Ok(document) => &document.runbook,
             Err(CatalogueError::Unknown { near, .. }) => {
                 let near = near.map(|near| format!("did you mean `{near}`?"));
                 let hint = near.unwrap_or_else(|| "`etcdops runbooks list` shows them".to_owned());
-                self.wrong_value(&at, format!("there is no runbook `{name}`"), hint);
+                self.wrong_value(at, format!("there is no runbook `{name}`"), hint);
                 return;
             }
             Err(_) => {
                 self.wrong_value(
-                    &at,
+                    at,
                     format!("the runbook `{name}` cannot be read"),
                     format!("`etcdops runbooks check {name}` shows why"),
                 );
@@ -31,14 +32,26 @@ impl<'a> Checker<'a> {
             }
         };
         if let Some(chain) = self.circle(name) {
-            self.wrong_value(&at, "runbooks include each other in a circle", chain);
+            self.wrong_value(at, "runbooks include each other in a circle", chain);
             return;
         }
-        self.given(step, included, pointer, seen);
+        self.given(with, included, with_at, seen);
+    }
+
+    /// An entry of `requires`: a condition, or a part that consists of conditions.
+    pub(super) fn requirement(&mut self, keyed: &Keyed, pointer: &str, seen: &VisibleNames<'a>) {
+        let Some((name, with)) = keyed.iter().next().filter(|(name, _)| is_part(name)) else {
+            return self.condition(keyed, pointer, seen, Timing::Early);
+        };
+        let at = child(pointer, name);
+        if self.catalogue.load(name).is_ok_and(|part| !part.runbook.steps.is_empty()) {
+            self.wrong_key(&at, format!("`{name}` has steps"), format!("make it a step: `include: {name}`"));
+        }
+        self.include(name, with, (&at, &at), seen);
     }
 
     /// `with` against the parameters of the included runbook.
-    fn given(&mut self, step: &'a Step, included: &Runbook, pointer: &str, seen: &VisibleNames<'a>) {
+    fn given(&mut self, with: &Value, included: &Runbook, pointer: &str, seen: &VisibleNames<'a>) {
         let parameters = included.parameters.iter();
         let required = parameters.clone().filter(|(_, parameter)| parameter.default.is_none());
         let required: Vec<&String> = required.map(|(name, _)| name).collect();
@@ -50,7 +63,7 @@ impl<'a> Checker<'a> {
             "required": required,
             "additionalProperties": false,
         });
-        self.with(&json!(step.with), &schema, &child(pointer, "with"), seen, Timing::Early);
+        self.with(with, &schema, pointer, seen, Timing::Early);
     }
 
     /// The chain of includes that leads back to its start, for people.

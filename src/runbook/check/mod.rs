@@ -82,7 +82,7 @@ impl<'a> Checker<'a> {
             self.fact(name);
         }
         for (index, condition) in self.runbook.requires.iter().enumerate() {
-            self.condition(condition, &format!("/requires/{index}"), &whole, Timing::Early);
+            self.requirement(condition, &format!("/requires/{index}"), &whole);
         }
     }
 

@@ -116,7 +116,12 @@ impl<'a> Checker<'a> {
             self.conditions(step, pointer, seen);
         }
         if let Some(name) = &step.include {
-            self.include(step, name, pointer, seen);
+            self.include(
+                name,
+                &serde_json::json!(step.with),
+                (&child(pointer, "include"), &child(pointer, "with")),
+                seen,
+            );
         }
         self.list(&step.steps, &child(pointer, "steps"), seen, known);
     }

@@ -24,6 +24,11 @@ pub(super) static CLUSTER: &[Field] = &[
     field("name", Type::Text, "Its name in the inventory."),
     field("id", Type::Text, "The cluster ID in hex; none when no member answered."),
     field(
+        "known",
+        Type::Any,
+        "Its ID, revision and members in one value, for the facts of recoveries; if no member answers, as last seen.",
+    ),
+    field(
         "known_id",
         Type::Text,
         "The cluster ID in hex, as it was before the plan's first step; if no member answers, as last seen; none when \

@@ -1,0 +1,19 @@
+title: Wait for etcd on ${{ host.name }}
+description: |
+  After a start: until its member is healthy and has caught up.
+parameters:
+  host: {type: host, help: The host.}
+steps:
+  - id: back
+    when: host.is_member
+    hosts: ${{ host }}
+    do: {wait: {}}
+    expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
+    within: 15m
+  - id: stays
+    # etcd ends again once another member reports that it was removed.
+    when: cluster.has_quorum and not host.is_member
+    hosts: ${{ host }}
+    do: {wait: {}}
+    expect: [{served: {by: ["${{ host }}"]}}]
+    within: 5m

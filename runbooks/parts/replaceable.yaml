@@ -1,0 +1,26 @@
+title: Check that ${{ backup.name }} may replace the data of ${{ cluster.name }}
+description: |
+  The backup is of this cluster, and the old cluster cannot go on serving next to the new one: its voters can be stopped and fenced, or they are
+  declared dead and do not answer.
+parameters:
+  backup: {type: backup, help: The backup.}
+facts:
+  dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", backup: "${{ backup }}", known: "${{ cluster.known }}"}}}
+requires:
+  - backup:
+      is: ${{ backup }}
+      of_cluster: ${{ cluster.known_id }}
+      of_members: ${{ cluster.known_peer_urls }}
+      of_ids: ${{ cluster.known_member_ids }}
+  - strangers:
+      on: ${{ inventory.alive }}
+      backup: ${{ backup }}
+      seen: ${{ cluster.known_members }}
+      of_cluster: ${{ cluster.known_id }}
+      revision: ${{ cluster.revision }}
+  - dead:
+      hosts: ${{ run.dead }}
+      asked_from: ${{ inventory.alive }}
+      quorum: ${{ facts.dead.quorum }}
+      members: ${{ facts.dead.members }}
+steps: []

@@ -1,0 +1,64 @@
+//! `recovery.dead`: what all sources know about the hosts that are declared dead.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::action::{Action, Kind, Probe, Risk, Site};
+use crate::cluster::member::Member;
+use crate::cluster::observed::Remembered;
+use crate::op::{self, CopySeen, Observations};
+use crate::snapshot::StoredBackup;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecoveryDead {
+    /// The hosts whose copies are read.
+    #[schemars(extend("x-host" = true))]
+    pub copies_on: Vec<String>,
+    /// A backup whose members count as well.
+    #[serde(default)]
+    pub backup: Option<String>,
+    /// `cluster.known`.
+    #[schemars(with = "Value")]
+    pub known: Remembered,
+}
+
+/// `members`: those of every copy and those seen last; they have the addresses of dead hosts if the inventory lacks them. `quorum`: the dead
+/// alone would have a quorum, according to any source.
+pub const OUTPUT: &[(&str, Kind)] = &[("members", Kind::List), ("quorum", Kind::Bool)];
+
+impl Action for RecoveryDead {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "find the members of hosts that are declared dead".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let copies = seen.ask_each(&self.copies_on, &op::ReadCopy);
+        let copies = copies.iter().filter_map(|(_, copy)| copy.ok());
+        let backup = self.backup.as_ref().and_then(|name| seen.library().ok()?.find(name));
+        let mut members: Vec<&Member> = Vec::new();
+        for member in self.known.members.iter().chain(copies.clone().flat_map(|copy| &copy.members)) {
+            if !members.contains(&member) {
+                members.push(member);
+            }
+        }
+        Ok(json!({ "members": members, "quorum": have_quorum(site, &self.known, backup, copies) }))
+    }
+}
+
+/// Whether the dead alone would have a quorum, according to any source.
+pub(super) fn have_quorum<'c>(
+    site: &Site<'_>,
+    known: &Remembered,
+    backup: Option<&StoredBackup>,
+    mut copies: impl Iterator<Item = &'c CopySeen>,
+) -> bool {
+    let among = |members: &[Member]| site.cluster.quorum_on(members.iter().filter(|member| !member.learner), site.dead);
+    among(&known.members)
+        || backup.is_some_and(|backup| among(&backup.manifest.content.members))
+        || copies.any(|copy| site.cluster.quorum_on(copy.voting_members(), site.dead))
+}

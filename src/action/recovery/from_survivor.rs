@@ -1,0 +1,205 @@
+//! `recovery.from_survivor`: the copy from which the cluster is rebuilt, the part of each other host, and what is lost.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::remains::{HostRemains, Remains};
+use super::sentences::Sentences;
+use super::start::without_blank;
+use crate::action::{Action, Kind, Probe, Risk, Site, backup_copy, conflict};
+use crate::cluster::observed::Remembered;
+use crate::op::{CopySeen, MemberRole, Observations};
+
+/// The room for what a run notes on a host, in bytes.
+const NOTES: u64 = 1 << 20;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecoveryFromSurvivor {
+    /// The host whose copy is taken (default: the newest one found).
+    #[serde(default)]
+    pub survivor: Option<String>,
+    /// The other members join again.
+    #[serde(default = "crate::action::yes")]
+    pub grow: bool,
+    /// The command that continues afterwards, if this is the first part of a recovery.
+    #[serde(default)]
+    pub then: String,
+    /// `cluster.known`.
+    #[schemars(with = "Value")]
+    pub known: Remembered,
+}
+
+/// `joiners`: the hosts that join the survivor, in order; `next`: for each of them the one after it, as a list. `empty`: hosts without data.
+/// `latest`: the highest known revision under any cluster ID; `missing`: how many revisions that clients have seen the copy lacks. `size`: bytes of
+/// its database; `copy_size`: the room for a cold copy. `log_may_be_short`: its database may have entries that its log does not mark as committed.
+pub const OUTPUT: &[(&str, Kind)] = &[
+    ("survivor", Kind::Text),
+    ("stopped", Kind::List),
+    ("joiners", Kind::List),
+    ("next", Kind::Object),
+    ("empty", Kind::List),
+    ("latest", Kind::Number),
+    ("missing", Kind::Number),
+    ("size", Kind::Number),
+    ("copy_size", Kind::Number),
+    ("log_may_be_short", Kind::Bool),
+    ("loss", Kind::Text),
+    ("afterwards", Kind::Text),
+];
+
+impl Action for RecoveryFromSurvivor {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "find the newest copy, and what a recovery from it loses".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let remains = Remains::ask(site, seen)?;
+        // Without a usable copy any host will do: the condition `newest` gives the reason.
+        let any = || remains.hosts.last().map(|host| host.name);
+        let Some(name) = self.survivor.as_deref().or_else(|| newest(&remains)).or_else(any) else {
+            return conflict("there is no host that is not declared dead");
+        };
+        let Some(survivor) = remains.hosts.iter().find(|host| host.name == name) else {
+            return conflict(format!("{name} cannot be the survivor: it is declared dead"));
+        };
+        let unread = CopySeen::default();
+        Ok(Rebuild::new(self, site, &remains, survivor, survivor.copy.unwrap_or(&unread)).output())
+    }
+}
+
+/// The host with the newest intact copy of a voter.
+fn newest<'a>(remains: &Remains<'a>) -> Option<&'a str> {
+    let read = remains.hosts.iter().filter_map(|host| Some((host.name, host.copy?)));
+    let voting = read.filter(|(_, copy)| copy.intact() && copy.part == MemberRole::Voter);
+    without_blank(voting.collect()).into_iter().max_by_key(|(_, copy)| copy.rank()).map(|(host, _)| host)
+}
+
+struct Rebuild<'a> {
+    wanted: &'a RecoveryFromSurvivor,
+    site: &'a Site<'a>,
+    remains: &'a Remains<'a>,
+    survivor: &'a HostRemains<'a>,
+    copy: &'a CopySeen,
+    stopped: Vec<&'a str>,
+    /// The stopped hosts, besides the survivor, that carry a member according to its copy.
+    members: Vec<&'a str>,
+    /// The highest revision of the copy's cluster: in copies, in the newest backup, and at the last look.
+    highest: u64,
+    /// The highest one under any cluster ID: if there were keys, a copy without any does not count as data.
+    latest: u64,
+}
+
+impl<'a> Rebuild<'a> {
+    fn new(
+        wanted: &'a RecoveryFromSurvivor,
+        site: &'a Site<'a>,
+        remains: &'a Remains<'a>,
+        survivor: &'a HostRemains<'a>,
+        copy: &'a CopySeen,
+    ) -> Self {
+        let homes = copy.members.iter().filter_map(|member| site.cluster.host_of_member(member));
+        let homes: Vec<&str> = homes.map(|host| host.name.as_str()).collect();
+        // On an empty host that carries no member there is nothing to keep from serving.
+        let is_idle = |host: &HostRemains<'_>| {
+            let carries = homes.contains(&host.name) || remains.model.on_host(host.name).is_some();
+            !carries && host.copy.is_some_and(|copy| copy.is_empty() && !copy.running)
+        };
+        let stopped = remains.names(|host| !host.lacks_unit() && !is_idle(host));
+        let members = stopped.iter().copied().filter(|host| homes.contains(host) && *host != survivor.name).collect();
+
+        let known = &wanted.known;
+        let backup = remains.library.and_then(|library| library.newest_verified(known.cluster_id, site.began()));
+        let backup = backup.map(|kept| (kept.manifest.source.cluster_id, kept.manifest.content.store_revision()));
+        let all = remains.copies().map(|other| (other.cluster, other.revision)).chain(backup);
+        let own = all.filter(|(cluster, _)| *cluster == copy.cluster).map(|(_, revision)| revision);
+        let highest = own.fold(known.revision_of(copy.cluster), u64::max);
+        let latest = highest.max(known.revision).max(backup.map_or(0, |(_, revision)| revision));
+        Self { wanted, site, remains, survivor, copy, stopped, members, highest, latest }
+    }
+
+    fn joiners(&self) -> &[&'a str] {
+        if self.wanted.grow { &self.members } else { &[] }
+    }
+
+    fn missing(&self) -> u64 {
+        if self.copy.revision == 0 { 0 } else { self.highest.saturating_sub(self.copy.reaches()) }
+    }
+
+    fn output(&self) -> Value {
+        let joiners = self.joiners();
+        let next = joiners
+            .iter()
+            .zip(1..)
+            .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
+        let loss = format!(
+            "{} was at revision {}, and the copy on {} is at {}. Revisions lost that clients have seen: {}. They may be on hosts that are \
+             only switched off.",
+            self.site.cluster.name,
+            self.highest,
+            self.survivor.name,
+            self.copy.reaches(),
+            self.missing()
+        );
+        json!({
+            "survivor": self.survivor.name,
+            "stopped": self.stopped,
+            "joiners": joiners,
+            "next": next.collect::<Map<_, _>>(),
+            "empty": self.remains.names(HostRemains::is_empty),
+            "latest": self.latest,
+            "missing": self.missing(),
+            "size": self.copy.db_size,
+            "copy_size": self.survivor.service.map_or(0, backup_copy::needed_space) + NOTES,
+            // A member that runs may still be killed.
+            "log_may_be_short": self.copy.log_short() || self.copy.running,
+            "loss": loss,
+            "afterwards": self.afterwards(),
+        })
+    }
+
+    fn afterwards(&self) -> String {
+        let (then, dead) = (&self.wanted.then, self.site.dead);
+        let mut text = Sentences::default();
+        text.say(match then.as_str() {
+            "" => "Take a backup now (etcdops backup).".to_owned(),
+            then => format!("This is only the first part. Continue with: {then}."),
+        });
+        text.about(&[&[self.survivor.name], self.joiners()].concat(), "Members: {}; the cluster ID is unchanged.");
+        text.about(dead, "Lost: the newer data of {}, if any.");
+        if let missing @ 1.. = self.missing() {
+            text.say(format!("Revisions lost: {missing}, up to {}.", self.highest));
+        }
+        if let dropped @ 1.. = self.copy.uncommitted() {
+            text.say(format!("Entries after the commit index that were dropped: {dropped}, possibly acknowledged."));
+        }
+        text.say(format!(
+            "The cold copy from before is in the library (etcdops backups list); the old data of hosts that joined is next to each data \
+             directory as *.etcdops-{}.old.",
+            self.site.run
+        ));
+        text.restart_clients(self.remains);
+        if !self.wanted.grow && !self.members.is_empty() {
+            text.about(&self.members, "Still stopped and fenced: {}.");
+            if then.is_empty() {
+                text.say("Let them join one by one: etcdops add-member HOST.");
+            }
+        }
+        let is_other = |host: &&&str| **host != self.survivor.name && !self.members.contains(host);
+        text.about(
+            &self.stopped.iter().filter(is_other).collect::<Vec<_>>(),
+            "Also fenced, although not members: {}; etcdops add-member lifts the fence of a host that it adds.",
+        );
+        text.without_unit(self.remains);
+        text.about(
+            dead,
+            "NOT fenced, because they were declared dead: {}; switched on together they may serve their own clients: keep them off the \
+             network until they are wiped or have joined with etcdops add-member.",
+        );
+        text.text()
+    }
+}
