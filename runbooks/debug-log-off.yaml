@@ -3,6 +3,12 @@ description: |
   Back to the level that each unit configures. Up to etcd 3.4 while etcd runs; since 3.5 the override is taken away and the members that
   run with it are restarted one at a time, the leader last, also where the override itself is gone already and etcd was not restarted since.
   The hosts' timers for this are removed as well. An etcd that is stopped stays stopped.
+command:
+  name: debug-log off
+  about: Return to the configured log level
+  position: 6
+  arguments:
+    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: all with a member)"}
 parameters:
   hosts: {type: host, many: true, default: cluster.hosts, help: The members that log as usual again.}
 facts:

@@ -3,6 +3,17 @@ description: |
   Up to etcd 3.4 the level is set while etcd runs. Since 3.5 it is read at start only: an override under /run and a rolling restart, one
   member at a time, the leader last, each healthy and caught up before the next. The hosts themselves take it back after the time given,
   also when this machine is gone by then. Where etcd does not run it is left stopped.
+command:
+  name: debug-log on
+  about: Turn on debug logging for a limited time
+  position: 5
+  arguments:
+    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: all with a member)"}
+    - {parameter: for, flag: for, value: DURATION, help: "How long (90s, 15m, 4h); the hosts end it themselves, even if this machine is gone"}
+  examples:
+    - etcdops debug-log on etcd-2 --for 15m
+    - etcdops debug-log status
+    - etcdops debug-log off
 parameters:
   hosts: {type: host, many: true, default: cluster.hosts, help: The members that log more.}
   for: {type: duration, default: 30m, help: After this time the hosts take it back by themselves.}

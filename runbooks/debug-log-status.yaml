@@ -2,6 +2,13 @@ title: What the members of ${{ cluster.name }} log
 description: |
   For each member the level that it runs with, and when the host takes debug logging back. Up to etcd 3.4 a level that was set while etcd
   ran is found in its log.
+command:
+  name: debug-log status
+  about: Show each member's log level, and when it reverts
+  position: 7
+  only_looks: true
+  arguments:
+    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: all with a member)"}
 parameters:
   hosts: {type: host, many: true, default: cluster.hosts}
 steps:

@@ -5,6 +5,18 @@ description: |
   When the database has reached its quota, the history of the keys is dropped first, and the alarm is disarmed at the end if that made room.
   etcd writes the used part of the database into a new file next to it: a member whose disk has no room for that is not touched. etcd refuses to
   defragment a learner while it runs: on a host that the inventory knows it is stopped for it, which costs no vote.
+command:
+  name: defrag
+  about: Return free space in the databases to the disk, one member at a time; makes a full database writable again
+  position: 8
+  arguments:
+    - {parameter: members, value: MEMBER, help: "Members, by host, name or ID (default: all that are healthy)"}
+    - {parameter: min_gain, flag: min-gain, value: PERCENT, most: 100, help: Skip members whose database has less free space than this}
+    - {parameter: compact, flag: compact, help: Compact the history of all keys first; done automatically if the database is full}
+  examples:
+    - "etcdops defrag                          # all members, the leader last"
+    - etcdops defrag etcd-2 --min-gain 30
+    - etcdops defrag --compact --plan
 parameters:
   members: {type: member, many: true, default: "cluster.members | selectattr('up') | list", help: The members that are defragmented; default all that are healthy.}
   min_gain: {type: number, default: 10, help: A member is skipped when less than this percentage of its database is free.}

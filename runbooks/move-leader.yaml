@@ -1,6 +1,15 @@
 title: Move the leadership of ${{ cluster.name }}
 description: |
   Hands the leadership to another healthy voter, before its host is worked on or because another one is better placed. Clients notice nothing.
+command:
+  name: move-leader
+  about: Move the leadership to another member
+  position: 9
+  arguments:
+    - {parameter: to, value: HOST, help: "The new leader's host (default: the healthy voter with the longest log)"}
+  examples:
+    - etcdops move-leader
+    - etcdops move-leader etcd-2
 parameters:
   to: {type: host, default: none, help: The host whose member is to lead; default the voter that is furthest in the log.}
 requires:

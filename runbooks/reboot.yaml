@@ -3,6 +3,15 @@ description: |
   Restarts hosts one at a time, the leader's last, for example for a new kernel. Before each restart leadership is moved away from the host's
   member. The next host is touched only when this one has booted again, and its member is healthy and has caught up. A restart that would cost
   the quorum is refused. A host that does not come back stops the run; it continues with `etcdops resume`.
+command:
+  name: reboot
+  about: Reboot hosts, one at a time, the leader's last
+  position: 4
+  arguments:
+    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: you choose from a list)"}
+  examples:
+    - "etcdops reboot etcd-1 etcd-2 etcd-3     # for a new kernel: the next one when this one is back"
+    - etcdops reboot etcd-2 --plan
 parameters:
   hosts: {type: host, many: true, help: The hosts that are restarted.}
 facts:

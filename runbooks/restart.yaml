@@ -2,6 +2,15 @@ title: Restart etcd on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
   Restarts members one at a time, the leader last. Before each restart leadership is moved away from the member, and the next one is
   touched only when this one is healthy and has caught up. A restart that would cost the quorum is refused.
+command:
+  name: restart
+  about: Restart etcd on hosts, one at a time, the leader last
+  position: 3
+  arguments:
+    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: you choose from a list)"}
+  examples:
+    - "etcdops restart etcd-1 etcd-2 etcd-3    # one after another, without an outage"
+    - etcdops restart etcd-2 --yes
 parameters:
   hosts: {type: host, many: true, help: The hosts whose etcd is restarted.}
 requires:

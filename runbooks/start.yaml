@@ -4,6 +4,15 @@ description: |
   one, there is no waiting in between: a member that starts alone is mute until the others follow.
   A member whose data is gone is not started: it would found an empty cluster of its own, or vote and know nothing. Afterwards each member
   must be healthy and have caught up, as far as enough members run for a quorum; then what `etcdops stop` froze is thawed.
+command:
+  name: start
+  about: Start etcd on hosts, one at a time
+  position: 1
+  arguments:
+    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: you choose from a list)"}
+  examples:
+    - etcdops start etcd-2
+    - "etcdops start etcd-1 etcd-2 etcd-3      # all of a cluster that was stopped"
 parameters:
   hosts: {type: host, many: true, help: The hosts whose etcd is started.}
 requires:

@@ -4,6 +4,16 @@ description: |
   refused, unless `--accept quorum` is given and the cluster's name typed. Stopped is proved: the unit is inactive, nothing holds the data
   directory, the ports are closed. Configuration management is frozen first, so that it does not start etcd again, and stays frozen while
   etcd is stopped: `etcdops start` thaws it.
+command:
+  name: stop
+  about: Stop etcd on hosts, one at a time, the leader last
+  position: 2
+  arguments:
+    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: you choose from a list)"}
+  examples:
+    - "etcdops stop etcd-2 --plan              # only show what would be done"
+    - etcdops stop etcd-2
+    - "etcdops stop etcd-1 etcd-2 etcd-3 --accept quorum      # the whole cluster"
 parameters:
   hosts: {type: host, many: true, help: The hosts whose etcd is stopped.}
   disable: {type: bool, default: false, help: Do not start it at the next boot either.}

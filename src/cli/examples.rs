@@ -27,27 +27,6 @@ Examples:
   etcdops logs --since 1h --grep 'took too long'
   etcdops logs etcd-2 --follow";
 
-pub(super) const START: &str = "\
-Examples:
-  etcdops start etcd-2
-  etcdops start etcd-1 etcd-2 etcd-3      # all of a cluster that was stopped";
-
-pub(super) const STOP: &str = "\
-Examples:
-  etcdops stop etcd-2 --plan              # only show what would be done
-  etcdops stop etcd-2
-  etcdops stop etcd-1 etcd-2 etcd-3 --accept quorum      # the whole cluster";
-
-pub(super) const RESTART: &str = "\
-Examples:
-  etcdops restart etcd-1 etcd-2 etcd-3    # one after another, without an outage
-  etcdops restart etcd-2 --yes";
-
-pub(super) const REBOOT: &str = "\
-Examples:
-  etcdops reboot etcd-1 etcd-2 etcd-3     # for a new kernel: the next one when this one is back
-  etcdops reboot etcd-2 --plan";
-
 pub(super) const UPGRADE: &str = "\
 Examples:
   etcdops upgrade --to 3.6 --binaries /srv/etcd --plan     # /srv/etcd/3.6.16/etcd and its siblings
@@ -86,17 +65,6 @@ pub(super) const UPDATE_MEMBER: &str = "\
 Example:
   etcdops update-member etcd-1 --peer-url https://10.0.0.1:2380";
 
-pub(super) const DEFRAG: &str = "\
-Examples:
-  etcdops defrag                          # all members, the leader last
-  etcdops defrag etcd-2 --min-gain 30
-  etcdops defrag --compact --plan";
-
-pub(super) const MOVE_LEADER: &str = "\
-Examples:
-  etcdops move-leader
-  etcdops move-leader etcd-2";
-
 pub(super) const CERTS: &str = "\
 Examples:
   etcdops certs                           # the first to end comes first
@@ -117,12 +85,6 @@ Examples:
   etcdops create-cluster etcd-1 etcd-2 etcd-3
   etcdops create-cluster --tls            # and makes certificates
   etcdops create-cluster --srv example.org";
-
-pub(super) const DEBUG_LOG: &str = "\
-Examples:
-  etcdops debug-log on etcd-2 --for 15m
-  etcdops debug-log status
-  etcdops debug-log off";
 
 pub(super) const RECOVER: &str = "\
 Examples:

@@ -1,6 +1,6 @@
 //! The command line: which commands there are, and the way from words to an exit code.
 //!
-//! A new command is three lines: its module in `commands/mod.rs`, its variant and its arm here.
+//! A command that only runs a runbook is made from the runbook's header. Any other has its variant and its arm here.
 
 mod candidates;
 mod complete;
@@ -67,18 +67,8 @@ enum Command {
     /// Show the logs of all members, merged by time
     #[command(after_help = examples::LOGS)]
     Logs(commands::logs::LogsArgs),
-    /// Start etcd on hosts, one at a time
-    #[command(after_help = examples::START)]
-    Start(commands::service::ServiceArgs),
-    /// Stop etcd on hosts, one at a time, the leader last
-    #[command(after_help = examples::STOP)]
-    Stop(commands::service::ServiceArgs),
-    /// Restart etcd on hosts, one at a time, the leader last
-    #[command(after_help = examples::RESTART)]
-    Restart(commands::service::ServiceArgs),
-    /// Reboot hosts, one at a time, the leader's last
-    #[command(after_help = examples::REBOOT)]
-    Reboot(commands::service::ServiceArgs),
+    #[command(flatten)]
+    Plain(commands::plain::PlainCommand),
     /// Bring all members to a newer version of etcd, one at a time
     #[command(after_help = examples::UPGRADE)]
     Upgrade(commands::upgrade::UpgradeArgs),
@@ -100,18 +90,9 @@ enum Command {
     /// Change the peer URL of a member
     #[command(after_help = examples::UPDATE_MEMBER)]
     UpdateMember(commands::membership::UpdateArgs),
-    /// Turn on debug logging for a limited time
-    #[command(subcommand, after_help = examples::DEBUG_LOG)]
-    DebugLog(commands::debug_log::DebugLogCommand),
-    /// Return free space in the databases to the disk, one member at a time; makes a full database writable again
-    #[command(after_help = examples::DEFRAG)]
-    Defrag(commands::defrag::DefragArgs),
     /// List etcd's alarms with their meaning and their cure; take them back once their cause is gone
     #[command(after_help = examples::ALARMS)]
     Alarms(commands::alarms::AlarmsArgs),
-    /// Move the leadership to another member
-    #[command(after_help = examples::MOVE_LEADER)]
-    MoveLeader(commands::move_leader::MoveLeaderArgs),
     /// List all certificates of the cluster, renew them, or change their authority
     #[command(after_help = examples::CERTS)]
     Certs(commands::certs::CertsArgs),
@@ -185,10 +166,7 @@ async fn dispatch(context: &Context, command: &Command) -> Result<Exit, Failure>
         Command::Look(ShortLook::Members(args)) => commands::members::run(context, args).await,
         Command::Init(args) => commands::init::run(context, args).await,
         Command::Logs(args) => commands::logs::run(context, args).await,
-        Command::Start(args) => commands::service::run(context, args, "start").await,
-        Command::Stop(args) => commands::service::run(context, args, "stop").await,
-        Command::Restart(args) => commands::service::run(context, args, "restart").await,
-        Command::Reboot(args) => commands::service::run(context, args, "reboot").await,
+        Command::Plain(typed) => commands::plain::run(context, typed).await,
         Command::Upgrade(args) => commands::upgrade::run(context, args, false).await,
         Command::Downgrade(args) => commands::upgrade::run(context, args, true).await,
         Command::AddMember(args) => commands::membership::add(context, args).await,
@@ -196,10 +174,7 @@ async fn dispatch(context: &Context, command: &Command) -> Result<Exit, Failure>
         Command::ReplaceMember(args) => commands::membership::replace(context, args).await,
         Command::PromoteMember(args) => commands::membership::promote(context, args).await,
         Command::UpdateMember(args) => commands::membership::update(context, args).await,
-        Command::DebugLog(args) => commands::debug_log::run(context, args).await,
-        Command::Defrag(args) => commands::defrag::run(context, args).await,
         Command::Alarms(args) => commands::alarms::run(context, args).await,
-        Command::MoveLeader(args) => commands::move_leader::run(context, args).await,
         Command::Certs(args) => commands::certs::run(context, args).await,
         Command::Converge(args) => commands::converge::run(context, args).await,
         Command::CreateCluster(args) => commands::create_cluster::run(context, args).await,
@@ -346,8 +321,8 @@ fn catch_panics() {
 
 #[cfg(test)]
 mod tests {
-    use crate::commands::marked_runs::CHANGES;
-    use crate::ui::cluster_flags::ABOUT_A_CLUSTER;
+    use crate::commands::marked_runs::changes;
+    use crate::ui::cluster_flags::is_about_a_cluster;
 
     #[test]
     fn the_command_line_is_consistent() {
@@ -379,7 +354,9 @@ mod tests {
         let mut found = acting(&super::command(), "");
         // A backup changes no host unless it is a cold one, and a plan nothing.
         found.retain(|command| !["backup", "plan"].contains(&command.as_str()));
-        assert_eq!(found, CHANGES);
+        let mut known: Vec<&str> = changes().collect();
+        known.sort_unstable();
+        assert_eq!(found, known);
     }
 
     /// A suggested command has the flags that select the cluster, if it needs them.
@@ -388,7 +365,7 @@ mod tests {
         let alone = ["apply", "completions", "generate", "init", "playground", "resume", "runbooks", "runs"];
         for command in super::command().get_subcommands() {
             let name = command.get_name();
-            assert!(ABOUT_A_CLUSTER.contains(&name) != alone.contains(&name), "{name}");
+            assert!(is_about_a_cluster(name) != alone.contains(&name), "{name}");
         }
     }
 }

@@ -70,16 +70,8 @@ pub(super) async fn member(
     Ok(rows[place].0.to_string())
 }
 
-/// The named hosts; otherwise one host of the inventory, or all of them.
-pub(super) async fn hosts(
-    context: &Context,
-    options: &ActOptions,
-    given: &[String],
-    verb: &str,
-) -> Result<Vec<String>, Failure> {
-    if !given.is_empty() {
-        return Ok(given.to_vec());
-    }
+/// Asks for one host of the inventory, or all of them.
+pub(super) async fn hosts(context: &Context, options: &ActOptions, verb: &str) -> Result<Vec<String>, Failure> {
     let settings = context.settings().await?;
     let names: Vec<String> = settings.cluster.hosts.iter().map(|host| host.name.clone()).collect();
     let missing = Failure::usage(format!("`{verb}` needs the name of a host"))

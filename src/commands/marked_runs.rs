@@ -6,10 +6,11 @@ use crate::look::leftovers::{self, LeftOnHost};
 use crate::look::verdict::{Health, Problem, Severity};
 use crate::op::host::Marker;
 use crate::run::other::{OtherRun, Progress};
+use crate::runbook::command::COMMANDS;
 use crate::transport::Transport;
 
-/// Commands that are refused while another run has the hosts. A test compares them with the command line.
-pub(crate) const CHANGES: &[&str] = &[
+/// Those of `changes` that are not made from a runbook's header.
+const CHANGES: &[&str] = &[
     "add-member",
     "alarms disarm",
     "certs renew",
@@ -17,30 +18,28 @@ pub(crate) const CHANGES: &[&str] = &[
     "certs retire-ca",
     "converge",
     "create-cluster",
-    "debug-log off",
-    "debug-log on",
-    "defrag",
     "downgrade",
-    "move-leader",
     "promote-member",
-    "reboot",
     "recover",
     "remove-member",
     "replace-member",
-    "restart",
     "restore-keys",
     "run",
-    "start",
-    "stop",
     "update-member",
     "upgrade",
 ];
+
+/// Commands that are refused while another run has the hosts. A test compares them with the command line.
+pub(crate) fn changes() -> impl Iterator<Item = &'static str> {
+    let plain = COMMANDS.iter().map(|command| &command.header).filter(|header| !header.only_looks);
+    CHANGES.iter().copied().chain(plain.map(|header| header.name.as_str()))
+}
 
 /// Whether the hint names one of these commands.
 fn is_blocked(hint: &str) -> bool {
     let is_change = |words: &str| {
         let ends = |rest: &str| !rest.starts_with(|letter: char| letter.is_alphanumeric() || letter == '-');
-        CHANGES.iter().any(|command| words.strip_prefix(command).is_some_and(ends))
+        changes().any(|command| words.strip_prefix(command).is_some_and(ends))
     };
     hint.split("etcdops ").skip(1).any(is_change)
 }

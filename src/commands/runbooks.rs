@@ -13,6 +13,7 @@ use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::condition::registry::CONDITIONS;
 use crate::runbook::catalogue::{CatalogueEntry, CatalogueError};
 use crate::runbook::check::check;
+use crate::runbook::command::without_header;
 use crate::runbook::parse::parse;
 use crate::runbook::reference::{self, Page};
 use crate::runbook::schema::json_schema;
@@ -199,7 +200,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
     }
     let mut catalogue = catalogue()?;
     let body = match from {
-        Some(word) => catalogue.find(word)?.source.text.clone(),
+        Some(word) => without_header(&catalogue.find(word)?.source.text),
         None => TEMPLATE.to_owned(),
     };
     let text = format!("# yaml-language-server: $schema=./{SCHEMA}\n{}", without_schema(&body));

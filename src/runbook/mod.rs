@@ -2,6 +2,7 @@
 
 pub mod catalogue;
 pub mod check;
+pub mod command;
 pub mod embedded;
 pub mod parse;
 pub mod place;

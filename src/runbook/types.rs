@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::command::CommandHeader;
 use crate::action::Risk;
 use crate::base::duration::Span;
 
@@ -18,6 +19,9 @@ pub struct Runbook {
     /// For people: when to use it, what it does.
     #[serde(default)]
     pub description: String,
+    /// Only for built-in runbooks: the command that runs it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<CommandHeader>,
     #[serde(default)]
     pub parameters: BTreeMap<String, Parameter>,
     /// Names for texts, evaluated at each use.

@@ -2,6 +2,7 @@
 //! them, they would use another cluster.
 
 use crate::base::quote::quote;
+use crate::runbook::command::COMMANDS;
 
 /// The flags of this command that suggested commands need as well, as they would be typed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,8 +22,13 @@ impl ClusterFlags {
     }
 }
 
-/// Commands that take a cluster. `apply`, `resume` and `runs` know theirs, unless the record of the run is on a host.
-pub const ABOUT_A_CLUSTER: &[&str] = &[
+/// Whether the command takes a cluster. `apply`, `resume` and `runs` know theirs, unless the record of the run is on a host.
+pub fn is_about_a_cluster(name: &str) -> bool {
+    ABOUT_A_CLUSTER.contains(&name) || COMMANDS.iter().any(|command| command.words().0 == name)
+}
+
+/// Those that are not made from a runbook's header.
+const ABOUT_A_CLUSTER: &[&str] = &[
     "add-member",
     "alarms",
     "backup",
@@ -32,25 +38,18 @@ pub const ABOUT_A_CLUSTER: &[&str] = &[
     "config",
     "converge",
     "create-cluster",
-    "debug-log",
-    "defrag",
     "downgrade",
     "health",
     "logs",
     "members",
-    "move-leader",
     "plan",
     "promote-member",
-    "reboot",
     "recover",
     "rehearse",
     "remove-member",
     "replace-member",
-    "restart",
     "restore-keys",
     "run",
-    "start",
-    "stop",
     "top",
     "update-member",
     "upgrade",
@@ -89,7 +88,7 @@ fn needed<'f>(words: &str, flags: &'f ClusterFlags) -> &'f str {
         "resume" | "runs" if words.split_whitespace().take(4).any(|word| word == "--from") => &flags.all,
         "apply" | "resume" => &flags.access,
         "runs" if words.starts_with("runs abandon") => &flags.access,
-        _ if ABOUT_A_CLUSTER.contains(&verb) => &flags.all,
+        _ if !flags.all.is_empty() && is_about_a_cluster(verb) => &flags.all,
         _ => "",
     }
 }

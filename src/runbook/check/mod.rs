@@ -75,6 +75,16 @@ impl<'a> Checker<'a> {
         for (name, parameter) in &self.runbook.parameters {
             self.parameter(name, parameter);
         }
+        for (index, argument) in self.runbook.command.iter().flat_map(|command| &command.arguments).enumerate() {
+            if !self.runbook.parameters.contains_key(&argument.parameter) {
+                let message = format!("there is no parameter `{}`", argument.parameter);
+                self.wrong_value(
+                    &format!("/command/arguments/{index}/parameter"),
+                    message,
+                    "add it under `parameters`",
+                );
+            }
+        }
         for (name, text) in &self.runbook.names {
             self.named(name, text);
         }

@@ -1,0 +1,177 @@
+//! The commands that only run a runbook, such as `restart` and `defrag`. They are made from the `command:` headers of the built-in runbooks.
+
+use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
+use serde_json::{Value, json};
+
+use super::act::{ActOptions, Parameters, act, given};
+use super::{Context, Exit, Failure, choose};
+use crate::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
+use crate::runbook::types::{DefaultValue, Parameter, ParameterType};
+
+/// One of these commands, as it was typed.
+#[derive(Debug)]
+pub struct PlainCommand {
+    command: &'static RunbookCommand,
+    parameters: Parameters,
+    act: ActOptions,
+}
+
+pub async fn run(context: &Context, typed: &PlainCommand) -> Result<Exit, Failure> {
+    let PlainCommand { command, act: options, .. } = typed;
+    let mut parameters = typed.parameters.clone();
+    for (name, parameter) in &command.parameters {
+        if needs_hosts(parameter) && !parameters.contains_key(name) {
+            parameters.insert(name.clone(), json!(choose::hosts(context, options, &command.header.name).await?));
+        }
+    }
+    act(context, options, command.runbook, parameters).await
+}
+
+/// The operator chooses them from a list if the command line has none.
+fn needs_hosts(parameter: &Parameter) -> bool {
+    parameter.kind == ParameterType::Host && parameter.many && parameter.default.is_none()
+}
+
+/// The lines below the help of a command.
+fn examples(command: &RunbookCommand) -> Option<String> {
+    let lines = &command.header.examples;
+    let title = if lines.len() == 1 { "Example" } else { "Examples" };
+    (!lines.is_empty()).then(|| format!("{title}:\n  {}", lines.join("\n  ")))
+}
+
+fn described(name: &'static str, command: &'static RunbookCommand) -> Command {
+    let header = &command.header;
+    let arguments = header.arguments.iter().map(|one| argument(one, &command.parameters[&one.parameter]));
+    let own = Command::new(name).args(arguments);
+    // After the flags, which bring a description of their own.
+    if header.only_looks { own } else { ActOptions::augment_args(own) }.about(&header.about).long_about(None)
+}
+
+fn argument(argument: &'static CommandArgument, parameter: &Parameter) -> Arg {
+    let mut arg = Arg::new(argument.parameter.as_str()).help(&argument.help);
+    if let Some(flag) = &argument.flag {
+        arg = arg.long(flag.as_str());
+    }
+    if let Some(value) = &argument.value {
+        arg = arg.value_name(value.as_str());
+    }
+    if parameter.kind == ParameterType::Bool {
+        return arg.action(ArgAction::SetTrue);
+    }
+    if parameter.kind == ParameterType::Number {
+        arg = arg.value_parser(clap::value_parser!(i64).range(0..=argument.most.unwrap_or(i64::MAX)));
+    }
+    if parameter.many {
+        return arg.action(ArgAction::Append).num_args(1..);
+    }
+    match parameter.default_value() {
+        Some(DefaultValue::Value(Value::String(text))) => arg.default_value(text),
+        Some(DefaultValue::Value(other)) => arg.default_value(other.to_string()),
+        Some(DefaultValue::Expression(_)) => arg,
+        None => arg.required(true),
+    }
+}
+
+/// The value of an argument; null if it is absent, so that the runbook's default applies.
+fn value(matches: &ArgMatches, name: &str, parameter: &Parameter) -> Value {
+    fn all<T: serde::Serialize + Clone + Send + Sync + 'static>(matches: &ArgMatches, name: &str) -> Value {
+        json!(matches.get_many::<T>(name).into_iter().flatten().collect::<Vec<_>>())
+    }
+    let values = match parameter.kind {
+        ParameterType::Bool => return json!(matches.get_flag(name).then_some(true)),
+        ParameterType::Number => all::<i64>(matches, name),
+        _ => all::<String>(matches, name),
+    };
+    if parameter.many { values } else { values[0].clone() }
+}
+
+impl Subcommand for PlainCommand {
+    fn augment_subcommands(mut program: Command) -> Command {
+        for command in COMMANDS.iter() {
+            program = match command.words() {
+                (name, None) => {
+                    program.subcommand(described(name, command).after_help(examples(command).unwrap_or_default()))
+                }
+                (group, Some(name)) => {
+                    if program.find_subcommand(group).is_none() {
+                        let empty = Command::new(group).subcommand_required(true).arg_required_else_help(true);
+                        let help = examples(command).unwrap_or_default();
+                        program = program.subcommand(empty.about(&command.header.about).after_help(help));
+                    }
+                    program.mut_subcommand(group, |group| group.subcommand(described(name, command)))
+                }
+            };
+        }
+        program
+    }
+
+    fn augment_subcommands_for_update(program: Command) -> Command {
+        Self::augment_subcommands(program)
+    }
+
+    fn has_subcommand(name: &str) -> bool {
+        COMMANDS.iter().any(|command| command.words().0 == name)
+    }
+}
+
+impl FromArgMatches for PlainCommand {
+    fn from_arg_matches(program: &ArgMatches) -> Result<Self, clap::Error> {
+        let unknown = || clap::Error::new(ErrorKind::MissingSubcommand);
+        let (first, matches) = program.subcommand().ok_or_else(unknown)?;
+        let words = (first, matches.subcommand_name());
+        let matches = matches.subcommand().map_or(matches, |(_, inner)| inner);
+        let command = COMMANDS.iter().find(|command| command.words() == words).ok_or_else(unknown)?;
+        let names = command.header.arguments.iter().map(|argument| argument.parameter.as_str());
+        Ok(Self {
+            command,
+            parameters: given(names.map(|name| (name, value(matches, name, &command.parameters[name])))),
+            act: if command.header.only_looks { ActOptions::default() } else { ActOptions::from_arg_matches(matches)? },
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, program: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(program).map(|typed| *self = typed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn typed(line: &str) -> Result<PlainCommand, clap::Error> {
+        let program = PlainCommand::augment_subcommands(Command::new("etcdops").no_binary_name(true));
+        PlainCommand::from_arg_matches(&program.try_get_matches_from(line.split(' '))?)
+    }
+
+    #[test]
+    fn arguments_become_parameters_of_the_runbook() {
+        for (line, runbook, parameters) in [
+            ("stop a b", "stop", json!({ "hosts": ["a", "b"] })),
+            ("defrag", "defrag", json!({ "min_gain": 10 })),
+            (
+                "defrag a --compact --min-gain 30",
+                "defrag",
+                json!({ "members": ["a"], "compact": true, "min_gain": 30 }),
+            ),
+            ("move-leader", "move-leader", json!({})),
+            ("move-leader a", "move-leader", json!({ "to": "a" })),
+            ("debug-log on", "debug-log-on", json!({ "for": "30m" })),
+            ("debug-log on a --for 5m", "debug-log-on", json!({ "hosts": ["a"], "for": "5m" })),
+            ("debug-log status", "debug-log-status", json!({})),
+        ] {
+            let typed = typed(line).unwrap();
+            assert_eq!((typed.command.runbook, json!(typed.parameters)), (runbook, parameters), "{line}");
+        }
+        assert!(typed("debug-log off --yes").unwrap().act.yes);
+    }
+
+    #[test]
+    fn wrong_arguments_are_usage_errors() {
+        for line in
+            ["defrag --min-gain 101", "defrag --min-gain x", "move-leader a b", "debug-log", "debug-log status --yes"]
+        {
+            assert!(typed(line).is_err(), "{line}");
+        }
+    }
+}
