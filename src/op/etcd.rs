@@ -1,8 +1,9 @@
-//! One RPC to one endpoint.
+//! Operations on one endpoint of etcd: their parameters, words and commands to type. `transport/etcd/rpc.rs` has the calls of each.
 
 use std::sync::Arc;
 
 use super::keys::{KeySeen, KeyWrite};
+use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 
@@ -92,6 +93,64 @@ pub enum EtcdOp {
 }
 
 impl EtcdOp {
+    /// The operation in a few words, for errors.
+    pub fn what(&self) -> &'static str {
+        match self {
+            Self::Status => "ask for the status",
+            Self::MemberList => "list the members",
+            Self::LinearizableRead => "read through the quorum",
+            Self::HashKv { .. } => "hash the keys",
+            Self::CountKeys { .. } => "count the keys",
+            Self::ListKeys { .. } => "list keys",
+            Self::ReadKeys { .. } => "read keys",
+            Self::WriteKeys(_) => "write keys",
+            Self::Prove => "write and read",
+            Self::MemberAdd { .. } => "add a member",
+            Self::MemberRemove { .. } => "remove a member",
+            Self::MemberUpdate { .. } => "change a member's peer URLs",
+            Self::MemberPromote { .. } => "promote a learner",
+            Self::MoveLeader { .. } => "move the leadership",
+            Self::AlarmDisarm { .. } => "disarm an alarm",
+            Self::Defragment => "defragment the database",
+            Self::Compact { .. } => "compact the history",
+            Self::LogEntries { .. } => "write entries to the log",
+            Self::Downgrade { .. } => "enable the downgrade",
+            Self::CancelDowngrade => "cancel the downgrade",
+            Self::Snapshot { .. } => "take a snapshot",
+        }
+    }
+
+    /// The arguments of etcdctl that do the same, for a person. `None`: actions describe it in words, because values of keys are not typed.
+    pub fn by_hand(&self, cluster: &ClusterConfig) -> Option<Vec<String>> {
+        let words = |words: &[&str]| -> Vec<String> { words.iter().map(ToString::to_string).collect() };
+        let peers = |urls: &[String]| format!("--peer-urls={}", urls.join(","));
+        Some(match self {
+            Self::Status => words(&["endpoint", "status"]),
+            Self::MemberList => words(&["member", "list"]),
+            Self::LinearizableRead | Self::Prove | Self::LogEntries { .. } => words(&["endpoint", "health"]),
+            Self::HashKv { revision } => words(&["endpoint", "hashkv", &format!("--rev={revision}")]),
+            Self::CountKeys { .. } => words(&["get", "", "--from-key", "--count-only", "--write-out=fields"]),
+            Self::MemberAdd { peer_urls, learner } => {
+                let host = peer_urls.iter().find_map(|url| cluster.host_of_url(url));
+                let name = host.map_or("NAME", |host| host.name.as_str());
+                let mut add = words(&["member", "add", name, &peers(peer_urls)]);
+                add.extend(learner.then(|| "--learner".to_owned()));
+                add
+            }
+            Self::MemberRemove { id } => words(&["member", "remove", &id.to_string()]),
+            Self::MemberUpdate { id, peer_urls } => words(&["member", "update", &id.to_string(), &peers(peer_urls)]),
+            Self::MemberPromote { id } => words(&["member", "promote", &id.to_string()]),
+            Self::MoveLeader { to } => words(&["move-leader", &to.to_string()]),
+            Self::AlarmDisarm { .. } => words(&["alarm", "disarm"]),
+            Self::Defragment => words(&["defrag", "--command-timeout=1h"]),
+            Self::Compact { revision } => words(&["compact", "--physical", &revision.to_string()]),
+            Self::Downgrade { to } => words(&["downgrade", "enable", to]),
+            Self::CancelDowngrade => words(&["downgrade", "cancel"]),
+            Self::Snapshot { path } => words(&["snapshot", "save", path]),
+            Self::ListKeys { .. } | Self::ReadKeys { .. } | Self::WriteKeys(_) => return None,
+        })
+    }
+
     pub fn is_change(&self) -> bool {
         !matches!(
             self,

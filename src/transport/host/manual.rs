@@ -117,40 +117,12 @@ fn tls_words(tls: &TlsFiles) -> Vec<String> {
 
 /// Up to 3.3 etcdctl uses the old API unless a variable is set; from 3.6 on that variable only causes a warning.
 fn etcdctl(cluster: &ClusterConfig, endpoint: &str, op: &EtcdOp) -> String {
-    let words = |words: &[&str]| -> Vec<String> { words.iter().map(ToString::to_string).collect() };
-    let peers = |urls: &[String]| format!("--peer-urls={}", urls.join(","));
-    let verb = match op {
-        EtcdOp::Status => words(&["endpoint", "status"]),
-        EtcdOp::MemberList => words(&["member", "list"]),
-        EtcdOp::LinearizableRead | EtcdOp::Prove => words(&["endpoint", "health"]),
-        EtcdOp::HashKv { revision } => words(&["endpoint", "hashkv", &format!("--rev={revision}")]),
-        EtcdOp::CountKeys { .. } => words(&["get", "", "--from-key", "--count-only", "--write-out=fields"]),
-        EtcdOp::MemberAdd { peer_urls, learner } => {
-            let host = peer_urls.iter().find_map(|url| cluster.host_of_url(url));
-            let name = host.map_or("NAME", |host| host.name.as_str());
-            let mut add = words(&["member", "add", name, &peers(peer_urls)]);
-            add.extend(learner.then(|| "--learner".to_owned()));
-            add
-        }
-        EtcdOp::MemberRemove { id } => words(&["member", "remove", &id.to_string()]),
-        EtcdOp::MemberUpdate { id, peer_urls } => words(&["member", "update", &id.to_string(), &peers(peer_urls)]),
-        EtcdOp::MemberPromote { id } => words(&["member", "promote", &id.to_string()]),
-        EtcdOp::MoveLeader { to } => words(&["move-leader", &to.to_string()]),
-        EtcdOp::AlarmDisarm { .. } => words(&["alarm", "disarm"]),
-        EtcdOp::Defragment => words(&["defrag", "--command-timeout=1h"]),
-        EtcdOp::Compact { revision: 0 } => return compact(cluster, endpoint),
-        EtcdOp::Compact { revision } => words(&["compact", "--physical", &revision.to_string()]),
-        EtcdOp::LogEntries { count } => {
-            let one = etcdctl_words(cluster, endpoint, &words(&["endpoint", "health"]));
-            return format!("# {count} times: {one}");
-        }
-        EtcdOp::Downgrade { to } => words(&["downgrade", "enable", to]),
-        EtcdOp::CancelDowngrade => words(&["downgrade", "cancel"]),
-        EtcdOp::Snapshot { path } => words(&["snapshot", "save", path]),
-        // Actions describe these in words: values of keys are not typed.
-        EtcdOp::ListKeys { .. } | EtcdOp::ReadKeys { .. } | EtcdOp::WriteKeys(_) => return String::new(),
-    };
-    etcdctl_words(cluster, endpoint, &verb)
+    let Some(verb) = op.by_hand(cluster) else { return String::new() };
+    match op {
+        EtcdOp::Compact { revision: 0 } => compact(cluster, endpoint),
+        EtcdOp::LogEntries { count } => format!("# {count} times: {}", etcdctl_words(cluster, endpoint, &verb)),
+        _ => etcdctl_words(cluster, endpoint, &verb),
+    }
 }
 
 /// The revision is read when the typed line runs.

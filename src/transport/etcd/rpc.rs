@@ -1,0 +1,139 @@
+//! Each operation on etcd as calls of its client.
+
+use std::path::Path;
+
+use etcd_client::{
+    AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, Compare, CompareOp, DowngradeOptions, Error,
+    GetOptions, Member, MemberAddOptions, Txn, TxnOp,
+};
+
+use super::convert::{self, signed, unsigned};
+use super::link::Link;
+use super::{errors, keys, snapshot};
+use crate::cluster::member::Id;
+use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
+
+/// The key of the linearizable read: etcdctl reads the same one, so the permissions that it needs are known.
+const PROBE_KEY: &str = "health";
+
+/// Why an operation failed.
+enum RpcError {
+    /// Not classified yet.
+    Client(Error),
+    Call(CallError),
+}
+
+impl From<Error> for RpcError {
+    fn from(error: Error) -> Self {
+        Self::Client(error)
+    }
+}
+
+pub(super) async fn carry_out(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer, CallError> {
+    send(link, op, watch).await.or_else(|error| match error {
+        RpcError::Client(error) => errors::classify(&error, op, op.what(), link),
+        RpcError::Call(error) => Err(error),
+    })
+}
+
+/// Operations of several calls are boxed: `health` has many of these futures at a time, and each has the size of its largest branch.
+async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer, RpcError> {
+    let client = &mut link.client.clone();
+    Ok(match op {
+        EtcdOp::Status => convert::status(&client.status().await?, &link.notes),
+        EtcdOp::MemberList => convert::members(&client.member_list().await?),
+        EtcdOp::LinearizableRead => {
+            let options = GetOptions::new().with_limit(1).with_keys_only();
+            convert::read(&client.get(PROBE_KEY, Some(options)).await?)
+        }
+        EtcdOp::HashKv { revision } => convert::hash(&client.hash_kv(signed(*revision)).await?),
+        EtcdOp::CountKeys { revision } => {
+            let options = GetOptions::new().with_all_keys().with_count_only().with_serializable();
+            convert::count(&client.get(vec![], Some(options.with_revision(signed(*revision)))).await?)
+        }
+        EtcdOp::ListKeys { from, below, revision, limit } => {
+            Box::pin(keys::list(client, from, below, *revision, *limit)).await?
+        }
+        EtcdOp::ReadKeys { keys, revision, values } => Box::pin(keys::read(client, keys, *revision, *values)).await?,
+        EtcdOp::WriteKeys(writes) => Box::pin(keys::write(client, writes)).await?,
+        EtcdOp::MemberAdd { peer_urls, learner } => {
+            let options = learner.then(|| MemberAddOptions::new().with_is_learner());
+            EtcdAnswer::Added { id: Id(client.member_add(peer_urls, options).await?.member().map_or(0, Member::id)) }
+        }
+        EtcdOp::MemberRemove { id } => done(client.member_remove(id.0).await?),
+        EtcdOp::MemberUpdate { id, peer_urls } => done(client.member_update(id.0, peer_urls.as_slice()).await?),
+        EtcdOp::MemberPromote { id } => done(client.member_promote(id.0).await?),
+        EtcdOp::MoveLeader { to } => done(client.move_leader(to.0).await?),
+        EtcdOp::AlarmDisarm { member, alarm } => {
+            let alarm = alarm_type(alarm).ok_or_else(|| {
+                let why = format!("`{alarm}` is not an alarm of etcd (NOSPACE, CORRUPT)");
+                RpcError::Call(CallError::new(Fault::Unsupported, op.what(), &link.endpoint, why))
+            })?;
+            Box::pin(disarm(client, alarm, *member)).await?
+        }
+        EtcdOp::Defragment => Box::pin(defragment(client)).await?,
+        EtcdOp::Compact { revision } => {
+            done(client.compact(signed(*revision), Some(CompactionOptions::new().with_physical())).await?)
+        }
+        EtcdOp::Prove => {
+            Box::pin(log_entry(client)).await?;
+            done(client.get(PROBE_KEY, None).await?)
+        }
+        EtcdOp::LogEntries { count } => {
+            for _ in 0..*count {
+                Box::pin(log_entry(client)).await?;
+            }
+            EtcdAnswer::Done
+        }
+        EtcdOp::Downgrade { to } => Box::pin(downgrade(client, DowngradeOptions::Enable(to.clone()))).await?,
+        EtcdOp::CancelDowngrade => Box::pin(downgrade(client, DowngradeOptions::Cancel)).await?,
+        EtcdOp::Snapshot { path } => {
+            Box::pin(snapshot::take(link, Path::new(path), watch)).await.map_err(RpcError::Call)?
+        }
+    })
+}
+
+/// For a call whose response says nothing but that it succeeded.
+fn done<T>(_response: T) -> EtcdAnswer {
+    EtcdAnswer::Done
+}
+
+async fn disarm(client: &mut Client, alarm: AlarmType, member: Option<Id>) -> Result<EtcdAnswer, Error> {
+    let raised = client.alarm(AlarmAction::Get, AlarmType::None, None).await?;
+    for one in raised.alarms().iter().filter(|one| one.alarm() == alarm) {
+        if member.is_none_or(|member| member.0 == one.member_id()) {
+            let mut options = AlarmOptions::new();
+            options.with_member(one.member_id());
+            client.alarm(AlarmAction::Deactivate, alarm, Some(options)).await?;
+        }
+    }
+    Ok(EtcdAnswer::Done)
+}
+
+async fn defragment(client: &mut Client) -> Result<EtcdAnswer, Error> {
+    let before = client.status().await?.db_size();
+    client.defragment().await?;
+    let after = client.status().await?.db_size();
+    Ok(EtcdAnswer::Defragmented { before: unsigned(before), after: unsigned(after) })
+}
+
+async fn downgrade(client: &Client, options: DowngradeOptions) -> Result<EtcdAnswer, Error> {
+    client.maintenance_client().downgrade(options).await.map(done)
+}
+
+/// Adds an entry to the log with a transaction whose condition never holds.
+async fn log_entry(client: &mut Client) -> Result<(), Error> {
+    // No key has a negative version.
+    let never = Compare::version(PROBE_KEY, CompareOp::Less, 0);
+    let write = TxnOp::put(PROBE_KEY, "", None);
+    client.txn(Txn::new().when([never]).and_then([write])).await?;
+    Ok(())
+}
+
+fn alarm_type(alarm: &str) -> Option<AlarmType> {
+    match alarm {
+        "NOSPACE" => Some(AlarmType::Nospace),
+        "CORRUPT" => Some(AlarmType::Corrupt),
+        _ => None,
+    }
+}
