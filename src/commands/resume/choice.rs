@@ -1,0 +1,137 @@
+//! Finds the run that `resume` continues.
+
+use crate::base::id::RunId;
+use crate::commands::{Context, Exit, Failure};
+use crate::run::store::Stored;
+use crate::run::{left, lock};
+use crate::transport::Transport;
+use crate::ui::runs_view::{self, RunRow, Standing};
+
+/// The named run, or the newest unfinished one of the cluster that is chosen.
+pub(super) async fn find_own(context: &Context, prefix: Option<&str>) -> Result<Stored, Failure> {
+    let store = context.runs();
+    let wrong = |error: &dyn std::error::Error| {
+        Failure::of(Exit::Usage, error).hint("of a run begun on another bastion: etcdops resume RUN --from HOST")
+    };
+    let load = |name: &str| {
+        let run = store.find(name).map_err(|error| wrong(&error))?;
+        store.load(&run).map_err(|error| wrong(&error))
+    };
+    if let Some(prefix) = prefix {
+        return load(prefix);
+    }
+    let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
+    for row in rows.iter().filter(|row| row.state == Standing::Unreadable) {
+        let why = row.problem.as_deref().unwrap_or_default();
+        context.ui.warn(&format!("run {} is passed over: {why}", row.id));
+    }
+    let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == Standing::Running).collect();
+    let has_replaced =
+        |row: &RunRow| load(&row.id).is_ok_and(|run| left::may_have_changed_cluster_id(&run.plan, &run.state));
+    open.retain(|row| {
+        let recovery = recovery_since(&rows, row, has_replaced);
+        if let Some(recovery) = recovery {
+            let (run, recovery) = (&row.id, &recovery.id);
+            let text = format!(
+                "run {run} is passed over: it is from before the recovery {recovery}; to give it up: etcdops runs abandon {run}"
+            );
+            context.ui.warn(&context.ui.with_cluster_flags(&text));
+        }
+        recovery.is_none()
+    });
+    // Without an inventory no cluster is chosen.
+    let chosen = context.settings().await.ok().map(|settings| settings.cluster.name);
+    load(&newest(&open, chosen.as_deref())?.id)
+}
+
+/// The recovery that has replaced the run's cluster since the run began. `rows`: newest first.
+fn recovery_since<'r>(rows: &'r [RunRow], run: &RunRow, has_replaced: impl Fn(&RunRow) -> bool) -> Option<&'r RunRow> {
+    let is_recovery = |row: &RunRow| row.runbook.as_ref().is_some_and(|name| name.starts_with("recover-"));
+    let mut later = rows.iter().take_while(|row| row.id != run.id);
+    later.find(|row| row.cluster == run.cluster && is_recovery(row) && has_replaced(row))
+}
+
+fn newest<'r>(open: &[&'r RunRow], chosen: Option<&str>) -> Result<&'r RunRow, Failure> {
+    let is_chosen = |row: &&&RunRow| chosen.is_none() || row.cluster.as_deref() == chosen;
+    let found = open.iter().find(is_chosen);
+    let other = open.iter().find(|row| found.is_none_or(|found| found.cluster != row.cluster));
+    match (found, other) {
+        (Some(found), None) => Ok(found),
+        (Some(found), Some(_)) if chosen.is_some() => Ok(found),
+        (_, Some(_)) => {
+            let of =
+                |row: &&RunRow| format!("{} of {}", row.id, row.cluster.as_deref().unwrap_or("an unknown cluster"));
+            let text = chosen.map_or_else(
+                || "runs of several clusters are unfinished".to_owned(),
+                |chosen| format!("no run of {chosen} is unfinished"),
+            );
+            let all: Vec<String> = open.iter().map(of).collect();
+            Err(Failure::usage(text).cause(format!("unfinished: {}", all.join(", "))).hint("etcdops resume RUN"))
+        }
+        (None, None) => Err(Failure::usage("no run to resume").hint("etcdops runs list")),
+    }
+}
+
+/// The run whose marker is on the host.
+pub(super) async fn run_of_marker(host: &str, transport: &dyn Transport) -> Result<RunId, Failure> {
+    let marker = lock::read(transport, host).await?;
+    let run = marker.map(|marker| marker.run);
+    run.ok_or_else(|| {
+        Failure::usage(format!("{host} has no marker of a run: none is unfinished there"))
+            .cause("nothing was changed")
+            .hint("etcdops runs list; of a run that has ended: etcdops resume RUN --from HOST")
+    })
+}
+
+/// There is nothing to resume, but its markers are still there.
+pub(super) fn no_record(run: &RunId, host: &str) -> Failure {
+    Failure::usage(format!("neither this machine nor any host that answers has a record of run {run}"))
+        .cause("it was cut off before its first change; nothing was changed")
+        .hint(format!(
+            "on the machine that started it: `etcdops resume {run}`; if that machine is lost: `etcdops runs abandon {run} --from {host}`"
+        ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_a_name_only_a_run_of_the_chosen_cluster_is_resumed() {
+        let row =
+            |id: &str, cluster: &str| RunRow { cluster: Some(cluster.to_owned()), ..runs_view::unreadable(id, "") };
+        let (prod, lab, old) = (row("3", "prod"), row("2", "lab"), row("1", "lab"));
+        let newest = |open: &[&RunRow], chosen| newest(open, chosen).map(|row| row.id.clone());
+        assert_eq!(newest(&[&prod, &lab, &old], Some("lab")), Ok("2".to_owned()));
+        assert_eq!(newest(&[&lab, &old], None), Ok("2".to_owned()));
+        let refused = |open: &[&RunRow], chosen| newest(open, chosen).unwrap_err().what;
+        assert_eq!(refused(&[&prod], Some("lab")), "no run of lab is unfinished");
+        assert_eq!(refused(&[&prod, &lab], None), "runs of several clusters are unfinished");
+        assert_eq!(refused(&[], Some("lab")), "no run to resume");
+    }
+
+    #[test]
+    fn a_run_from_before_a_recovery_is_not_the_newest_to_resume() {
+        let row = |id: &str, cluster: &str, runbook: &str| RunRow {
+            cluster: Some(cluster.to_owned()),
+            runbook: Some(runbook.to_owned()),
+            ..runs_view::unreadable(id, "")
+        };
+        let rows = [
+            row("6", "lab", "start"),
+            row("5", "lab", "recover-start"),
+            row("4", "prod", "recover-from-backup"),
+            row("3", "lab", "recover-from-backup"),
+            row("2", "lab", "start"),
+            row("1", "prod", "start"),
+        ];
+        let since = |run: usize, replaced: &[&str]| {
+            let has_replaced = |row: &RunRow| replaced.contains(&row.id.as_str());
+            recovery_since(&rows, &rows[run], has_replaced).map(|row| row.id.clone())
+        };
+        let all = ["3", "4"];
+        let found: Vec<Option<String>> = (0..rows.len()).map(|run| since(run, &all)).collect();
+        assert_eq!(found, [None, None, None, None, Some("3".to_owned()), Some("4".to_owned())]);
+        assert_eq!(since(4, &["4"]), None, "it had not come that far");
+    }
+}

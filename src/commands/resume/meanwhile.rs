@@ -1,0 +1,158 @@
+//! What has happened to the cluster since a run stopped, and whether the run may still continue.
+
+use crate::base::id::RunId;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::model::Model;
+use crate::cluster::observed::{Observed, Standing};
+use crate::commands::settings::Settings;
+use crate::commands::{Context, Failure, misplaced};
+use crate::look::problems::name;
+use crate::look::{Depth, observe};
+use crate::plan::types::PlannedStep;
+use crate::run::left;
+use crate::run::store::Stored;
+use crate::transport::Transport;
+
+/// Looks at the cluster before anything is asked: the stored plan describes it as it was. Refuses a recovery whose old cluster serves again.
+/// `planned`: the inventory when the plan was made.
+pub(super) async fn look_again(
+    context: &Context,
+    (settings, planned): (&Settings, &ClusterConfig),
+    stored: &Stored,
+    transport: &dyn Transport,
+) -> Result<Option<Model>, Failure> {
+    let cluster = &stored.plan.cluster;
+    if !stored.plan.locks_hosts() {
+        return Ok(None);
+    }
+    let now = observe(cluster, transport, cluster.call_timeout, Depth::Brief).await;
+    // The plan was made with the other lines, and the run itself may have changed settings that this check reads.
+    let way = |cluster: &ClusterConfig, host: &str| {
+        let host = cluster.host(host)?;
+        Some((host.shell.clone(), host.service.unit.clone()))
+    };
+    let mut changed = stored.plan.hosts();
+    changed.retain(|host| way(planned, host) != way(cluster, host));
+    if !changed.is_empty() {
+        let found = misplaced::find(settings, &cluster.hosts, &now, transport).await;
+        if let Some(found) = found.iter().find(|found| changed.contains(&found.host.as_str())) {
+            return Err(misplaced::failure(&cluster.name, found));
+        }
+    }
+    let is_done = |step: &&PlannedStep| stored.state.is_done(&step.path);
+    let last = stored.plan.steps.iter().rev().filter(is_done).find_map(|step| step.model_after.as_ref());
+    let expected = last.unwrap_or(&stored.plan.baseline.model);
+    if let Some(failure) = of_another_cluster(stored, expected, &now) {
+        return Err(failure);
+    }
+    if let Some(change) = change_since(expected, &now) {
+        context.ui.warn(&format!("{} is not as this run left it: {change}", cluster.name));
+    }
+    if now.quorum_proved && left::expects_silence(&stored.plan, &stored.state) {
+        return Err(served_again(&stored.id, &now));
+    }
+    if let Some(loss) = loses_later_writes(stored, &now) {
+        context.ui.warn(&context.ui.with_cluster_flags(&loss));
+    }
+    Ok(now.member_list_known.then(|| now.model()))
+}
+
+/// Refuses a run whose cluster has been replaced by something else than the run itself.
+fn of_another_cluster(stored: &Stored, expected: &Model, now: &Observed) -> Option<Failure> {
+    let (planned, found) = (expected.cluster_id?, now.cluster_id?);
+    if planned == found || left::may_have_changed_cluster_id(&stored.plan, &stored.state) {
+        return None;
+    }
+    let run = &stored.id;
+    Some(
+        Failure::refused(format!("run {run} belongs to the cluster before a recovery"))
+            .cause(format!("its cluster had the ID {planned}; the one that answers has {found}"))
+            .cause("nothing was changed")
+            .hint(format!("etcdops runs abandon {run}, then etcdops health")),
+    )
+}
+
+/// The number of healthy voters, if it is another one.
+fn change_since(then: &Model, now: &Observed) -> Option<String> {
+    let model = now.model();
+    let (before, healthy) = (then.healthy_voters(), model.healthy_voters());
+    (now.member_list_known && before != healthy).then(|| {
+        let leader = now.leader.and_then(|id| now.by_id(id)).map(|seen| format!(", leader {}", name(seen)));
+        format!(
+            "{before} of {} voters were healthy, now {healthy} of {} are{}",
+            then.voter_count(),
+            model.voter_count(),
+            leader.unwrap_or_default()
+        )
+    })
+}
+
+/// What a recovery loses if its cluster has been serving since it stopped. The question about the loss was answered when the run began.
+fn loses_later_writes(stored: &Stored, now: &Observed) -> Option<String> {
+    let is_lost = now.quorum_proved && left::will_replace_cluster(&stored.plan, &stored.state);
+    is_lost.then(|| {
+        let revision = now.highest_revision().map(|revision| format!(", at revision {revision}"));
+        format!(
+            "{} serves{}, and this run replaces all its data: what was written since the run began is lost as well; to keep the cluster as it is: etcdops runs abandon {}",
+            stored.plan.cluster.name,
+            revision.unwrap_or_default(),
+            stored.id
+        )
+    })
+}
+
+fn served_again(run: &RunId, now: &Observed) -> Failure {
+    let serving = now.members.iter().filter(|seen| seen.standing == Standing::Healthy).map(name);
+    let serving: Vec<String> = serving.collect();
+    Failure::refused(format!("run {run} would make a second cluster: the old one serves again"))
+        .cause(format!("it has a quorum: {}", serving.join(", ")))
+        .cause("nothing was changed")
+        .hint(format!("to keep the cluster that serves: etcdops runs abandon {run}, then etcdops health"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::member::Id;
+    use crate::commands::Exit;
+    use crate::plan::sample;
+    use crate::run::state::{CallState, State};
+
+    #[test]
+    fn a_run_is_refused_on_the_cluster_that_a_recovery_has_made_since() {
+        let plan = sample::plan();
+        let mut stored =
+            Stored { id: plan.run.clone(), plan: plan.clone(), events: Vec::new(), state: State::default(), bytes: 0 };
+        let with = |id| Observed { cluster_id: id, ..Observed::default() };
+        let refused = |stored: &Stored, id| of_another_cluster(stored, &plan.baseline.model, &with(id));
+        assert_eq!(refused(&stored, plan.baseline.cluster_id), None);
+        assert_eq!(refused(&stored, None), None, "no member answers");
+        let failure = refused(&stored, Some(Id(7))).unwrap();
+        assert_eq!(failure.exit, Exit::Refused);
+        assert!(failure.hint.unwrap().starts_with(&format!("etcdops runs abandon {}", plan.run)));
+        // A restored cluster has an ID that its plan could not know.
+        assert_eq!(of_another_cluster(&stored, &Model::default(), &with(Some(Id(7)))), None);
+        // It has put old data back itself.
+        let step = &mut stored.plan.steps[1];
+        "file.swap".clone_into(&mut step.calls[0].action.name);
+        let begun = CallState { attempts: 1, ..CallState::default() };
+        stored.state.calls.insert((step.path.clone(), step.calls[0].host.clone()), begun);
+        assert_eq!(refused(&stored, Some(Id(7))), None);
+    }
+
+    #[test]
+    fn a_recovery_of_a_cluster_that_serves_loses_what_was_written_since_it_began() {
+        let mut plan = sample::plan();
+        "etcd.swap".clone_into(&mut plan.steps[1].calls[0].action.name);
+        let stored = Stored { id: plan.run.clone(), plan, events: Vec::new(), state: State::default(), bytes: 0 };
+        let now = |quorum_proved| Observed { quorum_proved, ..Observed::default() };
+        let loss = loses_later_writes(&stored, &now(true)).unwrap();
+        assert!(loss.contains("what was written since the run began is lost"), "{loss}");
+        assert_eq!(loses_later_writes(&stored, &now(false)), None);
+        let mut begun = stored;
+        let step = &begun.plan.steps[1];
+        let call = CallState { attempts: 1, ..CallState::default() };
+        begun.state.calls.insert((step.path.clone(), step.calls[0].host.clone()), call);
+        assert_eq!(loses_later_writes(&begun, &now(true)), None, "it has its new data");
+    }
+}
