@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{ClusterConfig, TlsFiles};
 use etcdops::cluster::observed::{CauseKind, MemberSeen, Observed, Role, Standing};
-use etcdops::look::verdict::{Circumstances, Health, Verdict, verdict};
+use etcdops::look::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use etcdops::look::{Depth, Evidence, observe_with_evidence};
 use etcdops::op::{Call, EtcdAnswer, EtcdOp, Reply, To, Unwatched};
 use etcdops::transport::Transport;
@@ -103,7 +103,7 @@ async fn three_healthy_members_with_tls_are_seen_whole() {
     let evidence = look(&one, Span::seconds(10)).await;
     assert!(started.elapsed() < Duration::from_secs(8), "everything has answered: nothing is waited for");
     let health = judged(&evidence, &one);
-    assert_eq!(health.verdict, Verdict::Healthy, "{health:#?}");
+    assert_eq!(health.verdict, ClusterVerdict::Healthy, "{health:#?}");
     assert_eq!(health.problems, [], "nothing to say");
     assert_eq!(health.quorum.tolerates, 1);
     for seen in &evidence.observed.members {
@@ -157,7 +157,7 @@ async fn a_frozen_member_costs_the_bound_and_is_a_row() {
     let evidence = look(&cluster, bound).await;
     in_time(started, bound);
     let health = judged(&evidence, &cluster);
-    assert_eq!(health.verdict, Verdict::Degraded, "{health:#?}");
+    assert_eq!(health.verdict, ClusterVerdict::Degraded, "{health:#?}");
     let seen = row(&evidence, "e2");
     assert_eq!(seen.standing, Standing::Unreachable);
     assert_eq!(cause(seen).0, CauseKind::Timeout);
@@ -199,7 +199,7 @@ async fn a_full_database_is_an_alarm_of_its_member() {
     let evidence = look(&cluster, Span::seconds(5)).await;
     assert_eq!(row(&evidence, "e1").alarms, Some(vec!["NOSPACE".to_owned()]));
     let health = judged(&evidence, &cluster);
-    assert_eq!(health.verdict, Verdict::Degraded);
+    assert_eq!(health.verdict, ClusterVerdict::Degraded);
     assert!(health.problems[0].text.contains("refuses all writes"), "{health:#?}");
 }
 

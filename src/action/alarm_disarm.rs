@@ -12,7 +12,7 @@ use crate::op::{Call, EtcdAnswer, EtcdOp, Observations, Reply, To};
 #[serde(deny_unknown_fields)]
 pub struct AlarmDisarm {
     /// Which alarm.
-    pub alarm: Alarm,
+    pub alarm: AlarmName,
     /// The member that raised it: host, name or hex ID (default: every member).
     #[serde(default)]
     pub member: Option<String>,
@@ -20,14 +20,14 @@ pub struct AlarmDisarm {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub enum Alarm {
+pub enum AlarmName {
     /// The database has reached its quota.
     Nospace,
     /// Members do not hold the same data.
     Corrupt,
 }
 
-impl Alarm {
+impl AlarmName {
     fn name(self) -> &'static str {
         match self {
             Self::Nospace => "NOSPACE",
@@ -63,8 +63,8 @@ impl AlarmDisarm {
 impl Action for AlarmDisarm {
     fn risk(&self) -> Risk {
         match self.alarm {
-            Alarm::Nospace => Risk::Change,
-            Alarm::Corrupt => Risk::Destroy,
+            AlarmName::Nospace => Risk::Change,
+            AlarmName::Corrupt => Risk::Destroy,
         }
     }
 
@@ -74,7 +74,7 @@ impl Action for AlarmDisarm {
     }
 
     fn loses(&self, _site: &Site<'_>) -> Option<String> {
-        (self.alarm == Alarm::Corrupt)
+        (self.alarm == AlarmName::Corrupt)
             .then(|| "etcd no longer refuses requests although members may hold different data".to_owned())
     }
 
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn silence_is_no_proof_that_there_is_no_alarm_and_never_disarms_more_than_asked() {
         for member in [None, Some("etcd-1".to_owned())] {
-            let disarm = AlarmDisarm { alarm: Alarm::Nospace, member };
+            let disarm = AlarmDisarm { alarm: AlarmName::Nospace, member };
             site_of(|site| {
                 let probe = disarm.probed(site, None, &[no_members()]);
                 assert!(matches!(probe, Err(Undone::Unknown(_))), "{probe:?}");

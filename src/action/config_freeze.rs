@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Action, Named, Probe, ReleaseWhen, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
-use crate::cluster::host::Freeze;
+use crate::cluster::host::FreezeCommands;
 use crate::op::host::Command;
 use crate::op::{self, Call, Observations};
 
@@ -25,7 +25,7 @@ pub struct ConfigThaw {}
 /// The maximum time in seconds to wait for the end of an agent's run.
 const AGENT_RUN: u64 = 15 * 60;
 
-fn commands<'a>(site: &Site<'a>) -> Option<&'a Freeze> {
+fn commands<'a>(site: &Site<'a>) -> Option<&'a FreezeCommands> {
     site.host.and_then(|host| host.freeze.as_ref())
 }
 
@@ -52,7 +52,7 @@ struct FreezeState {
 fn read(site: &Site<'_>, seen: &Observations, waits: bool) -> FreezeState {
     let (host, freeze) = (site.host_name(), commands(site));
     let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| seen.ask(host, op::FreezeCheck));
-    let busy = freeze.filter(|_| waits).and_then(Freeze::busy_command);
+    let busy = freeze.filter(|_| waits).and_then(FreezeCommands::busy_command);
     let busy = busy.map(|busy| seen.ask(host, op::RunLook { command: Command::Script(busy), become_root: true }));
     let last = freeze.and_then(|_| observation::last_call(site, seen));
     let error = last.and_then(Result::err).or(busy.and_then(Result::err)).or(frozen.and_then(Result::err));

@@ -42,25 +42,25 @@ fn digest_command(folder: &str, version: &str) -> String {
 }
 
 /// A program on this machine, and its digest.
-struct Program {
+struct ProgramToSend {
     name: &'static str,
     local: String,
     sha256: String,
 }
 
 impl SendPrograms {
-    fn programs(&self, site: &Site<'_>, seen: &Observations) -> Result<Vec<Program>, String> {
+    fn programs(&self, site: &Site<'_>, seen: &Observations) -> Result<Vec<ProgramToSend>, String> {
         let Install::Binaries(folder) = install(self.from.as_ref(), site)? else {
             return Err("no folder with programs is named".to_owned());
         };
         let mut lines = seen.bastion(digest_command(folder, &self.version), true)?.stdout.lines();
         let folder = lines.next().unwrap_or_default();
-        let found: Vec<Program> = lines
+        let found: Vec<ProgramToSend> = lines
             .filter_map(|line| {
                 let (sha256, name) = line.split_once(' ')?;
                 let name = PROGRAMS.into_iter().find(|known| *known == name.trim_start_matches([' ', '*']))?;
                 let (local, sha256) = (format!("{folder}/{name}"), sha256.to_owned());
-                Some(Program { name, local, sha256 })
+                Some(ProgramToSend { name, local, sha256 })
             })
             .collect();
         if found.is_empty() {
@@ -70,7 +70,7 @@ impl SendPrograms {
     }
 
     /// The first program that is not on the host yet.
-    fn next_missing(&self, site: &Site<'_>, seen: &Observations) -> Result<Option<Program>, String> {
+    fn next_missing(&self, site: &Site<'_>, seen: &Observations) -> Result<Option<ProgramToSend>, String> {
         for program in self.programs(site, seen)? {
             let there = seen.stat(site.host_name(), &place(site, program.name, &self.version))?;
             if there.sha256.as_ref() != Some(&program.sha256) {
@@ -80,7 +80,7 @@ impl SendPrograms {
         Ok(None)
     }
 
-    fn put(&self, site: &Site<'_>, program: Program) -> HostOp {
+    fn put(&self, site: &Site<'_>, program: ProgramToSend) -> HostOp {
         op::PutFile {
             path: place(site, program.name, &self.version),
             local: program.local,
@@ -136,7 +136,7 @@ impl Action for SendPrograms {
             return Vec::new();
         };
         let local = format!("{folder}/{}/etcd", self.version);
-        let program = Program { name: PROGRAMS[0], local, sha256: String::new() };
+        let program = ProgramToSend { name: PROGRAMS[0], local, sha256: String::new() };
         vec![observation::on_host(site, self.put(site, program))]
     }
 }

@@ -65,7 +65,7 @@ fn versions_of_apt(offered: &str) -> Vec<Version> {
 }
 
 /// The programs of etcd in a folder of this machine.
-fn programs_in(folder: &str, seen: &Observations) -> Result<Vec<room::Program>, String> {
+fn programs_in(folder: &str, seen: &Observations) -> Result<Vec<room::LocalProgram>, String> {
     Ok(room::programs(&seen.bastion(room::list_command(folder), false)?.stdout))
 }
 
@@ -159,7 +159,7 @@ impl UpgradePath {
         let by_host = |seen: &MemberSeen| Some((seen.host.clone()?, seen.version?));
         let running: BTreeMap<String, Version> = observed.members.iter().filter_map(by_host).collect();
 
-        let path = gates::Path {
+        let path = gates::VersionPath {
             from: if self.down { highest } else { lowest },
             steps: &steps,
             running: &running,

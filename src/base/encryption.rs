@@ -15,7 +15,7 @@ use super::secret::Secret;
 const LONGEST: u64 = 1 << 20;
 
 /// Asks for a passphrase; `None`: no answer.
-pub type Ask = dyn Fn(&str) -> Option<Secret<String>> + Send + Sync;
+pub type AskPassphrase = dyn Fn(&str) -> Option<Secret<String>> + Send + Sync;
 
 /// The public keys to which a file is encrypted.
 pub struct Recipients {
@@ -129,7 +129,7 @@ pub enum KeyError {
 impl PrivateKeys {
     /// A file of age keys or a private ssh key, either with or without a passphrase. Refused if other users can read it.
     #[expect(deprecated, reason = "ssh keys are what operators have")]
-    pub fn read(path: &Path, ask: Option<&Arc<Ask>>) -> Result<Self, KeyError> {
+    pub fn read(path: &Path, ask: Option<&Arc<AskPassphrase>>) -> Result<Self, KeyError> {
         let content = private_bytes(path)?;
         let shown = path.display().to_string();
         let other = |why: String| KeyError::Other(shown.clone(), why);
@@ -177,7 +177,7 @@ impl PrivateKeys {
 /// Asks once for each passphrase.
 #[derive(Clone)]
 struct Asking {
-    ask: Option<Arc<Ask>>,
+    ask: Option<Arc<AskPassphrase>>,
     answers: Arc<Mutex<HashMap<String, Secret<String>>>>,
 }
 

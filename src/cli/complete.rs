@@ -8,20 +8,20 @@ use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 
 use super::candidates::{CompletionSource, ValueKind};
 use crate::base::printable::is_hidden;
-use crate::commands::completions::{Shell, VARIABLE};
+use crate::commands::completions::{CompletedShell, VARIABLE};
 use crate::ui::{OutputOptions, Ui};
 
 /// The shell that asks, if this is a question for completions.
-pub(super) fn requesting_shell() -> Option<Shell> {
-    Shell::from_str(std::env::var_os(VARIABLE)?.to_str()?, false).ok()
+pub(super) fn requesting_shell() -> Option<CompletedShell> {
+    CompletedShell::from_str(std::env::var_os(VARIABLE)?.to_str()?, false).ok()
 }
 
 /// Prints the candidates; nothing if anything fails.
-pub(super) fn answer(shell: Shell, words: impl Iterator<Item = OsString>, command: Command) {
+pub(super) fn answer(shell: CompletedShell, words: impl Iterator<Item = OsString>, command: Command) {
     std::panic::set_hook(Box::new(|_| {}));
     let lines = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| match shell {
-        Shell::Bash => for_bash(command),
-        Shell::Zsh | Shell::Fish => for_words(words, command),
+        CompletedShell::Bash => for_bash(command),
+        CompletedShell::Zsh | CompletedShell::Fish => for_words(words, command),
     }));
     match lines {
         Ok(Some(lines)) if !lines.is_empty() => Ui::new(OutputOptions::default()).data(&lines.join("\n")),

@@ -14,7 +14,7 @@ use std::sync::Once;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use crate::commands::home::Next;
+use crate::commands::home::FollowUp;
 use crate::commands::settings::GlobalOptions;
 use crate::commands::{self, Context, Exit, Failure};
 use crate::ui::error_view::ErrorView;
@@ -58,7 +58,7 @@ enum ShortLook {
 }
 
 #[derive(Debug, Subcommand)]
-enum Command {
+enum ProgramCommand {
     #[command(flatten)]
     Look(ShortLook),
     /// Find a cluster and its hosts, and write the inventory
@@ -77,13 +77,13 @@ enum Command {
     Downgrade(commands::upgrade::UpgradeArgs),
     /// Add a member on a host where etcd is installed and stopped
     #[command(after_help = examples::ADD_MEMBER)]
-    AddMember(commands::membership::AddArgs),
+    AddMember(commands::membership::AddMemberArgs),
     /// Remove a member, and keep its host from rejoining
     #[command(after_help = examples::REMOVE_MEMBER)]
     RemoveMember(commands::membership::RemoveArgs),
     /// Replace a member, dead or alive, on the same host or another one
     #[command(after_help = examples::REPLACE_MEMBER)]
-    ReplaceMember(commands::membership::ReplaceArgs),
+    ReplaceMember(commands::membership::ReplaceMemberArgs),
     /// Turn a learner that has caught up into a voter
     #[command(after_help = examples::PROMOTE_MEMBER)]
     PromoteMember(commands::membership::PromoteArgs),
@@ -160,47 +160,47 @@ fn hide(argument: clap::Arg) -> clap::Arg {
     argument.hide(true)
 }
 
-async fn dispatch(context: &Context, command: &Command) -> Result<Exit, Failure> {
+async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, Failure> {
     match command {
-        Command::Look(ShortLook::Health(args)) => commands::health::run(context, args).await,
-        Command::Look(ShortLook::Members(args)) => commands::members::run(context, args).await,
-        Command::Init(args) => commands::init::run(context, args).await,
-        Command::Logs(args) => commands::logs::run(context, args).await,
-        Command::Plain(typed) => commands::plain::run(context, typed).await,
-        Command::Upgrade(args) => commands::upgrade::run(context, args, false).await,
-        Command::Downgrade(args) => commands::upgrade::run(context, args, true).await,
-        Command::AddMember(args) => commands::membership::add(context, args).await,
-        Command::RemoveMember(args) => commands::membership::remove(context, args).await,
-        Command::ReplaceMember(args) => commands::membership::replace(context, args).await,
-        Command::PromoteMember(args) => commands::membership::promote(context, args).await,
-        Command::UpdateMember(args) => commands::membership::update(context, args).await,
-        Command::Alarms(args) => commands::alarms::run(context, args).await,
-        Command::Certs(args) => commands::certs::run(context, args).await,
-        Command::Converge(args) => commands::converge::run(context, args).await,
-        Command::CreateCluster(args) => commands::create_cluster::run(context, args).await,
-        Command::Recover(args) => commands::recover::run(context, args).await,
-        Command::Backup(args) => commands::backup::run(context, args).await,
-        Command::Rehearse(args) => commands::rehearse::run(context, args).await,
-        Command::Backups(args) => commands::backups::run(context, args).await,
-        Command::Top(args) => commands::top::run(context, args).await,
-        Command::RestoreKeys(args) => commands::restore_keys::run(context, args).await,
-        Command::Clean(args) => commands::clean::run(context, args).await,
-        Command::Run(args) => commands::run::run(context, args).await,
-        Command::Plan(args) => commands::run::plan(context, args).await,
-        Command::Apply(args) => commands::run::apply(context, args).await,
-        Command::Runs(args) => commands::runs::run(context, args).await,
-        Command::Resume(args) => commands::resume::run(context, args).await,
-        Command::Config(args) => commands::config::run(context, args).await,
-        Command::Runbooks(args) => commands::runbooks::run(context, args),
-        Command::Completions(args) => commands::completions::run(context, args),
-        Command::Playground(args) => commands::playground::run(context, args).await,
-        Command::Generate(args) => commands::generate::run(args, self::command()),
+        ProgramCommand::Look(ShortLook::Health(args)) => commands::health::run(context, args).await,
+        ProgramCommand::Look(ShortLook::Members(args)) => commands::members::run(context, args).await,
+        ProgramCommand::Init(args) => commands::init::run(context, args).await,
+        ProgramCommand::Logs(args) => commands::logs::run(context, args).await,
+        ProgramCommand::Plain(typed) => commands::plain::run(context, typed).await,
+        ProgramCommand::Upgrade(args) => commands::upgrade::run(context, args, false).await,
+        ProgramCommand::Downgrade(args) => commands::upgrade::run(context, args, true).await,
+        ProgramCommand::AddMember(args) => commands::membership::add(context, args).await,
+        ProgramCommand::RemoveMember(args) => commands::membership::remove(context, args).await,
+        ProgramCommand::ReplaceMember(args) => commands::membership::replace(context, args).await,
+        ProgramCommand::PromoteMember(args) => commands::membership::promote(context, args).await,
+        ProgramCommand::UpdateMember(args) => commands::membership::update(context, args).await,
+        ProgramCommand::Alarms(args) => commands::alarms::run(context, args).await,
+        ProgramCommand::Certs(args) => commands::certs::run(context, args).await,
+        ProgramCommand::Converge(args) => commands::converge::run(context, args).await,
+        ProgramCommand::CreateCluster(args) => commands::create_cluster::run(context, args).await,
+        ProgramCommand::Recover(args) => commands::recover::run(context, args).await,
+        ProgramCommand::Backup(args) => commands::backup::run(context, args).await,
+        ProgramCommand::Rehearse(args) => commands::rehearse::run(context, args).await,
+        ProgramCommand::Backups(args) => commands::backups::run(context, args).await,
+        ProgramCommand::Top(args) => commands::top::run(context, args).await,
+        ProgramCommand::RestoreKeys(args) => commands::restore_keys::run(context, args).await,
+        ProgramCommand::Clean(args) => commands::clean::run(context, args).await,
+        ProgramCommand::Run(args) => commands::run::run(context, args).await,
+        ProgramCommand::Plan(args) => commands::run::plan(context, args).await,
+        ProgramCommand::Apply(args) => commands::run::apply(context, args).await,
+        ProgramCommand::Runs(args) => commands::runs::run(context, args).await,
+        ProgramCommand::Resume(args) => commands::resume::run(context, args).await,
+        ProgramCommand::Config(args) => commands::config::run(context, args).await,
+        ProgramCommand::Runbooks(args) => commands::runbooks::run(context, args),
+        ProgramCommand::Completions(args) => commands::completions::run(context, args),
+        ProgramCommand::Playground(args) => commands::playground::run(context, args).await,
+        ProgramCommand::Generate(args) => commands::generate::run(args, self::command()),
     }
 }
 
 /// The whole command line as clap knows it: for completion, manuals and tests.
 pub fn command() -> clap::Command {
-    Cli::<Command>::command()
+    Cli::<ProgramCommand>::command()
 }
 
 /// Runs the program with these arguments (the first is its own name) and returns the exit code. Never exits, never panics.
@@ -222,11 +222,11 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
 
 /// Tries only the commands of `ShortLook` first: building all others takes clap as long as etcd takes to answer. The whole parser reports any
 /// mistake.
-fn parse(words: &[OsString]) -> Result<Cli<Command>, clap::Error> {
+fn parse(words: &[OsString]) -> Result<Cli<ProgramCommand>, clap::Error> {
     if words.iter().any(|word| ShortLook::has_subcommand(&word.to_string_lossy()))
         && let Ok(Cli { global, command }) = Cli::<ShortLook>::try_parse_from(words)
     {
-        let command = command.map(Command::Look);
+        let command = command.map(ProgramCommand::Look);
         return Ok(Cli { global, command });
     }
     Cli::try_parse_from(words).map_err(|error| mistakes::safe_error(words, error))
@@ -247,7 +247,7 @@ fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
     };
     let context = Context::new(cli.global);
     if context.ui.manner.format == Format::Prometheus
-        && !matches!(cli.command, Some(Command::Look(ShortLook::Health(_))))
+        && !matches!(cli.command, Some(ProgramCommand::Look(ShortLook::Health(_))))
     {
         show(&context.ui, &Failure::usage("only `health` has metrics").hint("etcdops health --all -o prometheus"));
         return Exit::Usage;
@@ -255,13 +255,13 @@ fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
     let result = execute(&context, cli.command.as_ref());
     context.ui.status(None);
     match result {
-        Ok(Next::Command(words)) => {
+        Ok(FollowUp::Command(words)) => {
             context.ui.say(&format!("\n$ {}\n", words.join(" ")));
             let words: Vec<OsString> = words.into_iter().map(OsString::from).collect();
             parse_and_run(&words, for_monitoring)
         }
-        Ok(Next::End(Exit::Done)) if context.ui.data_lost() => Exit::Refused,
-        Ok(Next::End(exit)) => exit,
+        Ok(FollowUp::End(Exit::Done)) if context.ui.data_lost() => Exit::Refused,
+        Ok(FollowUp::End(exit)) => exit,
         Err(failure) => {
             show(&context.ui, &failure);
             if for_monitoring {
@@ -273,8 +273,8 @@ fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
 }
 
 /// Runs the command; without one, shows how the cluster is.
-fn execute(context: &Context, command: Option<&Command>) -> Result<Next, Failure> {
-    let mut builder = if matches!(command, Some(Command::Look(_))) {
+fn execute(context: &Context, command: Option<&ProgramCommand>) -> Result<FollowUp, Failure> {
+    let mut builder = if matches!(command, Some(ProgramCommand::Look(_))) {
         // Passing each answer from thread to thread would take longer than the answers do.
         tokio::runtime::Builder::new_current_thread()
     } else {
@@ -286,7 +286,7 @@ fn execute(context: &Context, command: Option<&Command>) -> Result<Next, Failure
         .build()
         .map_err(|error| Failure::new(Exit::Refused, "cannot start").cause(error.to_string()))?;
     let result = match command {
-        Some(command) => runtime.block_on(dispatch(context, command)).map(Next::End),
+        Some(command) => runtime.block_on(dispatch(context, command)).map(FollowUp::End),
         None => runtime.block_on(commands::home::run(context)),
     };
     // The program ends even if a blocking call (name resolution) still hangs.

@@ -94,7 +94,7 @@ fn is_false(flag: &bool) -> bool {
 
 /// Commands that stop configuration management from touching the host, as the inventory gives them. Records do not hold them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Freeze {
+pub struct FreezeCommands {
     #[serde(serialize_with = "omit_command")]
     pub on: String,
     #[serde(serialize_with = "omit_command")]
@@ -107,7 +107,7 @@ pub struct Freeze {
     pub busy: Option<String>,
 }
 
-impl Freeze {
+impl FreezeCommands {
     /// The command that checks whether a run is in progress. If the inventory has none, it is derived from `on`: stopped systemd units
     /// must no longer run (for a timer, the unit that it starts), and Puppet has a lock of its own.
     pub fn busy_command(&self) -> Option<String> {
@@ -173,7 +173,7 @@ pub struct Host {
     pub wal_dir: Option<String>,
     pub peer_url: Option<String>,
     pub client_url: Option<String>,
-    pub freeze: Option<Freeze>,
+    pub freeze: Option<FreezeCommands>,
     /// Set if it differs from the cluster's.
     #[serde(default)]
     pub route: Option<Route>,

@@ -19,15 +19,15 @@ use crate::base::text::plain;
 /// The mistake in a file, which it names.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct TlsError(String);
+pub struct PemError(String);
 
-fn no_content(file: &str, path: &Path, wanted: &str, text: &[u8]) -> TlsError {
+fn no_content(file: &str, path: &Path, wanted: &str, text: &[u8]) -> PemError {
     let instead = content_type(text).map_or_else(String::new, |found| format!(" (it holds {found})"));
-    TlsError(format!("the {file} {} holds no {wanted}{instead}", path.display()))
+    PemError(format!("the {file} {} holds no {wanted}{instead}", path.display()))
 }
 
-fn damaged(file: &str, path: &Path, why: &str) -> TlsError {
-    TlsError(format!("the {file} {} is damaged: {why}", path.display()))
+fn damaged(file: &str, path: &Path, why: &str) -> PemError {
+    PemError(format!("the {file} {} is damaged: {why}", path.display()))
 }
 
 /// The content of the files.
@@ -61,7 +61,7 @@ impl std::fmt::Debug for Identity {
 }
 
 /// Reads the files and checks that the key belongs to the certificate.
-pub fn read(files: &TlsFiles) -> Result<TlsMaterial, TlsError> {
+pub fn read(files: &TlsFiles) -> Result<TlsMaterial, PemError> {
     let authorities = match &files.ca {
         Some(path) => certificates("CA bundle", path)?,
         None => Vec::new(),
@@ -76,12 +76,12 @@ pub fn read(files: &TlsFiles) -> Result<TlsMaterial, TlsError> {
     Ok(TlsMaterial { authorities, identity, warnings })
 }
 
-fn half(given: &Path, missing: &str) -> TlsError {
+fn half(given: &Path, missing: &str) -> PemError {
     let given = given.display();
-    TlsError(format!("a certificate and its key belong together: {given} is given, the {missing} is not"))
+    PemError(format!("a certificate and its key belong together: {given} is given, the {missing} is not"))
 }
 
-fn identity(cert: &Path, key_file: &Path) -> Result<Identity, TlsError> {
+fn identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
     let chain = certificates("certificate", cert)?;
     let text = contents("key", key_file)?;
     let key = private_key(key_file, &text)?;
@@ -91,13 +91,13 @@ fn identity(cert: &Path, key_file: &Path) -> Result<Identity, TlsError> {
         Ok(_) | Err(RustlsError::InconsistentKeys(InconsistentKeys::Unknown)) => {}
         Err(RustlsError::InconsistentKeys(_)) => {
             let (key, cert) = (key_file.display(), cert.display());
-            return Err(TlsError(format!("the key {key} does not belong to the certificate {cert}")));
+            return Err(PemError(format!("the key {key} does not belong to the certificate {cert}")));
         }
         Err(RustlsError::InvalidCertificate(why)) => {
             return Err(damaged("certificate", cert, &format!("{why:?}")));
         }
         Err(why) => {
-            return Err(TlsError(format!("the key {} is of a kind that cannot be used: {why}", key_file.display())));
+            return Err(PemError(format!("the key {} is of a kind that cannot be used: {why}", key_file.display())));
         }
     }
     Ok(Identity { chain, key })
@@ -116,9 +116,9 @@ fn warn_if_world_readable(path: &Path) -> Option<String> {
 }
 
 /// The file's content. Lines of text lose surrounding spaces, which copying and pasting adds.
-fn contents(what: &str, path: &Path) -> Result<Vec<u8>, TlsError> {
+fn contents(what: &str, path: &Path) -> Result<Vec<u8>, PemError> {
     let bytes =
-        fs::read(path).map_err(|error| TlsError(format!("cannot read the {what} {}: {error}", path.display())))?;
+        fs::read(path).map_err(|error| PemError(format!("cannot read the {what} {}: {error}", path.display())))?;
     let bytes = plain(&bytes);
     let Ok(text) = std::str::from_utf8(&bytes) else {
         return Ok(bytes.into_owned());
@@ -139,7 +139,7 @@ fn describe_pem_error(error: &pem::Error) -> &'static str {
     }
 }
 
-fn certificates(what: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn certificates(what: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
     let text = contents(what, path)?;
     let mut found = Vec::new();
     for one in CertificateDer::pem_slice_iter(&text) {
@@ -153,10 +153,10 @@ fn certificates(what: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>,
     if found.is_empty() { Err(no_content(what, path, "certificate", &text)) } else { Ok(found) }
 }
 
-fn private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+fn private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
     if String::from_utf8_lossy(text).contains("ENCRYPTED") {
         let name = quote(&path.to_string_lossy());
-        return Err(TlsError(format!(
+        return Err(PemError(format!(
             "the key {name} is protected by a passphrase, which cannot be entered here; write it without: \
              `openssl pkey -in {name} -out PLAIN.pem` with umask 077"
         )));

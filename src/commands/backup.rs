@@ -5,7 +5,7 @@ use serde_json::json;
 use super::act::{ActOptions, act_on, given};
 use super::remembered::remember;
 use super::settings::Settings;
-use super::timer::{self, Task};
+use super::timer::{self, TimerTask};
 use super::{Context, Exit, Failure, backups};
 use crate::base::duration::Span;
 use crate::look::{Depth, observe_with_evidence};
@@ -34,10 +34,10 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     if let Some(every) = args.install_timer {
         let words = ["backup", "--yes"].into_iter().chain(args.boot.then_some("--boot"));
         let words = words.map(str::to_owned).collect();
-        return timer::install(context, Task::Backup, (every, words), &args.act).await;
+        return timer::install(context, TimerTask::Backup, (every, words), &args.act).await;
     }
     if args.remove_timer {
-        return timer::remove(context, Task::Backup, &args.act).await;
+        return timer::remove(context, TimerTask::Backup, &args.act).await;
     }
     let runbook = if args.offline.is_some() { "backup-offline" } else { "backup" };
     let parameters = given([("host", json!(args.offline)), ("boot", json!(args.boot.then_some(true)))]);

@@ -93,7 +93,7 @@ pub enum BackupsCommand {
         backup: Option<String>,
     },
     /// Add a file made elsewhere: an etcdctl snapshot, or the `db` file or whole data directory of a stopped member, also packed
-    Add(AddArgs),
+    Add(AddBackupArgs),
     /// Make a normal backup from a cold copy (`backup --offline`) or an added data directory
     Extract {
         /// The backup
@@ -149,7 +149,7 @@ pub enum BackupsCommand {
 }
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct AddArgs {
+pub struct AddBackupArgs {
     /// The file, or the data directory (or its `member`); it is copied
     #[arg(value_name = "FILE|FOLDER", value_hint = clap::ValueHint::AnyPath)]
     pub file: PathBuf,

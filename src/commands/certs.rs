@@ -42,7 +42,7 @@ pub enum CertsCommand {
     /// Renew etcd's certificates, one host at a time, without a restart
     Renew(RenewArgs),
     /// Change to another certificate authority: first it is trusted everywhere, then it issues all certificates
-    ReplaceCa(ReplaceArgs),
+    ReplaceCa(ReplaceCaArgs),
     /// Stop trusting authorities that have issued no certificate in use
     RetireCa {
         #[command(flatten)]
@@ -75,7 +75,7 @@ pub struct RenewArgs {
 }
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct ReplaceArgs {
+pub struct ReplaceCaArgs {
     /// The certificate of the new authority
     #[arg(long, value_name = "FILE")]
     pub ca: std::path::PathBuf,
@@ -186,7 +186,7 @@ fn client_certificates(tls: &TlsFiles) -> CertificatesSeen {
     CertificatesSeen { files: files.collect(), ..CertificatesSeen::default() }
 }
 
-async fn replace(context: &Context, args: &ReplaceArgs) -> Result<Exit, Failure> {
+async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let (name, text) = (args.ca.display(), read(&args.ca)?);
     let found = Certificate::all(&text);

@@ -16,7 +16,7 @@ use crate::base::id::RunId;
 use crate::base::quote::join;
 use crate::base::size::bytes;
 use crate::cluster::host::Host;
-use crate::look::old_copies::{Fate, ask, decide, find_put_back};
+use crate::look::old_copies::{CopyDecision, ask, decide, find_put_back};
 use crate::look::{Depth, observe};
 use crate::op::{self, Unwatched};
 use crate::run::consent::{Question, QuestionKind};
@@ -61,7 +61,7 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     } else if !fates.is_empty() {
         ui.data(&clean_view::table(&fates).render(ui.paint(), ui.screen.data_columns));
     }
-    let going: Vec<&Fate> = fates.iter().filter(|fate| fate.goes).collect();
+    let going: Vec<&CopyDecision> = fates.iter().filter(|fate| fate.goes).collect();
     if going.is_empty() {
         ui.say("There is nothing to remove.");
         return Ok(Exit::Done);
@@ -92,7 +92,7 @@ pub(super) async fn offer(
         let (host, copy) = (&fate.host, &fate.copy);
         ui.warn(&format!("{host} still has {} ({}): {}", copy.path, bytes(copy.size), fate.why));
     }
-    let going: Vec<&Fate> = fates.iter().filter(|fate| fate.goes).collect();
+    let going: Vec<&CopyDecision> = fates.iter().filter(|fate| fate.goes).collect();
     if going.is_empty() {
         return Ok(());
     }
@@ -116,7 +116,7 @@ async fn remove(
     context: &Context,
     settings: &Settings,
     transport: &RealTransport,
-    (hosts, going): (&[Host], &[&Fate]),
+    (hosts, going): (&[Host], &[&CopyDecision]),
     yes: bool,
 ) -> Result<Exit, Failure> {
     for fate in going.iter().filter(|fate| fate.put_back) {
@@ -124,7 +124,7 @@ async fn remove(
         let then = if yes { "it stays, because --yes does not remove it" } else { "after its removal it cannot" };
         context.ui.warn(&format!("etcdops recover --put-back could start etcd from {place}; {then}"));
     }
-    let going: Vec<&Fate> = going.iter().copied().filter(|fate| !(yes && fate.put_back)).collect();
+    let going: Vec<&CopyDecision> = going.iter().copied().filter(|fate| !(yes && fate.put_back)).collect();
     if going.is_empty() {
         context.ui.say("Nothing was removed.");
         return Ok(Exit::Done);
@@ -144,7 +144,7 @@ async fn remove(
     if !yes {
         // The answer may have taken minutes, in which a member or a backup was lost.
         let again = examine(context, settings, transport, hosts, false).await?;
-        let still = |fate: &&&Fate| {
+        let still = |fate: &&&CopyDecision| {
             again.iter().any(|now| now.goes && (&now.host, &now.copy.path) == (&fate.host, &fate.copy.path))
         };
         if let Some(changed) = going.iter().find(|fate| !still(fate)) {
@@ -164,7 +164,7 @@ async fn examine(
     transport: &RealTransport,
     hosts: &[Host],
     aloud: bool,
-) -> Result<Vec<Fate>, Failure> {
+) -> Result<Vec<CopyDecision>, Failure> {
     let cluster = &settings.cluster;
     let all: Vec<&Host> = cluster.hosts.iter().collect();
     let (found, observed, listed, units) = tokio::join!(
@@ -192,7 +192,7 @@ async fn examine(
     Ok(fates)
 }
 
-async fn delete(context: &Context, transport: &RealTransport, going: &[&Fate]) -> Result<Exit, Failure> {
+async fn delete(context: &Context, transport: &RealTransport, going: &[&CopyDecision]) -> Result<Exit, Failure> {
     let mut on: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for fate in going {
         on.entry(&fate.host).or_default().push(fate.copy.path.clone());

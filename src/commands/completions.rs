@@ -9,13 +9,13 @@ pub const VARIABLE: &str = "ETCDOPS_COMPLETE";
 
 /// Shells that are completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Shell {
+pub enum CompletedShell {
     Bash,
     Zsh,
     Fish,
 }
 
-impl Shell {
+impl CompletedShell {
     /// The file that the shell loads from its folder of completions.
     pub fn file(self) -> &'static str {
         match self {
@@ -37,7 +37,7 @@ folder of zsh's $fpath, or to ~/.config/fish/completions/etcdops.fish.")]
 pub struct CompletionsArgs {
     /// The shell: bash, zsh or fish
     #[arg(value_enum, hide_possible_values = true)]
-    pub shell: Shell,
+    pub shell: CompletedShell,
 }
 
 pub fn run(context: &Context, args: &CompletionsArgs) -> Result<Exit, Failure> {
@@ -46,11 +46,11 @@ pub fn run(context: &Context, args: &CompletionsArgs) -> Result<Exit, Failure> {
 }
 
 /// The script of a shell.
-pub fn script(shell: Shell) -> &'static str {
+pub fn script(shell: CompletedShell) -> &'static str {
     match shell {
-        Shell::Bash => BASH,
-        Shell::Zsh => ZSH,
-        Shell::Fish => FISH,
+        CompletedShell::Bash => BASH,
+        CompletedShell::Zsh => ZSH,
+        CompletedShell::Fish => FISH,
     }
 }
 

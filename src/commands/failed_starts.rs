@@ -18,14 +18,14 @@ const RECENT: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
 const NEWEST: usize = 10;
 
 /// A recent run that changed something.
-struct Attempt {
+struct RecentRun {
     run: RunId,
     runbook: String,
     hosts: Vec<String>,
     ended: Option<(Timestamp, RunOutcome)>,
 }
 
-impl Attempt {
+impl RecentRun {
     fn of(stored: &Stored) -> Self {
         let last = stored.events.last().map(|event| event.at);
         Self {
@@ -42,10 +42,10 @@ pub(super) fn replace_advice(context: &Context, cluster: &str, health: &mut Heal
     if !health.problems.iter().any(|problem| problem.hint.starts_with(START)) {
         return;
     }
-    let attempts: Vec<Attempt> = recent_runs(context, cluster, NEWEST)
+    let attempts: Vec<RecentRun> = recent_runs(context, cluster, NEWEST)
         // A run that was refused has started nothing.
         .filter(|run| run.state.changes_began)
-        .map(|run| Attempt::of(&run))
+        .map(|run| RecentRun::of(&run))
         .collect();
     for problem in &mut health.problems {
         if let Some(hint) = advice_after_failure(problem, &attempts) {
@@ -65,7 +65,7 @@ pub(super) fn recent_runs(context: &Context, cluster: &str, most: usize) -> impl
 }
 
 /// `None`: the advice is not a start, or the newest run on these hosts did something else or succeeded.
-fn advice_after_failure(problem: &Problem, attempts: &[Attempt]) -> Option<String> {
+fn advice_after_failure(problem: &Problem, attempts: &[RecentRun]) -> Option<String> {
     let hosts = problem.hint.strip_prefix(START)?.split([';', '\n']).next()?.trim();
     let newest =
         attempts.iter().find(|attempt| hosts.split(' ').any(|host| attempt.hosts.iter().any(|own| own == host)))?;
@@ -87,7 +87,7 @@ mod tests {
     use crate::look::verdict::Severity;
 
     fn advice(runbook: &str, hosts: &[&str], outcome: RunOutcome) -> Option<String> {
-        let attempt = Attempt {
+        let attempt = RecentRun {
             run: RunId::new(Timestamp::UNIX_EPOCH),
             runbook: runbook.to_owned(),
             hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 
-use super::completions::{Shell, script};
+use super::completions::{CompletedShell, script};
 use super::{Exit, Failure};
 use crate::base::files::write_public;
 
@@ -28,7 +28,7 @@ pub enum GenerateCommand {
 pub fn run(what: &GenerateCommand, program: clap::Command) -> Result<Exit, Failure> {
     let (folder, files) = match what {
         GenerateCommand::Completions { folder } => {
-            let shells = Shell::value_variants().iter();
+            let shells = CompletedShell::value_variants().iter();
             (folder, shells.map(|shell| (shell.file().to_owned(), script(*shell).as_bytes().to_vec())).collect())
         }
         GenerateCommand::Man { folder } => (folder, pages(program)),

@@ -5,7 +5,7 @@ mod fleet;
 
 use std::time::{Duration, Instant};
 
-use self::backups::Backups;
+use self::backups::LibraryReading;
 use super::connect::WayToLook;
 use super::remembered::last_record;
 use super::settings::Settings;
@@ -16,7 +16,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::look::compare::{Comparison, compare};
 use crate::look::rehearsal::Rehearsal;
-use crate::look::verdict::{Circumstances, Health, Severity, Verdict, verdict};
+use crate::look::verdict::{Circumstances, ClusterVerdict, Health, Severity, verdict};
 use crate::look::{Depth, Evidence, data_disks, leftovers, next_start, observe_with_evidence, old_copies};
 use crate::transport::Transport;
 use crate::ui::{Format, fleet_view, health_view};
@@ -64,7 +64,7 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
     }
     let (settings, transport, left) = context.connected_to_look(&args.way).await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, left);
-    let mut shelf = Backups::default();
+    let mut shelf = LibraryReading::default();
     let Some(interval) = args.watch else {
         let mode = match (args.accept_state, args.deep) {
             (true, _) => Mode::Accepting,
@@ -115,7 +115,7 @@ enum Mode {
 pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<(String, String)>), Failure> {
     let (settings, transport) = context.connected().await?;
     let bound = settings.look_timeout();
-    let mut shelf = Backups::default();
+    let mut shelf = LibraryReading::default();
     let (evidence, health) = examine(context, &settings, &transport, bound, &mut shelf, Mode::Once).await;
     show(context, &settings, &evidence, &health, false);
     let hints = health.problems.iter();
@@ -128,7 +128,7 @@ async fn once(
     settings: &Settings,
     transport: &dyn Transport,
     bound: Span,
-    shelf: &mut Backups,
+    shelf: &mut LibraryReading,
     mode: Mode,
 ) -> Exit {
     let (evidence, health) = examine(context, settings, transport, bound, shelf, mode).await;
@@ -147,7 +147,7 @@ async fn examine(
     settings: &Settings,
     transport: &dyn Transport,
     bound: Span,
-    shelf: &mut Backups,
+    shelf: &mut LibraryReading,
     mode: Mode,
 ) -> (Evidence, Health) {
     let started = Instant::now();
@@ -183,7 +183,7 @@ async fn examine(
     evidence.compared = compare(&evidence, cluster, transport, remaining(), mode == Mode::Deep).await;
     let mut health =
         verdict(&evidence, cluster, Circumstances { now: context.now(), inventory: settings.file.is_some(), voters });
-    if health.verdict != Verdict::Healthy {
+    if health.verdict != ClusterVerdict::Healthy {
         left.extend(match early {
             Some(early) => early,
             None => leftovers::ask(&others, transport, remaining()).await,
@@ -299,10 +299,10 @@ fn exit(format: Format, health: &Health) -> Exit {
         return Exit::Nagios(nagios(health));
     }
     match health.verdict {
-        Verdict::Healthy => Exit::Done,
-        Verdict::Degraded => Exit::Degraded,
-        Verdict::NoQuorum => Exit::NoQuorum,
-        Verdict::Unknown => Exit::Unknown,
+        ClusterVerdict::Healthy => Exit::Done,
+        ClusterVerdict::Degraded => Exit::Degraded,
+        ClusterVerdict::NoQuorum => Exit::NoQuorum,
+        ClusterVerdict::Unknown => Exit::Unknown,
     }
 }
 
@@ -310,11 +310,11 @@ fn exit(format: Format, health: &Health) -> Exit {
 fn nagios(health: &Health) -> u8 {
     let severities = || health.problems.iter().map(|problem| problem.severity);
     match health.verdict {
-        Verdict::Unknown => 3,
-        Verdict::NoQuorum => 2,
+        ClusterVerdict::Unknown => 3,
+        ClusterVerdict::NoQuorum => 2,
         _ if severities().any(|severity| severity == Severity::Critical) => 2,
-        Verdict::Healthy if severities().all(|severity| severity == Severity::Notice) => 0,
-        Verdict::Healthy | Verdict::Degraded => 1,
+        ClusterVerdict::Healthy if severities().all(|severity| severity == Severity::Notice) => 0,
+        ClusterVerdict::Healthy | ClusterVerdict::Degraded => 1,
     }
 }
 

@@ -20,21 +20,21 @@ const USUAL: &str = "
   etcdops --help                   all commands";
 
 /// The words of the command that was chosen to follow, or the exit code.
-pub enum Next {
+pub enum FollowUp {
     Command(Vec<String>),
     End(Exit),
 }
 
-pub async fn run(context: &Context) -> Result<Next, Failure> {
+pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
     let (exit, hints) = match health::run_with_suggestions(context).await {
         Ok(found) => found,
         Err(failure) if failure.what == NONE_CONFIGURED => {
             context.ui.talk(FIRST);
-            return Ok(Next::End(Exit::Usage));
+            return Ok(FollowUp::End(Exit::Usage));
         }
         Err(failure) if failure.what == SEVERAL => {
             let all = HealthArgs { all: true, ..HealthArgs::default() };
-            return health::run(context, &all).await.map(Next::End);
+            return health::run(context, &all).await.map(FollowUp::End);
         }
         Err(failure) => return Err(failure),
     };
@@ -46,17 +46,17 @@ pub async fn run(context: &Context) -> Result<Next, Failure> {
         }
     }
     if !is_for_people || context.ui.manner.quiet {
-        return Ok(Next::End(exit));
+        return Ok(FollowUp::End(exit));
     }
     if commands.is_empty() {
         context.ui.say(&context.ui.with_cluster_flags(USUAL));
-        return Ok(Next::End(exit));
+        return Ok(FollowUp::End(exit));
     }
     // Whatever changes something shows its plan and asks.
     let chosen = Prompt::new(&context.ui).choose("What now?", &commands).await;
     Ok(match chosen {
-        Ok(Some(place)) => Next::Command(commands[place].0.split(' ').map(str::to_owned).collect()),
-        _ => Next::End(exit),
+        Ok(Some(place)) => FollowUp::Command(commands[place].0.split(' ').map(str::to_owned).collect()),
+        _ => FollowUp::End(exit),
     })
 }
 

@@ -5,7 +5,7 @@ use crate::base::id::RunId;
 use crate::look::leftovers::{self, LeftOnHost};
 use crate::look::verdict::{Health, Problem, Severity};
 use crate::op::host::Marker;
-use crate::run::other::{OtherRun, Progress};
+use crate::run::other::{OtherRun, RunProgress};
 use crate::runbook::command::COMMANDS;
 use crate::transport::Transport;
 
@@ -93,7 +93,7 @@ pub(super) fn put_first(health: &mut Health, runs: &[MarkedRun]) {
     let is_over = |marked: &&MarkedRun| marked.other.progress.blocks_nothing();
     // The next run takes such a marker away.
     health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
-    let unfinished = |marked: &&MarkedRun| matches!(marked.other.progress, Progress::Unfinished(_));
+    let unfinished = |marked: &&MarkedRun| matches!(marked.other.progress, RunProgress::Unfinished(_));
     if let Some(first) = runs.iter().find(unfinished) {
         for problem in &mut health.problems {
             if is_blocked(&problem.hint) {
@@ -124,9 +124,9 @@ pub(super) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
 mod tests {
     use super::*;
     use crate::look::alarms::Writes;
-    use crate::look::verdict::{Quorum, Verdict};
+    use crate::look::verdict::{ClusterVerdict, Quorum};
 
-    fn marked(progress: Progress) -> MarkedRun {
+    fn marked(progress: RunProgress) -> MarkedRun {
         let run: RunId = "2026-11-20-1304-k3f9".parse().unwrap();
         let marker = Marker {
             run: run.clone(),
@@ -141,11 +141,11 @@ mod tests {
         MarkedRun { marker, hosts: vec!["etcd-3".to_owned()], other: OtherRun { run, progress, from: None } }
     }
 
-    fn hints(severity: Severity, progress: Progress) -> Vec<String> {
+    fn hints(severity: Severity, progress: RunProgress) -> Vec<String> {
         let problem =
             |hint: &str| Problem { severity, text: "etcd-1 is ill".to_owned(), hint: format!("etcdops {hint}") };
         let mut health = Health {
-            verdict: Verdict::Degraded,
+            verdict: ClusterVerdict::Degraded,
             quorum: Quorum::default(),
             writes: Writes { accepted: Some(true), reason: None },
             alert: None,
@@ -161,7 +161,7 @@ mod tests {
     fn an_unfinished_run_is_named_before_cures_that_it_would_block() {
         let holds = vec!["not given back: etcd-3: etcd is stopped and fenced".to_owned()];
         for severity in [Severity::Critical, Severity::Warning, Severity::Notice] {
-            let hints = hints(severity, Progress::Unfinished(holds.clone()));
+            let hints = hints(severity, RunProgress::Unfinished(holds.clone()));
             assert_eq!(
                 hints,
                 [
@@ -187,12 +187,12 @@ mod tests {
 
     #[test]
     fn a_run_that_is_over_needs_no_resume_and_blocks_no_cure() {
-        let hints = hints(Severity::Warning, Progress::Over);
+        let hints = hints(Severity::Warning, RunProgress::Over);
         assert_eq!(hints, ["etcdops stop etcd-1", "etcdops logs etcd-1", "etcdops runs abandon 2026-11-20-1304-k3f9"]);
-        let hints = self::hints(Severity::Warning, Progress::Resumable);
+        let hints = self::hints(Severity::Warning, RunProgress::Resumable);
         assert_eq!(hints[..2], ["etcdops stop etcd-1", "etcdops logs etcd-1"]);
         assert!(hints[2].starts_with("etcdops resume 2026-11-20-1304-k3f9\n"), "resume comes first: {hints:?}");
-        assert_eq!(refuse_if_unfinished(&[marked(Progress::Over)]), Ok(()));
-        assert!(refuse_if_unfinished(&[marked(Progress::Unfinished(Vec::new()))]).is_err());
+        assert_eq!(refuse_if_unfinished(&[marked(RunProgress::Over)]), Ok(()));
+        assert!(refuse_if_unfinished(&[marked(RunProgress::Unfinished(Vec::new()))]).is_err());
     }
 }

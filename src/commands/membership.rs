@@ -27,7 +27,7 @@ pub struct ChangeOptions {
 }
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct AddArgs {
+pub struct AddMemberArgs {
     /// A host of the inventory where etcd is installed and stopped (default: you choose from a list)
     #[arg(value_name = "HOST")]
     pub host: Option<String>,
@@ -45,7 +45,7 @@ pub struct RemoveArgs {
 }
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct ReplaceArgs {
+pub struct ReplaceMemberArgs {
     /// A member: name, host or hex ID (default: you choose from a list)
     #[arg(value_name = "MEMBER")]
     pub member: Option<String>,
@@ -77,8 +77,8 @@ pub struct UpdateArgs {
     pub change: ChangeOptions,
 }
 
-pub async fn add(context: &Context, args: &AddArgs) -> Result<Exit, Failure> {
-    let cluster = Connection::of(context, &args.change).await?;
+pub async fn add(context: &Context, args: &AddMemberArgs) -> Result<Exit, Failure> {
+    let cluster = ConnectedCluster::of(context, &args.change).await?;
     let host = match &args.host {
         Some(host) => host.clone(),
         None => cluster.choose_free_host().await?,
@@ -87,13 +87,13 @@ pub async fn add(context: &Context, args: &AddArgs) -> Result<Exit, Failure> {
 }
 
 pub async fn remove(context: &Context, args: &RemoveArgs) -> Result<Exit, Failure> {
-    let cluster = Connection::of(context, &args.change).await?;
+    let cluster = ConnectedCluster::of(context, &args.change).await?;
     let member = cluster.member_or_ask(args.member.as_ref(), "Which member leaves?", |_| true).await?;
     cluster.change("remove-member", given([("member", json!(member))])).await
 }
 
-pub async fn replace(context: &Context, args: &ReplaceArgs) -> Result<Exit, Failure> {
-    let cluster = Connection::of(context, &args.change).await?;
+pub async fn replace(context: &Context, args: &ReplaceMemberArgs) -> Result<Exit, Failure> {
+    let cluster = ConnectedCluster::of(context, &args.change).await?;
     let member = cluster.member_or_ask(args.member.as_ref(), "Which member is replaced?", |_| true).await?;
     let host = match &args.host {
         None => cluster.choose_other_host(&member).await?,
@@ -103,7 +103,7 @@ pub async fn replace(context: &Context, args: &ReplaceArgs) -> Result<Exit, Fail
 }
 
 pub async fn promote(context: &Context, args: &PromoteArgs) -> Result<Exit, Failure> {
-    let cluster = Connection::of(context, &args.change).await?;
+    let cluster = ConnectedCluster::of(context, &args.change).await?;
     let learner = |seen: &MemberSeen| seen.member.as_ref().is_some_and(|member| member.learner);
     let named = args.member.as_ref();
     let has_no_learner = |observed: &Observed| observed.member_list_known && !observed.members.iter().any(learner);
@@ -115,21 +115,21 @@ pub async fn promote(context: &Context, args: &PromoteArgs) -> Result<Exit, Fail
 }
 
 pub async fn update(context: &Context, args: &UpdateArgs) -> Result<Exit, Failure> {
-    let cluster = Connection::of(context, &args.change).await?;
+    let cluster = ConnectedCluster::of(context, &args.change).await?;
     let member = cluster.member_or_ask(args.member.as_ref(), "Which member gets the new URL?", |_| true).await?;
     let parameters = given([("member", json!(member)), ("peer_url", json!(args.peer_url))]);
     cluster.change("update-member", parameters).await
 }
 
 /// The cluster and the connection to it: passwords are asked for only once.
-struct Connection<'a> {
+struct ConnectedCluster<'a> {
     context: &'a Context,
     options: &'a ChangeOptions,
     settings: Settings,
     transport: RealTransport,
 }
 
-impl<'a> Connection<'a> {
+impl<'a> ConnectedCluster<'a> {
     async fn of(context: &'a Context, options: &'a ChangeOptions) -> Result<Self, Failure> {
         let (settings, transport) = context.connected().await?;
         Ok(Self { context, options, settings, transport })

@@ -9,7 +9,7 @@ use tokio::task::block_in_place;
 
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
-use crate::base::encryption::{Ask, PrivateKeys, Recipients, give, given, try_out};
+use crate::base::encryption::{AskPassphrase, PrivateKeys, Recipients, give, given, try_out};
 use crate::base::secret::Secret;
 use crate::op::Fault;
 use crate::run::store::Stored;
@@ -103,7 +103,7 @@ impl Context {
                 block_in_place(|| Handle::current().block_on(prompt.password(question)).ok().flatten())
             }
         };
-        let passphrase: Arc<Ask> = Arc::new(passphrase);
+        let passphrase: Arc<AskPassphrase> = Arc::new(passphrase);
         // The configured one may lack only its passphrase.
         let mut file = settings.cluster.backups.encrypt.identity.clone();
         for _ in 0..TRIES {

@@ -14,7 +14,7 @@ use self::choice::Rehearsed;
 use self::place::Workspace;
 use super::act::ActOptions;
 use super::settings::Settings;
-use super::timer::{self, Task};
+use super::timer::{self, TimerTask};
 use super::{Context, Exit, Failure, folders, signals};
 use crate::base::counted::counted;
 use crate::base::duration::Span;
@@ -55,12 +55,12 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
     }
     let options = ActOptions { plan: args.plan, yes: args.yes, ..ActOptions::default() };
     if args.remove_timer {
-        return timer::remove(context, Task::Rehearse, &options).await;
+        return timer::remove(context, TimerTask::Rehearse, &options).await;
     }
     let settings = context.settings().await?;
     let chosen = choice::chosen(context, &settings, args).await?;
     if let Some(every) = args.install_timer {
-        return timer::install(context, Task::Rehearse, (every, words(args)?), &options).await;
+        return timer::install(context, TimerTask::Rehearse, (every, words(args)?), &options).await;
     }
     if args.plan {
         context.ui.data(&plan(context, &settings, &chosen));

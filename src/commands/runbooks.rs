@@ -15,7 +15,7 @@ use crate::runbook::catalogue::{CatalogueEntry, CatalogueError};
 use crate::runbook::check::check;
 use crate::runbook::command::without_header;
 use crate::runbook::parse::parse;
-use crate::runbook::reference::{self, Page};
+use crate::runbook::reference::{self, ReferencePage};
 use crate::runbook::schema::json_schema;
 use crate::runbook::types::ParameterType;
 use crate::ui::runbook_view::RunbookRow;
@@ -235,8 +235,8 @@ fn without_schema(text: &str) -> String {
     lines.collect()
 }
 
-fn pages(names: &[String]) -> Result<Vec<Page>, Failure> {
-    let all: Vec<Page> =
+fn pages(names: &[String]) -> Result<Vec<ReferencePage>, Failure> {
+    let all: Vec<ReferencePage> =
         ACTIONS.iter().map(reference::of_action).chain(CONDITIONS.iter().map(reference::of_condition)).collect();
     if names.is_empty() {
         return Ok(all);

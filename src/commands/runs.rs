@@ -21,8 +21,8 @@ use crate::ui::Ui;
 use crate::ui::json_events::JsonEvents;
 use crate::ui::lines::Lines;
 use crate::ui::plan_view::{self, View};
-use crate::ui::report::{self, Form};
-use crate::ui::runs_view::{self, RunRow, Standing};
+use crate::ui::report::{self, ReportForm};
+use crate::ui::runs_view::{self, RunRow, RunStanding};
 
 /// Names the form of `runs list -o json`.
 pub const SCHEMA: &str = "etcdops/runs/v1";
@@ -50,7 +50,7 @@ pub enum RunsCommand {
         run: Option<String>,
         /// The form: html or markdown
         #[arg(long = "as", value_name = "FORM", value_enum, default_value_t, hide_possible_values = true)]
-        form: Form,
+        form: ReportForm,
         /// The file (default: RUN.html or RUN.md in this folder; standard output if that is no terminal)
         #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
         to: Option<PathBuf>,
@@ -74,7 +74,7 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
         RunsCommand::List => list(context).await,
         RunsCommand::Show { run, plan, follow } => {
             let stored = find(&context.runs(), run.as_deref())?;
-            if *follow && runs_view::standing(&stored.state) == Standing::Running {
+            if *follow && runs_view::standing(&stored.state) == RunStanding::Running {
                 return follow::until_its_end(context, stored, *plan).await;
             }
             show(context, &current::latest(context, stored).await, *plan);
@@ -107,7 +107,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     ui.data(&runs_view::table(&rows).render(ui.paint(), ui.screen.data_columns));
-    for row in rows.iter().filter(|row| row.state != Standing::Running) {
+    for row in rows.iter().filter(|row| row.state != RunStanding::Running) {
         for left in &row.left {
             ui.warn(&format!("run {} has left something behind: {left}", row.id));
         }
@@ -119,7 +119,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
 }
 
 /// Without `to`, the report goes to a file if stdout is a terminal, otherwise to stdout.
-async fn report(context: &Context, run: Option<&str>, form: Form, to: Option<&Path>) -> Result<Exit, Failure> {
+async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Option<&Path>) -> Result<Exit, Failure> {
     let stored = current::latest(context, find(&context.runs(), run)?).await;
     let page = report::render(&stored, form);
     if to.is_none() && !context.ui.shows_data() {
@@ -150,7 +150,7 @@ fn show(context: &Context, stored: &Stored, plan: bool) {
     }
     let mut renderer = Lines::new(ui).from_record();
     stored.events.iter().for_each(|event| renderer.show(event));
-    if runs_view::standing(&stored.state) == Standing::Running {
+    if runs_view::standing(&stored.state) == RunStanding::Running {
         ui.say("It is under way.");
         return;
     }

@@ -4,8 +4,8 @@
 use super::Context;
 use super::marked_runs::MarkedRun;
 use crate::look::verdict::{Problem, Severity};
-use crate::run::other::{OtherRun, Progress};
-use crate::ui::runs_view::{self, RunRow, Standing};
+use crate::run::other::{OtherRun, RunProgress};
+use crate::ui::runs_view::{self, RunRow, RunStanding};
 
 /// The newest such run of the cluster. `marked`: runs that are reported because of their markers.
 pub(super) fn problem(context: &Context, cluster: &str, marked: &[MarkedRun]) -> Option<Problem> {
@@ -14,7 +14,7 @@ pub(super) fn problem(context: &Context, cluster: &str, marked: &[MarkedRun]) ->
     let stored = stopped(&rows, cluster).into_iter().filter_map(|row| store.load(&row.id.parse().ok()?).ok());
     let mut found = stored.map(|stored| (OtherRun::recorded(&stored), stored.plan.title));
     let (other, title) =
-        found.find(|(other, _)| matches!(other.progress, Progress::Resumable | Progress::Unfinished(_)))?;
+        found.find(|(other, _)| matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_)))?;
     (!marked.iter().any(|marked| *marked.run() == other.run)).then(|| Problem {
         severity: Severity::Notice,
         text: format!("run {} ({title}): {}", other.run, other.state()),
@@ -28,9 +28,10 @@ fn stopped<'r>(rows: &'r [RunRow], cluster: &str) -> Vec<&'r RunRow> {
     let own: Vec<&RunRow> = rows.iter().filter(|row| row.cluster.as_deref() == Some(cluster)).collect();
     let makes_up = |later: &RunRow, row: &RunRow| {
         let is_recovery = later.runbook.as_ref().is_some_and(|name| name.starts_with("recover-"));
-        later.state == Standing::Done && (is_recovery || later.runbook == row.runbook)
+        later.state == RunStanding::Done && (is_recovery || later.runbook == row.runbook)
     };
-    let is_stopped = |row: &RunRow| matches!(row.state, Standing::Stopped | Standing::Failed | Standing::Crashed);
+    let is_stopped =
+        |row: &RunRow| matches!(row.state, RunStanding::Stopped | RunStanding::Failed | RunStanding::Crashed);
     let is_open = |at: usize| is_stopped(own[at]) && !own[..at].iter().any(|later| makes_up(later, own[at]));
     (0..own.len()).filter(|at| is_open(*at)).map(|at| own[at]).collect()
 }
@@ -41,21 +42,21 @@ mod tests {
 
     #[test]
     fn a_run_is_open_until_another_one_has_made_up_for_it() {
-        let row = |id: &str, cluster: &str, runbook: &str, state: Standing| RunRow {
+        let row = |id: &str, cluster: &str, runbook: &str, state: RunStanding| RunRow {
             cluster: Some(cluster.to_owned()),
             runbook: Some(runbook.to_owned()),
             state,
             ..runs_view::unreadable(id, "")
         };
         let rows = [
-            row("8", "lab", "upgrade", Standing::Stopped),
-            row("7", "lab", "backup", Standing::Done),
-            row("6", "lab", "backup", Standing::Failed),
-            row("5", "prod", "upgrade", Standing::Failed),
-            row("4", "lab", "restart", Standing::Crashed),
-            row("3", "lab", "defrag", Standing::Abandoned),
-            row("2", "lab", "recover-from-backup", Standing::Done),
-            row("1", "lab", "start", Standing::Failed),
+            row("8", "lab", "upgrade", RunStanding::Stopped),
+            row("7", "lab", "backup", RunStanding::Done),
+            row("6", "lab", "backup", RunStanding::Failed),
+            row("5", "prod", "upgrade", RunStanding::Failed),
+            row("4", "lab", "restart", RunStanding::Crashed),
+            row("3", "lab", "defrag", RunStanding::Abandoned),
+            row("2", "lab", "recover-from-backup", RunStanding::Done),
+            row("1", "lab", "start", RunStanding::Failed),
         ];
         let open = |cluster: &str| stopped(&rows, cluster).into_iter().map(|row| row.id.as_str()).collect::<Vec<_>>();
         assert_eq!(open("lab"), ["8", "4"]);

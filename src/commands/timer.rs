@@ -37,12 +37,12 @@ const AWS_VARIABLES: [&str; 7] = [
 
 /// What a timer can do. Each cluster has one for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Task {
+pub enum TimerTask {
     Backup,
     Rehearse,
 }
 
-impl Task {
+impl TimerTask {
     const fn command(self) -> &'static str {
         match self {
             Self::Backup => "backup",
@@ -61,23 +61,23 @@ impl Task {
 /// `words`: the command and its flags.
 pub async fn install(
     context: &Context,
-    task: Task,
+    task: TimerTask,
     (every, words): (Span, Vec<String>),
     options: &ActOptions,
 ) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
-    if task == Task::Backup {
+    if task == TimerTask::Backup {
         unattended::check_password(&settings)?;
     }
     unattended::check_settings(&settings)?;
-    if task == Task::Backup {
+    if task == TimerTask::Backup {
         unattended::check_copy_credentials(context, &settings)?;
         // Files that cannot be read now would also fail at night, unnoticed.
         let _ = context.connect(&settings).await?;
     }
     let of_user = !rustix::process::geteuid().is_root();
     let job = job(context, &settings, task, (every, words), of_user)?;
-    if task == Task::Backup {
+    if task == TimerTask::Backup {
         unattended::check_without_agent(context, &settings, &job.argv).await?;
     }
     let units = job.units().map_err(|why| Failure::usage(why).cause("nothing was changed"))?;
@@ -96,8 +96,8 @@ pub async fn install(
     };
     let cluster = &settings.cluster.name;
     let question = match task {
-        Task::Backup => format!("Back up {cluster} every {every} by this timer?"),
-        Task::Rehearse => format!("Rehearse a recovery of {cluster} every {every} by this timer?"),
+        TimerTask::Backup => format!("Back up {cluster} every {every} by this timer?"),
+        TimerTask::Rehearse => format!("Rehearse a recovery of {cluster} every {every} by this timer?"),
     };
     if !show_and_confirm(context, &work, options, question).await? {
         return Ok(Exit::Done);
@@ -107,7 +107,7 @@ pub async fn install(
     Ok(Exit::Done)
 }
 
-pub async fn remove(context: &Context, task: Task, options: &ActOptions) -> Result<Exit, Failure> {
+pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let cluster = &settings.cluster.name;
     let of_user = !rustix::process::geteuid().is_root();
@@ -144,8 +144,8 @@ pub async fn remove(context: &Context, task: Task, options: &ActOptions) -> Resu
     }
     work.carry_out().await?;
     let by_hand = match task {
-        Task::Backup => "taken",
-        Task::Rehearse => "made",
+        TimerTask::Backup => "taken",
+        TimerTask::Rehearse => "made",
     };
     context.ui.say(&format!("{}.timer is removed; {plural} of {cluster} are {by_hand} only by hand now.", work.name));
     Ok(Exit::Done)
@@ -165,7 +165,7 @@ pub(super) fn absolute(path: &Path) -> Result<String, Failure> {
 fn job(
     context: &Context,
     settings: &Settings,
-    task: Task,
+    task: TimerTask,
     (every, words): (Span, Vec<String>),
     of_user: bool,
 ) -> Result<Job, Failure> {
@@ -193,10 +193,10 @@ fn job(
     let surroundings = context.surroundings().environment;
     let mut kept = FOLDER_VARIABLES.to_vec();
     // etcd's own programs are found there.
-    if task == Task::Rehearse || argv.iter().any(|word| word == "--boot") {
+    if task == TimerTask::Rehearse || argv.iter().any(|word| word == "--boot") {
         kept.push("PATH");
     }
-    if task == Task::Backup && !settings.cluster.backups.copies.is_empty() {
+    if task == TimerTask::Backup && !settings.cluster.backups.copies.is_empty() {
         kept.extend(AWS_VARIABLES);
     }
     let environment = kept.into_iter().filter_map(|name| Some((name.to_owned(), surroundings.get(name)?.to_owned())));
@@ -246,8 +246,8 @@ async fn show_and_confirm(
     }
     if !Path::new(BOOTED).exists() {
         return Err(Failure::refused("systemd does not run this machine; nothing was changed").hint(match work.task {
-            Task::Backup => "let cron call `etcdops backup --yes`: its exit code and its output show the result",
-            Task::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
+            TimerTask::Backup => "let cron call `etcdops backup --yes`: its exit code and its output show the result",
+            TimerTask::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
         }));
     }
     confirm_yes_no(context, question, Vec::new(), options.yes, "nothing was changed").await?;

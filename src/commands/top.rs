@@ -9,7 +9,7 @@ use crate::base::draft::{self, FolderDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::op::{Call, EtcdOp, To, Unwatched};
-use crate::snapshot::keys::{Stored, Weight, Weights, weigh};
+use crate::snapshot::keys::{DatabasePart, Weight, Weights, weigh};
 use crate::transport::Transport;
 use crate::ui::table::{Column, Table};
 use crate::ui::text::{self, visible_bytes};
@@ -46,7 +46,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         own.split('/').filter(|part| !part.is_empty()).count().max(1) + 1
     });
     let selection = args.keys.selection();
-    let weighed = |name: &str, source: &Stored| {
+    let weighed = |name: &str, source: &DatabasePart| {
         context.ui.status(Some(&format!("reads {name}")));
         let weights = weigh(source, &selection, depth);
         context.ui.status(None);
@@ -61,7 +61,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         Some(name) => of(name)?,
         None => {
             let folder = snapshot(context, &settings).await?;
-            let source = Stored::open(&folder.folder().join(FILE));
+            let source = DatabasePart::open(&folder.folder().join(FILE));
             source.and_then(|source| weighed("the cluster", &source)).map_err(|damage| {
                 Failure::refused(format!("what {} sent cannot be read: {damage}", settings.cluster.name))
                     .hint("etcdops health --deep")

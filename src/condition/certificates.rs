@@ -12,7 +12,7 @@ use crate::op::{self, Observations};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct Certificates {
+pub struct CertificatesValid {
     /// The hosts; default: the step's.
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
@@ -37,7 +37,7 @@ fn why_not(host: &str, one: &CertificateSeen, seen: &CertificatesSeen) -> Option
     Some(format!("{host}: {path}, its {setting}, {when}; there it is {now}"))
 }
 
-impl Condition for Certificates {
+impl Condition for CertificatesValid {
     fn text(&self, site: &Site<'_>) -> String {
         format!("the certificates of etcd on {} are valid there", hosts(&self.of, site).join(", "))
     }
@@ -94,7 +94,7 @@ mod tests {
             now: now.parse().unwrap(),
             files: vec![peer],
         }));
-        let condition = Certificates { of: vec!["etcd-1".to_owned()], needed: false };
+        let condition = CertificatesValid { of: vec!["etcd-1".to_owned()], needed: false };
         let mut verdict = None;
         site_of(|site| verdict = Some(condition.judged(site, &[observation])));
         verdict.unwrap()

@@ -12,7 +12,7 @@ const WORTH_SAYING_MS: f64 = 1000.0;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Clock {
+pub struct ClocksAgree {
     /// The hosts; default: the step's.
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
@@ -26,7 +26,7 @@ fn minute() -> Span {
     Span::seconds(60)
 }
 
-impl Condition for Clock {
+impl Condition for ClocksAgree {
     fn text(&self, site: &Site<'_>) -> String {
         format!("the clock of {} is right within {}", hosts(&self.of, site).join(", "), self.within)
     }
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn a_clock_is_refused_only_beyond_the_measurement_error() {
         site_of(|site| {
-            let clock = Clock { of: vec!["etcd-1".to_owned()], within: minute() };
+            let clock = ClocksAgree { of: vec!["etcd-1".to_owned()], within: minute() };
             let judge = |offset_ms, round_trip_ms| {
                 let seen = Observation::Host(HostAnswer::Clock(ClockSeen { round_trip_ms, offset_ms }));
                 clock.judged(site, &[seen])

@@ -17,7 +17,7 @@ const DEFAULT_PROGRAM_DIR: &str = "/usr/bin";
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct Disk {
+pub struct DiskSpace {
     /// The hosts; default: the step's.
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
@@ -82,7 +82,7 @@ type Leaving<'a> = BTreeMap<&'a str, &'a OldDataSeen>;
 /// The paths of one host, each with its disk.
 type Disks<'a> = Vec<(SpaceWanted, Answered<'a, DiskSeen>)>;
 
-impl Disk {
+impl DiskSpace {
     /// All hosts to check. The host that keeps old data and the helper come last, unless they are among the named ones.
     fn hosts<'a>(&'a self, site: &'a Site<'_>) -> Vec<&'a str> {
         let mut all = hosts(&self.of, site);
@@ -184,7 +184,7 @@ fn readable(bytes: f64) -> String {
     size::bytes(bytes as u64)
 }
 
-impl Condition for Disk {
+impl Condition for DiskSpace {
     fn text(&self, site: &Site<'_>) -> String {
         let parts = [
             (self.free, "for data"),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Progress, Unmet, Verdict, refuse, words_of};
+use super::{Condition, Unmet, Verdict, WaitProgress, refuse, words_of};
 use crate::action::{Deferred, Site, observation};
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
@@ -96,7 +96,7 @@ impl Condition for MemberIs {
         if self.caught_up { 3 } else { 1 }
     }
 
-    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<Progress> {
+    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
         if !self.started && !self.caught_up {
             return None;
         }
@@ -107,9 +107,9 @@ impl Condition for MemberIs {
         let numbers = [entries, found.and_then(|found| found.db_size)];
         let unit = self.host(site).and_then(|host| watched.service(host).ok());
         let Some(host) = self.host(site).filter(|_| !elsewhere) else {
-            return Some(Progress::unwatched(numbers));
+            return Some(WaitProgress::unwatched(numbers));
         };
-        Some(Progress::of_member(site, host, numbers, unit))
+        Some(WaitProgress::of_member(site, host, numbers, unit))
     }
 }
 

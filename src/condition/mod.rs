@@ -44,7 +44,7 @@ use crate::action::Site;
 use crate::cluster::model::Model;
 use crate::op::{CallError, Observations};
 
-pub use progress::Progress;
+pub use progress::WaitProgress;
 
 /// What was seen if the condition holds, and why not otherwise.
 pub type Verdict = Result<String, Unmet>;
@@ -102,7 +102,7 @@ pub trait Condition: Send + Sync {
     }
     /// The progress, from the last poll. What it asks of `watched` is looked at less often. `None`: it reports none, and the step's time limit
     /// applies.
-    fn progress(&self, _site: &Site<'_>, _seen: &Observations, _watched: &Observations) -> Option<Progress> {
+    fn progress(&self, _site: &Site<'_>, _seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
         None
     }
     /// The verdict from the plan's model; `None`: observations are needed.

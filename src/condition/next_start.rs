@@ -6,7 +6,7 @@ use super::{Condition, Verdict, refuse};
 use crate::action::{Named, Site};
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::config::Place;
-use crate::config::next_start::{Around, Outcome, Trouble};
+use crate::config::next_start::{KnownCluster, StartOutcome, StartTrouble};
 use crate::op::{self, Observations};
 use crate::service::ServiceSeen;
 
@@ -15,7 +15,7 @@ pub const NEXT_START: &str = "next_start";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NextStart {
+pub struct NextStartContinues {
     /// The hosts.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
@@ -25,9 +25,9 @@ pub struct NextStart {
 }
 
 /// The known state of the cluster, as seen from the member on a host.
-pub fn around(observed: Option<&Observed>, host: &str) -> Around {
+pub fn around(observed: Option<&Observed>, host: &str) -> KnownCluster {
     let Some(observed) = observed.filter(|observed| observed.member_list_known) else {
-        return Around::default();
+        return KnownCluster::default();
     };
     let members = || observed.members.iter().filter(|seen| seen.member.is_some());
     let others = members().filter(|seen| seen.host.as_deref() != Some(host));
@@ -37,7 +37,7 @@ pub fn around(observed: Option<&Observed>, host: &str) -> Around {
         name.unwrap_or_else(|| seen.endpoint.clone())
     };
     let versions = members().map(|seen| seen.version);
-    Around {
+    KnownCluster {
         others: others.map(named).collect(),
         // Unknown if a member does not answer: it may run an older version.
         lowest: versions.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min()),
@@ -52,17 +52,17 @@ pub fn prepares(action: &Named) -> bool {
 }
 
 /// Why etcd on a host must not be started: the setting, and what to do about it. `prepared`: settings or data are written before the start.
-pub fn refused(service: &ServiceSeen, around: &Around, prepared: bool) -> Option<Trouble> {
+pub fn refused(service: &ServiceSeen, around: &KnownCluster, prepared: bool) -> Option<StartTrouble> {
     let mut troubles = service.next_start(around).troubles.into_iter();
     // Overrides of etcdops are removed before the start.
-    let ours = |trouble: &Trouble| {
+    let ours = |trouble: &StartTrouble| {
         let mut names = service.overrides.keys();
         names.any(|name| is_by(name, trouble.place.as_ref()))
     };
     // Without data and without a running etcd, `bootstrap` decides: it may be a new member.
-    let counts = |trouble: &Trouble| match trouble.outcome {
-        Outcome::Forces => !prepared || !ours(trouble),
-        Outcome::Founds | Outcome::Joins => !prepared && service.main_pid.is_some(),
+    let counts = |trouble: &StartTrouble| match trouble.outcome {
+        StartOutcome::Forces => !prepared || !ours(trouble),
+        StartOutcome::Founds | StartOutcome::Joins => !prepared && service.main_pid.is_some(),
         _ => !prepared,
     };
     troubles.find(counts)
@@ -76,7 +76,7 @@ fn is_by(name: &str, place: Option<&Place>) -> bool {
     own.iter().any(|own| own == file)
 }
 
-impl Condition for NextStart {
+impl Condition for NextStartContinues {
     fn text(&self, _site: &Site<'_>) -> String {
         format!("etcd on {} continues with its data when it starts", self.on.join(", "))
     }
@@ -98,8 +98,8 @@ impl Condition for NextStart {
     /// A start that removes the other members by accident is never allowed.
     fn may_accept(&self, _site: &Site<'_>, seen: &Observations) -> bool {
         let services = self.on.iter().filter_map(|host| seen.service(host).ok());
-        let mut troubles = services.flat_map(|service| service.next_start(&Around::default()).troubles);
-        !troubles.any(|trouble| trouble.outcome == Outcome::Forces)
+        let mut troubles = services.flat_map(|service| service.next_start(&KnownCluster::default()).troubles);
+        !troubles.any(|trouble| trouble.outcome == StartOutcome::Forces)
     }
 }
 
@@ -141,9 +141,9 @@ mod tests {
             ("/etc/default/etcd", true),
         ] {
             let service = forced_by(path);
-            let prepared = refused(&service, &Around::default(), true);
+            let prepared = refused(&service, &KnownCluster::default(), true);
             assert_eq!(prepared.is_some(), refuses, "{path}");
-            let plain = refused(&service, &Around::default(), false);
+            let plain = refused(&service, &KnownCluster::default(), false);
             assert!(plain.is_some(), "a plain start: {path}");
         }
     }

@@ -12,7 +12,7 @@ use crate::op::copy::SetAsideData;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OldCopies {
+pub struct OldCopiesUsable {
     /// The hosts whose old data returns.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
@@ -28,13 +28,13 @@ pub struct OldCopies {
     pub last_cluster: Option<String>,
 }
 
-impl OldCopies {
+impl OldCopiesUsable {
     fn all(&self) -> &[String] {
         if self.among.is_empty() { &self.on } else { &self.among }
     }
 }
 
-impl Condition for OldCopies {
+impl Condition for OldCopiesUsable {
     fn text(&self, _site: &Site<'_>) -> String {
         "data directories that were put aside make a quorum".to_owned()
     }
@@ -55,7 +55,7 @@ impl Condition for OldCopies {
         let clusters = named.map_or_else(|| copies.clusters_put_aside(), |named| vec![named]);
         let may_return = |host: &str| self.on.iter().any(|on| on == host);
         let whole = clusters.into_iter().filter_map(|of| Some((of, copies.put_aside(of, may_return)?)));
-        let whole: Vec<(Id, OldData<'_>)> = whole.collect();
+        let whole: Vec<(Id, OldDataByHost<'_>)> = whole.collect();
         if whole.is_empty() {
             return refuse(
                 "there are not enough of them, or the data in use is intact",
@@ -80,10 +80,10 @@ impl Condition for OldCopies {
 }
 
 /// Old data of one cluster, each with its host.
-type OldData<'a> = Vec<(&'a str, &'a SetAsideData)>;
+type OldDataByHost<'a> = Vec<(&'a str, &'a SetAsideData)>;
 
 /// The refusal if other data may be newer; `rival`: the cluster that may have it.
-fn ask_which(whole: &[(Id, OldData<'_>)], rival: impl Fn(Id) -> Option<Id>) -> Verdict {
+fn ask_which(whole: &[(Id, OldDataByHost<'_>)], rival: impl Fn(Id) -> Option<Id>) -> Verdict {
     let (mut saw, mut commands) = (Vec::new(), Vec::new());
     for (of, found) in whole {
         let hosts: Vec<&str> = found.iter().map(|(host, _)| *host).collect();

@@ -11,7 +11,7 @@ use crate::op::{self, Answered, Observations};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OldData {
+pub struct OldDataMovable {
     /// The hosts whose old data leaves them; none: nothing is asked for.
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
@@ -55,7 +55,7 @@ fn is_within(path: &str, folder: &str) -> bool {
     path == folder || path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
 }
 
-impl OldData {
+impl OldDataMovable {
     fn folder(&self) -> Result<&str, String> {
         let folder = self.folder.as_deref().unwrap_or_default();
         let plain = |part: &str| !part.is_empty() && part != "." && part != "..";
@@ -85,7 +85,7 @@ impl OldData {
     }
 }
 
-impl Condition for OldData {
+impl Condition for OldDataMovable {
     fn text(&self, _site: &Site<'_>) -> String {
         format!(
             "the old data of {} can be moved off to {}:{}",
@@ -157,13 +157,13 @@ mod tests {
             data_dir: Some("/var/lib/etcd".to_owned()),
             ..HostPaths::default()
         };
-        let condition = OldData {
+        let condition = OldDataMovable {
             of: vec!["etcd-1".to_owned(), "etcd-2".to_owned()],
             found: ["etcd-1", "etcd-2", "etcd-4"].map(found).to_vec(),
             on: "etcd-4".to_owned(),
             folder: Some("/srv/old".to_owned()),
         };
-        let at = |folder: &str| OldData { folder: Some(folder.to_owned()), ..condition.clone() };
+        let at = |folder: &str| OldDataMovable { folder: Some(folder.to_owned()), ..condition.clone() };
         let good = [stat("dir"), holds(None), holds(None)];
         site_of(|site| {
             assert_eq!(condition.asks(site).len(), 3);

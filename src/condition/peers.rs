@@ -39,7 +39,7 @@ pub struct Peers {
 pub const NO_URL: &str = "the inventory gives no peer URL for";
 
 /// A connection from one host to the peer port of another.
-struct Path<'a> {
+struct PeerPath<'a> {
     from: &'a str,
     to: String,
     address: String,
@@ -50,7 +50,7 @@ struct Path<'a> {
 }
 
 impl Peers {
-    fn paths<'a>(&'a self, site: &Site<'_>) -> Result<Vec<Path<'a>>, String> {
+    fn paths<'a>(&'a self, site: &Site<'_>) -> Result<Vec<PeerPath<'a>>, String> {
         let inventory = |name: &str| {
             let host = site.cluster.host(name).ok_or_else(|| format!("the inventory knows no host {name}"))?;
             let found = host.peer_url.clone();
@@ -58,7 +58,7 @@ impl Peers {
         };
         let path = |from: &'a str, to: &str, url: &str, to_new: bool| {
             let place = parse_url(url).ok_or_else(|| format!("`{url}`, the peer URL of {to}, is not a URL"))?;
-            Ok::<_, String>(Path {
+            Ok::<_, String>(PeerPath {
                 from,
                 to: to.to_owned(),
                 address: place.host,
@@ -87,8 +87,8 @@ impl Peers {
     }
 
     /// The test listener on the new host, if any member is to connect to it.
-    fn listener(&self, paths: &[Path<'_>]) -> Option<op::PeerListen> {
-        let towards: Vec<&Path<'_>> = paths.iter().filter(|path| path.to_new).collect();
+    fn listener(&self, paths: &[PeerPath<'_>]) -> Option<op::PeerListen> {
+        let towards: Vec<&PeerPath<'_>> = paths.iter().filter(|path| path.to_new).collect();
         let (path, connections) = (towards.first()?, u32::try_from(towards.len()).ok().filter(|_| !self.dialled));
         Some(op::PeerListen { address: path.address.clone(), port: path.port, connections, tls: self.tls })
     }
@@ -106,7 +106,7 @@ impl Peers {
     }
 
     /// How the connections were proved, for the message.
-    fn proof(&self, listening: &PeerSeen, reached: &[(&Path<'_>, &PeerSeen)]) -> String {
+    fn proof(&self, listening: &PeerSeen, reached: &[(&PeerPath<'_>, &PeerSeen)]) -> String {
         let all = format!("{} ways are open", reached.len());
         let weak: Vec<&str> =
             reached.iter().filter(|(_, seen)| seen.proof != PeerProof::Tls).map(|(path, _)| path.from).collect();
@@ -168,7 +168,7 @@ impl Condition for Peers {
                 "put the peer certificate, its key and its CA at the paths that etcd's settings name",
             );
         }
-        let reached: Vec<(&Path<'_>, &PeerSeen)> = paths.iter().zip(reached.into_iter().flatten()).collect();
+        let reached: Vec<(&PeerPath<'_>, &PeerSeen)> = paths.iter().zip(reached.into_iter().flatten()).collect();
         let closed: Vec<String> =
             reached.iter().filter_map(|(path, seen)| path.trouble(seen, listening, self.silent)).collect();
         if closed.is_empty() {
@@ -193,7 +193,7 @@ impl Condition for Peers {
     }
 }
 
-impl Path<'_> {
+impl PeerPath<'_> {
     fn attempt(&self) -> op::PeerReach {
         op::PeerReach { address: self.address.clone(), port: self.port, tls: self.tls, patient: self.to_new }
     }

@@ -14,7 +14,7 @@ const READING: Span = Span::seconds(300);
 
 /// The observations during the wait.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Progress {
+pub struct WaitProgress {
     /// The growing values, such as entries and bytes; `None`: not seen just now.
     pub measures: Vec<Option<u64>>,
     /// The longest time without growth; `None`: growth cannot be observed, and only the step's time limit applies.
@@ -25,7 +25,7 @@ pub struct Progress {
     pub says: Option<String>,
 }
 
-impl Progress {
+impl WaitProgress {
     /// For a member on a host that cannot be looked at.
     pub(super) fn unwatched(numbers: [Option<u64>; 2]) -> Self {
         Self { measures: numbers.to_vec(), silence: None, ended: None, says: None }

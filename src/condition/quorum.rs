@@ -9,7 +9,7 @@ use crate::op::Observations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Quorum {
+pub struct QuorumSurvives {
     /// The change.
     pub survives: Change,
     /// The member that goes (host, name or hex ID); of an add: not needed. Default: the step's host.
@@ -34,7 +34,7 @@ pub enum Change {
 pub const ELSEWHERE: &str =
     "etcdops config check; if only the hosts can reach etcd's ports: `api: ssh` in the inventory";
 
-impl Quorum {
+impl QuorumSurvives {
     fn word<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
         self.of.as_ref().and_then(Deferred::known).map_or_else(|| site.host_name(), String::as_str)
     }
@@ -84,7 +84,7 @@ impl Quorum {
     }
 }
 
-impl Condition for Quorum {
+impl Condition for QuorumSurvives {
     fn text(&self, site: &Site<'_>) -> String {
         let change = match self.survives {
             Change::Stop => "the stop",

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::progress::Progress;
+use super::progress::WaitProgress;
 use super::{Condition, Verdict, refuse};
 use crate::action::explain::how_it_ended;
 use crate::action::{Site, observation};
@@ -23,9 +23,9 @@ pub struct Served {
 const SETTLED: u64 = 3;
 
 /// The inventory's hosts with their units; `None`: it cannot be asked.
-type Units<'a> = Vec<(&'a str, Option<&'a ServiceSeen>)>;
+type HostUnits<'a> = Vec<(&'a str, Option<&'a ServiceSeen>)>;
 
-fn units<'a>(site: &Site<'a>, seen: &'a Observations) -> Units<'a> {
+fn units<'a>(site: &Site<'a>, seen: &'a Observations) -> HostUnits<'a> {
     site.cluster.hosts.iter().map(|host| (host.name.as_str(), seen.service(&host.name).ok())).collect()
 }
 
@@ -34,7 +34,7 @@ fn runs(unit: Option<&ServiceSeen>) -> bool {
 }
 
 /// The message if too few members run for a quorum.
-fn too_few(observed: &Observed, units: &Units<'_>) -> Option<String> {
+fn too_few(observed: &Observed, units: &HostUnits<'_>) -> Option<String> {
     let is_voter = |host: &str, unit: Option<&ServiceSeen>| {
         if observed.member_list_known {
             let mut members = observed.members.iter().filter(|seen| seen.host.as_deref() == Some(host));
@@ -62,11 +62,11 @@ impl Condition for Served {
         format!("{by}: healthy, with a quorum that is proved by a read (as far as enough members run)")
     }
 
-    fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<Progress> {
+    fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
         let ours = units(site, seen).into_iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
         let mut units = ours.filter_map(|(host, unit)| Some((host, unit?)));
         let (host, unit) = units.find(|(_, unit)| !unit.is_active() || unit.is_restarting())?;
-        Some(Progress::of_member(site, host, [None, None], Some(unit)))
+        Some(WaitProgress::of_member(site, host, [None, None], Some(unit)))
     }
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
@@ -99,7 +99,7 @@ impl Condition for Served {
 
 impl Served {
     /// Started hosts on which etcd does not run, or not for long enough: an etcd that cannot read its data ends in its first seconds.
-    fn not_running(&self, observed: &Observed, units: &Units<'_>) -> Option<String> {
+    fn not_running(&self, observed: &Observed, units: &HostUnits<'_>) -> Option<String> {
         // A removed member runs until another member reports the removal.
         let may_be_removed = |host: &str| {
             let is_listed = observed.members.iter().any(|seen| seen.host.as_deref() == Some(host));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::progress::Progress;
+use super::progress::WaitProgress;
 use super::{Condition, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::action::Site;
 use crate::cluster::model::Model;
@@ -140,9 +140,9 @@ impl Condition for ServiceIs {
     }
 
     /// If the unit has ended and systemd does not start it again, the wait ends early.
-    fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<Progress> {
+    fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
         let unit = seen.service(self.host(site)).ok().filter(|_| self.running == Some(true))?;
-        Some(Progress::of_member(site, self.host(site), [None, None], Some(unit)))
+        Some(WaitProgress::of_member(site, self.host(site), [None, None], Some(unit)))
     }
 
     fn on_model(&self, site: &Site<'_>, model: &Model) -> Option<Verdict> {

@@ -63,7 +63,7 @@ pub struct Mount {
 
 /// The command line of a container.
 #[derive(Debug, Default)]
-pub(super) struct Line {
+pub(super) struct ContainerLine {
     pub(super) container: Container,
     /// `NAME=value` on the command line.
     pub(super) variables: Vec<(String, String)>,
@@ -119,10 +119,10 @@ fn bind_mount(value: &str) -> Option<(&str, &str)> {
 }
 
 /// Reads `podman run …`. `volume` gives the folder of a named volume on the host. `None`: the command starts no new container.
-pub(super) fn read(line: &[&str], volume: &dyn Fn(&str) -> Option<String>) -> Option<Line> {
+pub(super) fn read(line: &[&str], volume: &dyn Fn(&str) -> Option<String>) -> Option<ContainerLine> {
     let program = line.first().filter(|program| is_engine(program))?;
     let run = line.iter().position(|word| *word == "run")?;
-    let mut found = Line::default();
+    let mut found = ContainerLine::default();
     file_name(program).clone_into(&mut found.container.engine);
     let mut at = run + 1;
     while let Some(word) = line.get(at).filter(|word| word.starts_with('-') && word.len() > 1) {
@@ -137,7 +137,7 @@ pub(super) fn read(line: &[&str], volume: &dyn Fn(&str) -> Option<String>) -> Op
     Some(found)
 }
 
-impl Line {
+impl ContainerLine {
     fn apply_option(&mut self, key: &str, value: &str, volume: &dyn Fn(&str) -> Option<String>) {
         let container = &mut self.container;
         let mount = match key {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_yaml::Value;
 
 use super::container::file_name;
-use super::reader::{Environment, Flag, finish, flags};
+use super::reader::{Flag, Variables, finish, flags};
 use super::writer::Edit;
 use super::{ConfigKind, ConfigSeen, ConfigText, Doubt, Place, SettingFrom, literal, unclear, variable_of};
 use crate::base::systemd::Argument;
@@ -14,22 +14,22 @@ use crate::base::yaml::edit::{self, pointer};
 use crate::cluster::version::Version;
 
 /// A word of the command line.
-struct Word {
+struct ManifestWord {
     text: String,
     /// Its JSON pointer in the manifest.
     at: String,
 }
 
 /// etcd's container in a pod.
-struct Container {
+struct PodContainer {
     value: Value,
     /// Its JSON pointer in the manifest.
     at: String,
     /// `command:`, then `args:`.
-    words: Vec<Word>,
+    words: Vec<ManifestWord>,
 }
 
-impl Container {
+impl PodContainer {
     /// The container whose program is etcd.
     fn of(text: &str) -> Option<Self> {
         let pod: Value = serde_yaml::from_str(text).ok()?;
@@ -45,7 +45,7 @@ impl Container {
         })
     }
 
-    fn flags(&self) -> Vec<Flag<'_, Word>> {
+    fn flags(&self) -> Vec<Flag<'_, ManifestWord>> {
         flags(&self.words, |word| &word.text)
     }
 
@@ -71,23 +71,26 @@ impl Container {
     }
 }
 
-fn words(container: &Value, at: &str, list: &str) -> Vec<Word> {
+fn words(container: &Value, at: &str, list: &str) -> Vec<ManifestWord> {
     let listed = container.get(list).and_then(Value::as_sequence);
     let listed = listed.into_iter().flatten().enumerate();
     let found = listed.filter_map(|(number, word)| {
-        Some(Word { text: word.as_str()?.to_owned(), at: format!("{at}{}", pointer([list, &number.to_string()])) })
+        Some(ManifestWord {
+            text: word.as_str()?.to_owned(),
+            at: format!("{at}{}", pointer([list, &number.to_string()])),
+        })
     });
     found.collect()
 }
 
 /// Whether this is the manifest of a pod that runs etcd.
 pub fn runs_etcd(text: &str) -> bool {
-    Container::of(text).is_some()
+    PodContainer::of(text).is_some()
 }
 
 /// etcd's version, from the tag of its image: `registry.k8s.io/etcd:3.6.4-0`.
 pub fn version(text: &str) -> Option<Version> {
-    let container = Container::of(text)?;
+    let container = PodContainer::of(text)?;
     version_of_image(container.value.get("image")?.as_str()?)
 }
 
@@ -99,12 +102,12 @@ pub(super) fn version_of_image(image: &str) -> Option<Version> {
 
 /// The number of seconds that kubelet waits for etcd to be ready before it kills it.
 pub fn ready_within(text: &str) -> Option<u64> {
-    Container::of(text)?.startup().map(|(tries, period)| tries * period)
+    PodContainer::of(text)?.startup().map(|(tries, period)| tries * period)
 }
 
 /// Whether kubelet's time limit for etcd's start differs from this one, rounded up to whole checks.
 pub(super) fn has_other_start_limit(text: &str, within: u64) -> bool {
-    let startup = Container::of(text).and_then(|container| container.startup());
+    let startup = PodContainer::of(text).and_then(|container| container.startup());
     startup.is_some_and(|(tries, period)| tries != within.div_ceil(period))
 }
 
@@ -117,11 +120,11 @@ pub fn read(
     let text = manifest.text.clone().unwrap_or_default();
     let path = manifest.path.clone();
     let mut seen = ConfigSeen { exists: manifest.there, files: vec![manifest], ..ConfigSeen::default() };
-    let Some(container) = Container::of(&text) else {
+    let Some(container) = PodContainer::of(&text) else {
         seen.doubts.push(Doubt::of_all(format!("{path} does not start etcd itself")));
         return seen;
     };
-    let mut environment = Environment::new();
+    let mut environment = Variables::new();
     for (name, value, at) in container.variables() {
         match value {
             Some(value) => {
@@ -140,7 +143,7 @@ pub fn read(
 }
 
 /// A doubt if a folder has another path in the container than on the host: the paths in settings are then not the host's.
-fn doubt_about_paths(text: &str, container: &Container, path: &str) -> Option<Doubt> {
+fn doubt_about_paths(text: &str, container: &PodContainer, path: &str) -> Option<Doubt> {
     let pod: Value = serde_yaml::from_str(text).ok()?;
     let volumes = pod.get("spec")?.get("volumes")?.as_sequence()?;
     let text_of = |value: &Value, key: &str| Some(value.get(key)?.as_str()?.trim_end_matches('/').to_owned());
@@ -159,7 +162,7 @@ fn doubt_about_paths(text: &str, container: &Container, path: &str) -> Option<Do
 
 /// The line that gives a setting its value.
 pub(super) fn line_of(text: &str, key: &str) -> Option<usize> {
-    let container = Container::of(text)?;
+    let container = PodContainer::of(text)?;
     let flags = container.flags();
     let flag = flags.iter().rev().find(|flag| flag.key == key);
     let variable = || {
@@ -173,7 +176,7 @@ pub(super) fn line_of(text: &str, key: &str) -> Option<usize> {
 
 /// Sets the number of seconds that kubelet waits for etcd to be ready.
 fn set_start_limit(text: &str, within: u64) -> Option<String> {
-    let container = Container::of(text)?;
+    let container = PodContainer::of(text)?;
     let (_, period) = container.startup()?;
     let at = pointer(["startupProbe", "failureThreshold"]);
     edit::set_plain(text, &format!("{}{at}", container.at), &within.div_ceil(period).to_string())
@@ -206,7 +209,7 @@ pub(super) fn edits(
 }
 
 fn set_value(text: &str, key: &str, value: &str) -> Option<String> {
-    let container = Container::of(text)?;
+    let container = PodContainer::of(text)?;
     let flags = container.flags();
     let mut same = flags.iter().filter(|flag| flag.key == key);
     let flag = same.next();
@@ -231,7 +234,7 @@ fn set_value(text: &str, key: &str, value: &str) -> Option<String> {
 fn remove(text: &str, key: &str) -> Option<String> {
     let mut text = text.to_owned();
     loop {
-        let container = Container::of(&text)?;
+        let container = PodContainer::of(&text)?;
         let flags = container.flags();
         let Some(flag) = flags.iter().find(|flag| flag.key == key) else {
             break;
@@ -241,7 +244,7 @@ fn remove(text: &str, key: &str) -> Option<String> {
         text = words.map(|word| &word.at).try_fold(text.clone(), |text, at| edit::comment_out(&text, at))?;
     }
     let name = variable_of(key);
-    let variables = Container::of(&text)?.variables();
+    let variables = PodContainer::of(&text)?.variables();
     match variables.into_iter().find(|(other, ..)| *other == name) {
         // etcd ignores empty variables.
         Some((_, _, at)) => edit::set(&text, &at, ""),

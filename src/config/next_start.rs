@@ -17,9 +17,9 @@ use crate::cluster::version::Version;
 /// The host's state at the next start, besides the settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ground {
-    pub data: Option<Folder>,
+    pub data: Option<ResolvedFolder>,
     /// The folder of the write-ahead log, if it is not in the data directory.
-    pub log: Option<Folder>,
+    pub log: Option<ResolvedFolder>,
     /// The data directory of the running etcd, and the folder of its write-ahead log.
     pub runs_on: Option<String>,
     pub logs_to: Option<String>,
@@ -39,7 +39,7 @@ pub struct Ground {
 
 /// A folder, with symbolic links resolved.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Folder {
+pub struct ResolvedFolder {
     pub path: String,
     /// It is not empty.
     pub filled: bool,
@@ -47,7 +47,7 @@ pub struct Folder {
 
 /// The known state of the cluster.
 #[derive(Clone, Debug, Default)]
-pub struct Around {
+pub struct KnownCluster {
     /// The names of the other members.
     pub others: Vec<String>,
     /// The lowest version among the members.
@@ -58,7 +58,7 @@ pub struct Around {
 
 /// The outcome for the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum StartOutcome {
     /// It continues with its data.
     Continues,
     /// It joins the cluster in its settings, without data.
@@ -73,21 +73,21 @@ pub enum Outcome {
 
 /// A reason why the next start will not continue the present member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
-    pub outcome: Outcome,
+pub struct StartTrouble {
+    pub outcome: StartOutcome,
     pub place: Option<Place>,
     pub says: String,
     pub remedy: String,
 }
 
-impl Trouble {
+impl StartTrouble {
     /// A reason why etcd will not start.
     fn fatal(place: Option<Place>, says: String, remedy: impl Into<String>) -> Self {
-        Self { outcome: Outcome::Fails, place, says, remedy: remedy.into() }
+        Self { outcome: StartOutcome::Fails, place, says, remedy: remedy.into() }
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for StartTrouble {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.place {
             Some(place) => write!(out, "{place} has {}", self.says),
@@ -99,8 +99,8 @@ impl fmt::Display for Trouble {
 /// The next start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStart {
-    pub outcome: Outcome,
-    pub troubles: Vec<Trouble>,
+    pub outcome: StartOutcome,
+    pub troubles: Vec<StartTrouble>,
 }
 
 const FORCE: &str = "force-new-cluster";
@@ -111,10 +111,10 @@ const LOG: &str = "wal-dir";
 const ONE_PLACE_ONLY: Version = Version::new(3, 4, 0);
 
 /// Judges the next start.
-pub fn judge(config: &ConfigSeen, ground: &Ground, around: &Around) -> NextStart {
+pub fn judge(config: &ConfigSeen, ground: &Ground, around: &KnownCluster) -> NextStart {
     let mut troubles = Vec::new();
     if let Some(blocked) = &config.blocked {
-        troubles.push(Trouble::fatal(None, blocked.says.clone(), &blocked.remedy));
+        troubles.push(StartTrouble::fatal(None, blocked.says.clone(), &blocked.remedy));
     }
     troubles.extend(forces_new_cluster(config, around));
     troubles.extend(other_data_dir(config, ground));
@@ -126,23 +126,23 @@ pub fn judge(config: &ConfigSeen, ground: &Ground, around: &Around) -> NextStart
         );
         let remedy =
             "install the version from before and start it once with --snapshot-count=1, write a few keys, then upgrade";
-        troubles.push(Trouble::fatal(None, says, remedy));
+        troubles.push(StartTrouble::fatal(None, says, remedy));
     }
     for path in config.lacks.iter().filter(|_| config.exists) {
         let says = format!("{path} is missing: the unit needs it and does not start without it");
-        troubles.push(Trouble::fatal(None, says, format!("put {path} back")));
+        troubles.push(StartTrouble::fatal(None, says, format!("put {path} back")));
     }
     troubles.extend(unusable_flags(config, ground));
     troubles.extend(listen::troubles(config, ground));
     troubles.extend(files::troubles(config, ground));
-    let has = |outcome: Outcome| troubles.iter().any(|trouble| trouble.outcome == outcome);
+    let has = |outcome: StartOutcome| troubles.iter().any(|trouble| trouble.outcome == outcome);
     let has_data = ground.data.as_ref().is_none_or(|data| data.filled);
     let outcome = match config.value("initial-cluster-state") {
-        _ if has(Outcome::Fails) => Outcome::Fails,
-        _ if has_data && has(Outcome::Forces) => Outcome::Forces,
-        _ if has_data => Outcome::Continues,
-        Some("existing") => Outcome::Joins,
-        _ => Outcome::Founds,
+        _ if has(StartOutcome::Fails) => StartOutcome::Fails,
+        _ if has_data && has(StartOutcome::Forces) => StartOutcome::Forces,
+        _ if has_data => StartOutcome::Continues,
+        Some("existing") => StartOutcome::Joins,
+        _ => StartOutcome::Founds,
     };
     NextStart { outcome, troubles }
 }
@@ -165,7 +165,7 @@ fn name_in_source(config: &ConfigSeen, key: &str) -> String {
     }
 }
 
-fn forces_new_cluster(config: &ConfigSeen, around: &Around) -> Option<Trouble> {
+fn forces_new_cluster(config: &ConfigSeen, around: &KnownCluster) -> Option<StartTrouble> {
     let setting = config.settings.get(FORCE)?;
     if !is_true(&setting.value, &setting.from) {
         return None;
@@ -178,8 +178,8 @@ fn forces_new_cluster(config: &ConfigSeen, around: &Around) -> Option<Trouble> {
         SettingFrom::EnvFile(_) | SettingFrom::ConfigFile(_) | SettingFrom::UnitEnvironment => "remove the line",
         _ => "remove the flag",
     };
-    Some(Trouble {
-        outcome: Outcome::Forces,
+    Some(StartTrouble {
+        outcome: StartOutcome::Forces,
         place: config.place_of(FORCE),
         says: format!("{}: {consequence}", name_in_source(config, FORCE)),
         remedy: remedy.to_owned(),
@@ -195,7 +195,7 @@ fn join_names(names: &[String]) -> String {
 }
 
 /// The next start reads data or write-ahead log from another folder than the one that has them.
-fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<Trouble> {
+fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> {
     let begins = match config.value("initial-cluster-state") {
         Some("existing") => "with an empty log, it would vote and know nothing",
         _ => "it would found a new, empty cluster",
@@ -210,8 +210,8 @@ fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<Trouble> {
             Some(next) if next.filled => "holds other data",
             _ => "holds nothing",
         };
-        return Some(Trouble {
-            outcome: Outcome::Founds,
+        return Some(StartTrouble {
+            outcome: StartOutcome::Founds,
             place: config.place_of(DATA),
             says: match next {
                 Some(_) => format!(
@@ -227,8 +227,8 @@ fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<Trouble> {
     let [there] = ground.elsewhere.as_slice() else {
         return None;
     };
-    Some(Trouble {
-        outcome: Outcome::Founds,
+    Some(StartTrouble {
+        outcome: StartOutcome::Founds,
         place: config.place_of(DATA),
         says: format!(
             "{}={}, which holds nothing, and {there} holds a member's data: {begins}",
@@ -239,7 +239,7 @@ fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<Trouble> {
     })
 }
 
-fn other_wal_dir(config: &ConfigSeen, ground: &Ground) -> Option<Trouble> {
+fn other_wal_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> {
     let next = ground.log.as_ref().map(|log| &log.path);
     if next == ground.logs_to.as_ref() {
         return None;
@@ -255,16 +255,16 @@ fn other_wal_dir(config: &ConfigSeen, ground: &Ground) -> Option<Trouble> {
         None => format!("no wal-dir is set any more: etcd writes its log to {now}, the next start looks in {to}"),
     };
     let remedy = format!("set it back to {now}, or stop etcd and move the log first");
-    Some(Trouble::fatal(config.place_of(LOG), says, remedy))
+    Some(StartTrouble::fatal(config.place_of(LOG), says, remedy))
 }
 
 /// The installed version is older than the data.
-fn older_than_data(ground: &Ground, around: &Around) -> Option<Trouble> {
+fn older_than_data(ground: &Ground, around: &KnownCluster) -> Option<StartTrouble> {
     let installed = ground.version?;
     let lowest = around.lowest.into_iter().chain(around.downgrade_to).min()?;
     (installed.series() < lowest.series()).then(|| {
         let lowest = format!("{}.{}", lowest.major, lowest.minor);
-        Trouble::fatal(
+        StartTrouble::fatal(
             None,
             format!("etcd {installed} is installed, and all members run {lowest} or newer: it refuses their data"),
             format!("install etcd {lowest} again, unless a downgrade of the cluster is enabled"),
@@ -273,7 +273,7 @@ fn older_than_data(ground: &Ground, around: &Around) -> Option<Trouble> {
 }
 
 /// Flags that keep etcd from starting.
-fn unusable_flags(config: &ConfigSeen, ground: &Ground) -> Vec<Trouble> {
+fn unusable_flags(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
     let Some(version) = ground.version.filter(|_| config.value("config-file").is_none()) else {
         return Vec::new();
     };
@@ -291,7 +291,7 @@ fn unusable_flags(config: &ConfigSeen, ground: &Ground) -> Vec<Trouble> {
         } else {
             return None;
         };
-        Some(Trouble::fatal(config.place_of(key), says, remedy))
+        Some(StartTrouble::fatal(config.place_of(key), says, remedy))
     };
     given.filter_map(|(key, _)| trouble(key)).collect()
 }

@@ -10,7 +10,7 @@ use crate::base::yaml;
 
 /// The path of an override with this name on a host.
 #[derive(Clone, Copy, Debug)]
-pub struct Target<'a> {
+pub struct OverridePath<'a> {
     /// The unit's name without `.service`.
     pub unit: &'a str,
     pub name: &'a str,
@@ -31,7 +31,7 @@ pub struct Override {
     pub config: Option<(String, String)>,
 }
 
-impl Target<'_> {
+impl OverridePath<'_> {
     pub fn folder(&self) -> String {
         format!("/run/etcdops/{}", self.unit)
     }
@@ -57,7 +57,7 @@ impl Target<'_> {
 
 impl Override {
     /// The environment file, as the unit's kind reads it.
-    pub fn env_text(&self, to: Target<'_>) -> String {
+    pub fn env_text(&self, to: OverridePath<'_>) -> String {
         let lines = self.environment.iter();
         lines
             .map(|(name, value)| if to.process { format!("{name}={value}\n") } else { env_file::line(name, value) })
@@ -65,7 +65,7 @@ impl Override {
     }
 
     /// The drop-in, or the additional flags of a plain process.
-    pub fn drop_in_text(&self, to: Target<'_>) -> String {
+    pub fn drop_in_text(&self, to: OverridePath<'_>) -> String {
         if to.process {
             return self.flags.iter().map(|flag| format!("{flag}\n")).collect();
         }
@@ -80,7 +80,7 @@ impl Override {
 }
 
 /// The override for these settings. If it would be a guess, the error has the flags to set by hand.
-pub fn draft(seen: &ConfigSeen, to: Target<'_>, settings: &BTreeMap<String, String>) -> Result<Override, String> {
+pub fn draft(seen: &ConfigSeen, to: OverridePath<'_>, settings: &BTreeMap<String, String>) -> Result<Override, String> {
     for (key, value) in settings {
         if value.contains(['\n', '\0']) || !key.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
             return Err(format!("`{key}` cannot be set to `{value}`"));
@@ -146,7 +146,7 @@ pub(super) fn set_in_config(text: &str, key: &str, value: &str) -> Option<String
 
 impl Override {
     /// Sets a flag or variable where it is set now. If it is not set yet, it becomes a variable of the environment.
-    fn set(&mut self, seen: &ConfigSeen, to: Target<'_>, key: &str, value: &str) -> Result<(), String> {
+    fn set(&mut self, seen: &ConfigSeen, to: OverridePath<'_>, key: &str, value: &str) -> Result<(), String> {
         let unclear = || {
             let wanted = BTreeMap::from([(key.to_owned(), value.to_owned())]);
             by_hand(&super::unclear(format!("--{key}")), &wanted)
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
     use crate::config::{ConfigKind, ConfigText, Doubt, Setting};
 
-    const TO: Target<'_> = Target { unit: "etcd", name: "debug-log", process: false };
+    const TO: OverridePath<'_> = OverridePath { unit: "etcd", name: "debug-log", process: false };
 
     fn single(key: &str, value: &str) -> BTreeMap<String, String> {
         BTreeMap::from([(key.to_owned(), value.to_owned())])

@@ -15,7 +15,7 @@ use crate::base::systemd::{self, Argument, unit_file};
 use crate::cluster::version::Version;
 
 /// Variables with their values and sources.
-pub type Environment = BTreeMap<String, (String, SettingFrom)>;
+pub type Variables = BTreeMap<String, (String, SettingFrom)>;
 
 /// The first version that reads `ETCD_CONFIG_FILE`.
 const READS_CONFIG_VARIABLE: Version = Version::new(3, 4, 0);
@@ -42,7 +42,7 @@ pub struct Sources<'a> {
 struct UnitReading<'a> {
     sources: &'a Sources<'a>,
     seen: ConfigSeen,
-    environment: Environment,
+    environment: Variables,
 }
 
 /// Reads a systemd unit.
@@ -58,7 +58,7 @@ pub fn read(sources: &Sources<'_>) -> ConfigSeen {
             files: sources.parts.clone(),
             ..ConfigSeen::default()
         },
-        environment: Environment::new(),
+        environment: Variables::new(),
     };
     reading.unit_environment(&systemd::list(&lines, "Environment"));
     for named in systemd::list(&lines, "EnvironmentFile") {
@@ -148,7 +148,7 @@ impl UnitReading<'_> {
         let script = (self.sources.file)(&program, ConfigKind::Script);
         let env_files = self.seen.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
         let env_files: Vec<String> = env_files.map(|file| file.path.clone()).collect();
-        let around = shell::Context {
+        let around = shell::ShellContext {
             environment: &values_of(&self.environment),
             env_files: &env_files,
             machine: self.sources.machine,
@@ -178,7 +178,7 @@ fn unknown_specifier(variable: &str, unknown: &[String]) -> Doubt {
     }
 }
 
-fn values_of(environment: &Environment) -> BTreeMap<String, String> {
+fn values_of(environment: &Variables) -> BTreeMap<String, String> {
     let pairs = environment.iter();
     pairs.map(|(name, (value, _))| (name.clone(), value.clone())).collect()
 }
@@ -191,7 +191,7 @@ pub fn read_process(
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
 ) -> ConfigSeen {
-    let mut environment = Environment::new();
+    let mut environment = Variables::new();
     for one in &env_files {
         let lines = one.text.as_deref().unwrap_or_default().lines();
         for (name, value) in lines.filter_map(|line| line.split_once('=')) {
@@ -213,7 +213,7 @@ pub fn read_process(
 /// Adds the settings that etcd reads from its environment, command line and config file.
 pub(super) fn finish(
     mut seen: ConfigSeen,
-    environment: &Environment,
+    environment: &Variables,
     arguments: &[Argument],
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
@@ -234,7 +234,7 @@ pub(super) fn finish(
 
 /// The settings that etcd uses: with a config file only that one, otherwise flags before the environment. Also returns the config file.
 pub(super) fn settings(
-    environment: &Environment,
+    environment: &Variables,
     arguments: &[Argument],
     version: Option<Version>,
     container: Option<&Container>,

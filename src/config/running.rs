@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::reader::{Environment, settings, to_outside};
+use super::reader::{Variables, settings, to_outside};
 use super::{ConfigKind, ConfigSeen, ConfigText, Setting, SettingFrom, literal};
 use crate::base::systemd::Argument;
 use crate::cluster::version::Version;
@@ -17,7 +17,7 @@ pub fn read(
     next: &ConfigSeen,
 ) -> BTreeMap<String, Setting> {
     let pairs = environment.iter().filter_map(|pair| pair.split_once('='));
-    let environment: Environment =
+    let environment: Variables =
         pairs.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::Process))).collect();
     let arguments: Vec<Argument> = command.iter().map(literal).collect();
     // Doubts about the process also concern the next start, and are reported there.

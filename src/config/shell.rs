@@ -19,7 +19,7 @@ const PREFIXES: [&str; 14] = [
 
 /// The command line and environment of etcd.
 #[derive(Debug, Default)]
-pub(super) struct Started {
+pub(super) struct StartLine {
     /// Program and flags.
     pub(super) arguments: Vec<Argument>,
     /// Variables that are set on the way to etcd.
@@ -28,7 +28,7 @@ pub(super) struct Started {
 }
 
 /// The surroundings of the command line.
-pub(super) struct Context<'a> {
+pub(super) struct ShellContext<'a> {
     /// Variables of the unit.
     pub(super) environment: &'a BTreeMap<String, String>,
     /// The unit's environment files: a script may read them too.
@@ -39,7 +39,7 @@ pub(super) struct Context<'a> {
 }
 
 /// The etcd that this command line starts through another program. `None`: it starts etcd directly, or nothing.
-pub(super) fn started(line: &[Argument], context: &Context<'_>) -> Option<Started> {
+pub(super) fn started(line: &[Argument], context: &ShellContext<'_>) -> Option<StartLine> {
     let program = line.first()?;
     let name = file_name(&program.text);
     // Some packages call etcd `etcd3`. A script may have such a name too.
@@ -65,22 +65,22 @@ pub(super) fn started(line: &[Argument], context: &Context<'_>) -> Option<Starte
     })
 }
 
-fn unknown(program: &str) -> Started {
+fn unknown(program: &str) -> StartLine {
     let why = format!("the unit starts {program}, and what that starts etcd with is not known");
-    Started { arguments: vec![literal(program)], doubts: vec![Doubt::of_all(why)], ..Started::default() }
+    StartLine { arguments: vec![literal(program)], doubts: vec![Doubt::of_all(why)], ..StartLine::default() }
 }
 
 /// Reads a command such as `env A=b nice -n 5 /usr/bin/etcd --name x`.
-fn after_prefixes(line: &[Argument], context: &Context<'_>) -> Option<Started> {
+fn after_prefixes(line: &[Argument], context: &ShellContext<'_>) -> Option<StartLine> {
     let at = line.iter().position(|word| file_name(&word.text) == "etcd" && !word.text.starts_with('-'))?;
-    let mut found = Started { arguments: line[at..].to_vec(), ..Started::default() };
+    let mut found = StartLine { arguments: line[at..].to_vec(), ..StartLine::default() };
     for (name, value) in line[..at].iter().filter_map(|word| assignment(&word.text)) {
         found.assign(name, &expand(value, context), None);
     }
     Some(found)
 }
 
-impl Started {
+impl StartLine {
     fn assign(&mut self, name: &str, value: &str, place: Option<Place>) {
         self.environment.insert(name.to_owned(), value.to_owned());
         // Only etcd's own variables are settings.
@@ -106,7 +106,7 @@ fn assignment(word: &str) -> Option<(&str, &str)> {
 }
 
 /// Expands known variables and the host's name in a value.
-fn expand(value: &str, context: &Context<'_>) -> String {
+fn expand(value: &str, context: &ShellContext<'_>) -> String {
     let mut text = value.to_owned();
     for name in ["$(hostname)", "`hostname`", "${HOSTNAME}", "$HOSTNAME", "$(hostname -f)"] {
         text = text.replace(name, context.machine);
@@ -118,8 +118,8 @@ fn expand(value: &str, context: &Context<'_>) -> String {
 }
 
 /// Finds the command that starts etcd in a shell script. `given`: the arguments of the script, which is the file `path`.
-fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &Context<'_>) -> Started {
-    let mut found = Started::default();
+fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &ShellContext<'_>) -> StartLine {
+    let mut found = StartLine::default();
     for command in text::commands(text) {
         let place = path.map(|path| Place::new(path, Some(command.line)));
         let first = command.words.iter().position(|word| assignment(word).is_none());
@@ -157,9 +157,9 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &Con
     found
 }
 
-impl Started {
+impl StartLine {
     /// A file that the script sources is a doubt, unless the unit reads it too.
-    fn sources(&mut self, file: Option<&String>, place: Option<Place>, context: &Context<'_>) {
+    fn sources(&mut self, file: Option<&String>, place: Option<Place>, context: &ShellContext<'_>) {
         let Some(file) = file.map(|file| expand(file, context)) else {
             return;
         };
@@ -169,7 +169,7 @@ impl Started {
     }
 
     /// Reads `exec docker run …`. Other commands of the engine, such as `docker rm`, start nothing.
-    fn engine(&mut self, line: &[String], place: Option<Place>, context: &Context<'_>) {
+    fn engine(&mut self, line: &[String], place: Option<Place>, context: &ShellContext<'_>) {
         let at = line.iter().position(|word| is_engine(word)).unwrap_or(0);
         if !line.iter().any(|word| word == "run") {
             return;
@@ -182,7 +182,7 @@ impl Started {
         });
     }
 
-    fn flags(&mut self, line: &[String], given: &[Argument], place: Option<&Place>, context: &Context<'_>) {
+    fn flags(&mut self, line: &[String], given: &[Argument], place: Option<&Place>, context: &ShellContext<'_>) {
         self.arguments.clear();
         for word in line {
             let variable = word.strip_prefix('$').map(|name| name.trim_matches(['{', '}']));
@@ -215,9 +215,9 @@ impl Started {
 mod tests {
     use super::*;
 
-    fn found(words: &[&str], script: Option<&str>) -> Started {
+    fn found(words: &[&str], script: Option<&str>) -> StartLine {
         let environment = BTreeMap::from([("ETCD_OPTS".to_owned(), "--log-level=info".to_owned())]);
-        let context = Context {
+        let context = ShellContext {
             environment: &environment,
             env_files: &["/etc/etcd/etcd.conf".to_owned()],
             machine: "h1",
@@ -227,12 +227,12 @@ mod tests {
         started(&line, &context).unwrap()
     }
 
-    fn texts(started: &Started) -> Vec<&str> {
+    fn texts(started: &StartLine) -> Vec<&str> {
         started.arguments.iter().map(|one| one.text.as_str()).collect()
     }
 
     /// The variables that are set on the way.
-    fn sets(started: &Started) -> Vec<&About> {
+    fn sets(started: &StartLine) -> Vec<&About> {
         started.doubts.iter().map(|doubt| &doubt.about).collect()
     }
 

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::Evidence;
 use super::problems::space;
-use super::verdict::Verdict;
+use super::verdict::ClusterVerdict;
 use crate::cluster::member::Id;
 
 /// An alarm as a member's status reports it.
@@ -50,11 +50,11 @@ impl Writes {
 }
 
 /// Concludes whether a write would be accepted.
-pub(super) fn writes(evidence: &Evidence, verdict: Verdict) -> Writes {
+pub(super) fn writes(evidence: &Evidence, verdict: ClusterVerdict) -> Writes {
     match verdict {
-        Verdict::NoQuorum => return Writes::refused("no quorum"),
-        Verdict::Unknown => return Writes::unknown("no member says"),
-        Verdict::Healthy | Verdict::Degraded => {}
+        ClusterVerdict::NoQuorum => return Writes::refused("no quorum"),
+        ClusterVerdict::Unknown => return Writes::unknown("no member says"),
+        ClusterVerdict::Healthy | ClusterVerdict::Degraded => {}
     }
     let raised = |kind: &str| evidence.alarms.iter().any(|alarm| alarm.kind == kind);
     if raised("CORRUPT") {

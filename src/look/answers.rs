@@ -9,7 +9,7 @@ use crate::service::ServiceSeen;
 
 /// A question to one endpoint, or about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Question {
+pub enum EndpointQuestion {
     Status,
     Members,
     /// A linearizable read.

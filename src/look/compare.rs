@@ -12,7 +12,7 @@ use crate::transport::Transport;
 
 /// Members that hold the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Group {
+pub struct EqualMembers {
     /// Hosts; endpoints if the inventory has no host for them.
     pub places: Vec<String>,
     pub store: StoreSeen,
@@ -23,7 +23,7 @@ pub struct Group {
 pub struct Comparison {
     pub revision: u64,
     /// The largest group first.
-    pub groups: Vec<Group>,
+    pub groups: Vec<EqualMembers>,
     /// Members that could not be compared, and why.
     pub unknown: Vec<(String, String)>,
     /// They hold the same data at `revision`, but the same entries have brought them to different revisions.
@@ -43,7 +43,7 @@ impl Comparison {
             };
             match found.groups.iter_mut().find(|group| holds_the_same(&group.store, &store)) {
                 Some(group) => group.places.push(place),
-                None => found.groups.push(Group { places: vec![place], store }),
+                None => found.groups.push(EqualMembers { places: vec![place], store }),
             }
         }
         found.groups.sort_by_key(|group| std::cmp::Reverse(group.places.len()));
@@ -54,14 +54,14 @@ impl Comparison {
     /// different ones, as after restores from backups of different age.
     fn by_revision(mut self, evidence: &Evidence) -> Self {
         let Some(same) = self.groups.pop() else { return self };
-        let mut groups: BTreeMap<u64, Group> = BTreeMap::new();
+        let mut groups: BTreeMap<u64, EqualMembers> = BTreeMap::new();
         for seen in answering(&evidence.observed) {
             let place = stores::place(seen);
             let Some(revision) = seen.revision.filter(|_| same.places.contains(&place)) else {
                 continue;
             };
             let keys = evidence.counts.get(&seen.endpoint).map(|counted| counted.keys);
-            let group = groups.entry(revision).or_insert_with(|| Group {
+            let group = groups.entry(revision).or_insert_with(|| EqualMembers {
                 places: Vec::new(),
                 store: StoreSeen { revision, keys: keys.unwrap_or(same.store.keys), ..same.store },
             });
@@ -78,7 +78,7 @@ impl Comparison {
     }
 
     /// The content that more than half of all members share, and the groups with other content. `None`: there is no majority.
-    pub fn majority(&self) -> Option<(&Group, &[Group])> {
+    pub fn majority(&self) -> Option<(&EqualMembers, &[EqualMembers])> {
         let (first, others) = self.groups.split_first()?;
         let compared: usize = self.groups.iter().map(|group| group.places.len()).sum();
         (first.places.len() * 2 > compared + self.unknown.len()).then_some((first, others))

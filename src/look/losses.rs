@@ -29,7 +29,7 @@ pub enum Lost {
 
 /// A loss that no run explains. It stays until one does, or until the operator accepts the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
+pub struct UnexplainedLoss {
     #[serde(flatten)]
     pub lost: Lost,
     /// When it was found, RFC 3339.
@@ -56,15 +56,15 @@ pub struct LookResult<'a> {
 
 impl LookResult<'_> {
     /// All losses that are open after this look: earlier ones that were not undone, and new ones.
-    pub fn findings(&self, before: &LastKnown) -> Vec<Finding> {
-        let mut open: Vec<Finding> = before.findings.clone();
+    pub fn findings(&self, before: &LastKnown) -> Vec<UnexplainedLoss> {
+        let mut open: Vec<UnexplainedLoss> = before.findings.clone();
         open.retain(|finding| !self.is_undone(before, &finding.lost));
         for lost in self.new_losses(before) {
-            let same = |known: &Finding| std::mem::discriminant(&known.lost) == std::mem::discriminant(&lost);
+            let same = |known: &UnexplainedLoss| std::mem::discriminant(&known.lost) == std::mem::discriminant(&lost);
             if !open.iter().any(same) {
                 let found = rfc3339(self.now);
                 let away = self.away(before);
-                open.push(Finding { lost, found, away });
+                open.push(UnexplainedLoss { lost, found, away });
             }
         }
         // Another cluster has other members, revisions and keys: that is one loss.

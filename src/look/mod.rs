@@ -44,7 +44,7 @@ use crate::transport::{Transport, ask_host};
 use self::alarms::Alarm;
 use self::answers::Counted;
 use self::compare::Comparison;
-use self::losses::Finding;
+use self::losses::UnexplainedLoss;
 use self::record::LastKnown;
 use self::separate::SeparateCluster;
 
@@ -104,7 +104,7 @@ impl Evidence {
     }
 
     /// The unexplained losses since an earlier look.
-    pub fn findings(&self) -> impl Iterator<Item = &Finding> {
+    pub fn findings(&self) -> impl Iterator<Item = &UnexplainedLoss> {
         self.lost.iter().flat_map(|record| &record.findings)
     }
 

@@ -12,7 +12,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::version::Version;
 use crate::condition::next_start::around;
-use crate::config::next_start::{Around, Outcome, Trouble};
+use crate::config::next_start::{KnownCluster, StartOutcome, StartTrouble};
 use crate::op;
 use crate::plan::misplaced::{Homes, Misplaced};
 use crate::service::ServiceSeen;
@@ -40,10 +40,10 @@ pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observ
     for (host, service) in &found {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
         let runs = service.main_pid.is_some();
-        let matters = |trouble: &Trouble| runs || trouble.outcome == Outcome::Forces;
+        let matters = |trouble: &StartTrouble| runs || trouble.outcome == StartOutcome::Forces;
         let around = around(Some(observed), host);
         // Without the names of the other members, which differ from host to host.
-        let alone = Around { others: Vec::new(), ..around.clone() };
+        let alone = KnownCluster { others: Vec::new(), ..around.clone() };
         let troubles = service.next_start(&around).troubles.into_iter();
         let alone = service.next_start(&alone).troubles;
         for (trouble, alone) in troubles.zip(alone).filter(|(trouble, _)| matters(trouble)) {
@@ -92,7 +92,7 @@ fn port(url: &str) -> Option<&str> {
 /// One trouble, and all hosts that have it.
 struct SharedTrouble<'a> {
     hosts: Vec<&'a str>,
-    trouble: Trouble,
+    trouble: StartTrouble,
     /// Without the names of other members.
     shared_text: String,
 }

@@ -48,7 +48,7 @@ pub fn problems(found: &[CopiesOnHost]) -> Vec<Problem> {
 
 /// The decision about a copy, and its reason.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Fate {
+pub struct CopyDecision {
     pub host: String,
     pub copy: OldCopy,
     pub goes: bool,
@@ -78,7 +78,7 @@ impl Cover {
 }
 
 /// Decides on each copy. It is removed only if a healthy member, a verified backup or another copy that stays surely has everything in it.
-pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec<Fate> {
+pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec<CopyDecision> {
     let seen = found.iter().filter_map(|(host, seen)| Some((host, &seen.as_ref().ok()?.copies)));
     let mut copies: Vec<(&String, &OldCopy)> =
         seen.flat_map(|(host, copies)| copies.iter().map(move |copy| (host, copy))).collect();
@@ -87,7 +87,7 @@ pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec
     copies.sort_by_key(|(host, copy)| (Reverse(last(copy)), *host, &copy.path));
     let mut covers = member_covers(observed);
     covers.extend(backup_covers(shelf));
-    let mut fates: Vec<Fate> = Vec::new();
+    let mut fates: Vec<CopyDecision> = Vec::new();
     for (host, copy) in copies {
         let history = History::of_copy(copy);
         let covering = history.as_ref().and_then(|own| covers.iter().find(|cover| cover.has_all_of(copy, own)));
@@ -102,7 +102,7 @@ pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec
         covers.extend(history.zip(name).map(|(history, name)| Cover { history, taken: None, v2_data: true, name }));
         let goes = judged.is_ok();
         let (Ok(why) | Err(why)) = judged;
-        fates.push(Fate { host: host.clone(), copy: copy.clone(), goes, why, put_back: false });
+        fates.push(CopyDecision { host: host.clone(), copy: copy.clone(), goes, why, put_back: false });
     }
     keep_logs_with_their_data(&mut fates);
     fates.sort_by(|one, other| (&one.host, &one.copy.path).cmp(&(&other.host, &other.copy.path)));
@@ -110,7 +110,7 @@ pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec
 }
 
 /// Marks copies with which etcd could start again, on hosts without a healthy member. Those on hosts that do not answer are not marked.
-pub async fn find_put_back(fates: &mut [Fate], observed: &Observed, transport: &dyn Transport, bound: Span) {
+pub async fn find_put_back(fates: &mut [CopyDecision], observed: &Observed, transport: &dyn Transport, bound: Span) {
     let hosts: BTreeSet<String> = fates
         .iter()
         .filter(|fate| fate.goes && fate.copy.holds.is_some() && !healthy_on(observed, &fate.host))
@@ -204,8 +204,8 @@ fn judge(copy: &OldCopy, covering: Option<&str>, shelf: &Shelf) -> Result<String
 }
 
 /// A log that was moved aside with a data directory goes or stays with it.
-fn keep_logs_with_their_data(fates: &mut [Fate]) {
-    let ending = |fate: &Fate| Some((fate.host.clone(), fate.copy.path.rsplit_once(".etcdops-")?.1.to_owned()));
+fn keep_logs_with_their_data(fates: &mut [CopyDecision]) {
+    let ending = |fate: &CopyDecision| Some((fate.host.clone(), fate.copy.path.rsplit_once(".etcdops-")?.1.to_owned()));
     let data: Vec<_> = fates.iter().filter(|fate| fate.copy.holds.is_some()).cloned().collect();
     for fate in
         fates.iter_mut().filter(|fate| fate.copy.holds.is_none() && fate.copy.backup.is_none() && !fate.copy.program)

@@ -20,13 +20,13 @@ mod versions;
 mod whole;
 
 use super::Evidence;
-use super::verdict::{Circumstances, Problem, Quorum, Severity, Verdict, voters};
+use super::verdict::{Circumstances, ClusterVerdict, Problem, Quorum, Severity, voters};
 use crate::action::explain::has_damaged_database;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role};
 
 use self::advertised::advertised;
-use self::groups::{Group, groups};
+use self::groups::{TroubledMembers, groups};
 use self::limits::certificates;
 use self::member::{behind, member, stray};
 use self::membership::{even, learners, unknown_to_inventory, views};
@@ -72,7 +72,7 @@ pub fn of_alarms(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> {
 pub(super) fn all(
     evidence: &Evidence,
     cluster: &ClusterConfig,
-    (verdict, quorum): (Verdict, Quorum),
+    (verdict, quorum): (ClusterVerdict, Quorum),
     around: Circumstances,
 ) -> Vec<Problem> {
     let members = &evidence.observed.members;
@@ -87,17 +87,17 @@ pub(super) fn all(
     found.extend(losses::all(evidence, cluster));
     found.extend(separate::all(evidence, cluster));
     // A plugin's line has room for one problem: the reason for the verdict comes before a warning about the coming weeks.
-    found.extend(ill.iter().map(Group::problem));
+    found.extend(ill.iter().map(TroubledMembers::problem));
     let strays = members.iter().filter_map(|seen| Some((seen, stray(evidence, seen)?)));
-    found.extend(groups(evidence, strays).iter().map(Group::problem));
+    found.extend(groups(evidence, strays).iter().map(TroubledMembers::problem));
     found.extend(members.iter().filter_map(|seen| behind(evidence, seen)));
     let unreachable = members.iter().filter_map(|seen| Some((seen, advertised(cluster, seen)?)));
-    found.extend(groups(evidence, unreachable).iter().map(Group::problem));
+    found.extend(groups(evidence, unreachable).iter().map(TroubledMembers::problem));
     found.extend(certificates(members, around.now));
     if around.inventory {
         found.extend(unknown_to_inventory(cluster, members));
     }
-    if matches!(verdict, Verdict::Healthy | Verdict::Degraded) {
+    if matches!(verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded) {
         found.extend(alarms::unreported(evidence, cluster));
     }
     found.extend(versions(evidence));

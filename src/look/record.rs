@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::losses::{Finding, LookResult, Lost};
+use super::losses::{LookResult, Lost, UnexplainedLoss};
 use crate::base::clock::rfc3339;
 use crate::base::files::{self, FileError, create_private_dir, safe_name, write_private};
 use crate::cluster::member::{Id, Member};
@@ -33,7 +33,7 @@ pub struct LastKnown {
     pub hosts: Vec<String>,
     /// The losses since then.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub findings: Vec<Finding>,
+    pub findings: Vec<UnexplainedLoss>,
 }
 
 impl LastKnown {

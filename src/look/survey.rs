@@ -14,7 +14,7 @@ use futures_util::future::{Either, select};
 use futures_util::stream::FuturesUnordered;
 use jiff::Timestamp;
 
-use super::answers::{Answers, Counted, EndpointAnswers, Question};
+use super::answers::{Answers, Counted, EndpointAnswers, EndpointQuestion};
 use super::{Depth, FIRST_PATIENCE};
 use crate::base::duration::{Span, in_seconds};
 use crate::cluster::host::ClusterConfig;
@@ -39,7 +39,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 struct Response {
     endpoint: usize,
-    question: Question,
+    question: EndpointQuestion,
     took_ms: f64,
     reply: Result<Reply, CallError>,
 }
@@ -58,8 +58,8 @@ pub struct Survey<'a> {
     answers: Answers,
     /// The members of all lists that were reported.
     known: Vec<Member>,
-    outstanding: BTreeSet<(usize, Question)>,
-    asked_twice: BTreeSet<(usize, Question)>,
+    outstanding: BTreeSet<(usize, EndpointQuestion)>,
+    asked_twice: BTreeSet<(usize, EndpointQuestion)>,
     services_asked: BTreeSet<String>,
     /// An endpoint is still to be asked for keys of the v2 API: none was asked yet, or none has answered.
     asks_old_keys: bool,
@@ -152,8 +152,9 @@ impl<'a> Survey<'a> {
             return self.pending.next().await;
         }
         let elapsed = self.transport.now().duration_since(self.asked).unsigned_abs();
-        let silent_for =
-            |(endpoint, _): &(usize, Question)| self.transport.silent_for(&self.answers.endpoints[*endpoint].url);
+        let silent_for = |(endpoint, _): &(usize, EndpointQuestion)| {
+            self.transport.silent_for(&self.answers.endpoints[*endpoint].url)
+        };
         let shortest = self.outstanding.iter().map(silent_for).min().unwrap_or_default();
         let were_silent = shortest >= SUSPICIOUS + elapsed;
         let least = if were_silent { STILL_SILENT_WAIT } else { SILENT_WAIT };
@@ -166,7 +167,7 @@ impl<'a> Survey<'a> {
         }
         for (endpoint, question) in std::mem::take(&mut self.outstanding) {
             let place = &mut self.answers.endpoints[endpoint];
-            if question == Question::Status && place.status.is_none() {
+            if question == EndpointQuestion::Status && place.status.is_none() {
                 let text = format!("no answer within {}, while others answered", in_seconds(shortest.max(enough)));
                 place.status = Some(Err(CallError::new(Fault::Timeout, "ask for the status", &place.url, text)));
             }
@@ -192,23 +193,23 @@ impl<'a> Survey<'a> {
         }
         self.answers.endpoints.push(EndpointAnswers::new(url, configured, expected));
         let index = self.answers.endpoints.len() - 1;
-        for question in [Question::Status, Question::Members, Question::Read] {
+        for question in [EndpointQuestion::Status, EndpointQuestion::Members, EndpointQuestion::Read] {
             self.ask(index, question, self.short_timeout());
         }
     }
 
-    fn ask(&mut self, endpoint: usize, question: Question, timeout: Duration) {
+    fn ask(&mut self, endpoint: usize, question: EndpointQuestion, timeout: Duration) {
         self.ask_after(Duration::ZERO, endpoint, question, timeout);
     }
 
     /// Asks once more after a pause, unless most of the time is up.
-    fn ask_later(&mut self, endpoint: usize, question: Question) {
+    fn ask_later(&mut self, endpoint: usize, question: EndpointQuestion) {
         if self.remaining() >= self.bound * 2 / 5 {
             self.ask_after(PAUSE, endpoint, question, self.short_timeout());
         }
     }
 
-    fn ask_after(&mut self, pause: Duration, endpoint: usize, question: Question, timeout: Duration) {
+    fn ask_after(&mut self, pause: Duration, endpoint: usize, question: EndpointQuestion, timeout: Duration) {
         let Some(to) = self.destination(endpoint, question) else {
             return;
         };
@@ -235,7 +236,7 @@ impl<'a> Survey<'a> {
         self.outstanding.remove(&(endpoint, question));
         let place = &mut self.answers.endpoints[endpoint];
         match question {
-            Question::Status => {
+            EndpointQuestion::Status => {
                 let status = reply.and_then(|reply| match reply {
                     Reply::Etcd(EtcdAnswer::Status(status)) => Ok((status, took_ms)),
                     _ => Err(another_answer(&place.url)),
@@ -246,7 +247,7 @@ impl<'a> Survey<'a> {
                     self.after_status(endpoint);
                 }
             }
-            Question::Members => {
+            EndpointQuestion::Members => {
                 let members = reply.and_then(|reply| match reply {
                     Reply::Etcd(EtcdAnswer::Members { cluster_id, members }) => Ok((cluster_id, members)),
                     _ => Err(another_answer(&place.url)),
@@ -254,7 +255,7 @@ impl<'a> Survey<'a> {
                 place.members = Some(members);
                 self.after_members(endpoint);
             }
-            Question::Read => {
+            EndpointQuestion::Read => {
                 let read = reply.and_then(|reply| match reply {
                     Reply::Etcd(answer @ (EtcdAnswer::Read { .. } | EtcdAnswer::ReadDenied)) => Ok(answer),
                     _ => Err(another_answer(&place.url)),
@@ -262,39 +263,39 @@ impl<'a> Survey<'a> {
                 place.read = Some(read);
                 self.after_read(endpoint);
             }
-            Question::Keys => {
+            EndpointQuestion::Keys => {
                 if let Ok(Reply::Etcd(EtcdAnswer::Counted { keys, revision })) = reply {
                     place.keys = Some(Counted { keys, revision });
                 }
             }
-            Question::Service => self.take_service(endpoint, reply),
+            EndpointQuestion::Service => self.take_service(endpoint, reply),
             _ => self.take_http(endpoint, question, reply),
         }
     }
 
-    fn take_http(&mut self, endpoint: usize, question: Question, reply: Result<Reply, CallError>) {
+    fn take_http(&mut self, endpoint: usize, question: EndpointQuestion, reply: Result<Reply, CallError>) {
         let place = &mut self.answers.endpoints[endpoint];
         let answer = reply.and_then(|reply| match reply {
             Reply::Http(answer) => Ok(answer),
             _ => Err(another_answer(&place.url)),
         });
         match question {
-            Question::Version => place.version = Some(answer),
-            Question::Live => {
+            EndpointQuestion::Version => place.version = Some(answer),
+            EndpointQuestion::Live => {
                 if answer.is_ok_and(|answer| answer.status != 404) {
-                    self.ask(endpoint, Question::Ready, self.bound);
+                    self.ask(endpoint, EndpointQuestion::Ready, self.bound);
                 }
             }
-            Question::Ready => place.ready = Some(answer),
-            Question::PeerVersion => place.peer_version = Some(answer),
-            Question::Metrics => place.metrics = Some(answer),
-            Question::Quota => {
+            EndpointQuestion::Ready => place.ready = Some(answer),
+            EndpointQuestion::PeerVersion => place.peer_version = Some(answer),
+            EndpointQuestion::Metrics => place.metrics = Some(answer),
+            EndpointQuestion::Quota => {
                 if let Ok(answer) = answer {
                     place.quota = follow::quota(&answer.body);
                     place.started = follow::metric(&answer.body, "process_start_time_seconds");
                 }
             }
-            Question::PeerMembers => {
+            EndpointQuestion::PeerMembers => {
                 let members = answer.as_ref().ok().and_then(super::rows::peer_members);
                 place.peer_members = Some(answer);
                 self.learn(members.unwrap_or_default());
@@ -313,7 +314,7 @@ impl<'a> Survey<'a> {
         self.answers.services.insert(host, answer_in(reply));
         let error = self.answers.endpoints[endpoint].status_error();
         if error.is_some_and(follow::is_timeout) {
-            self.ask(endpoint, Question::Metrics, self.short_timeout());
+            self.ask(endpoint, EndpointQuestion::Metrics, self.short_timeout());
         }
     }
 }

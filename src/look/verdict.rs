@@ -16,7 +16,7 @@ use crate::snapshot::Shelf;
 /// The state of the cluster as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Verdict {
+pub enum ClusterVerdict {
     /// Everything works; there may be warnings.
     Healthy,
     /// It works, but a member or an alarm reduces service or tolerance.
@@ -27,7 +27,7 @@ pub enum Verdict {
     Unknown,
 }
 
-impl Verdict {
+impl ClusterVerdict {
     pub const fn word(self) -> &'static str {
         match self {
             Self::Healthy => "healthy",
@@ -72,7 +72,7 @@ pub struct Quorum {
 /// Verdict, quorum and all problems, the most severe first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
-    pub verdict: Verdict,
+    pub verdict: ClusterVerdict,
     pub quorum: Quorum,
     pub writes: Writes,
     /// The headline instead of the verdict's word, if it is more important than the number of healthy members.
@@ -120,8 +120,8 @@ pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstanc
     Health { verdict, quorum, alert: alert(evidence, verdict, &writes), writes, problems, rehearsed: None }
 }
 
-fn alert(evidence: &Evidence, verdict: Verdict, writes: &Writes) -> Option<String> {
-    if matches!(verdict, Verdict::NoQuorum | Verdict::Unknown) {
+fn alert(evidence: &Evidence, verdict: ClusterVerdict, writes: &Writes) -> Option<String> {
+    if matches!(verdict, ClusterVerdict::NoQuorum | ClusterVerdict::Unknown) {
         return None;
     }
     if let Some(reason) = writes.refusal() {
@@ -156,23 +156,23 @@ fn count(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstances) ->
     Quorum { voters: voters_count, healthy, needed, tolerates: healthy.saturating_sub(needed) }
 }
 
-fn decide(evidence: &Evidence, quorum: Quorum) -> Verdict {
+fn decide(evidence: &Evidence, quorum: Quorum) -> ClusterVerdict {
     let observed = &evidence.observed;
     let enough_claim = quorum.voters > 0 && quorum.healthy >= quorum.needed;
     if observed.quorum_proved || enough_claim && reads_were_denied(evidence) {
-        return if impaired(evidence, quorum) { Verdict::Degraded } else { Verdict::Healthy };
+        return if impaired(evidence, quorum) { ClusterVerdict::Degraded } else { ClusterVerdict::Healthy };
     }
     let stopped = proved_stopped(evidence);
     // So many units are proved stopped that the others are not a majority, even if they still report a leader.
     let too_few_run = stopped > 0 && quorum.voters.saturating_sub(stopped) < quorum.needed;
     if !too_few_run && voters(evidence).any(|seen| seen.leader.is_some()) {
         // A member follows a leader, although no read from here succeeded: that is never a reason to recover.
-        return Verdict::Degraded;
+        return ClusterVerdict::Degraded;
     }
     if too_few_run || voters(evidence).any(|seen| answers_without_leader(evidence, seen)) {
-        return Verdict::NoQuorum;
+        return ClusterVerdict::NoQuorum;
     }
-    Verdict::Unknown
+    ClusterVerdict::Unknown
 }
 
 /// Whether a leader is known, and the quorum is not proved only because etcd denied the reads.

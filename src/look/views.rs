@@ -8,7 +8,7 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::OwnList;
 
 /// One version of the member list.
-pub(super) struct View {
+pub(super) struct MemberListVersion {
     pub(super) cluster_id: Option<Id>,
     pub(super) members: Vec<Member>,
     /// The indexes of the endpoints that report it.
@@ -18,8 +18,8 @@ pub(super) struct View {
 }
 
 /// All versions of the member list, the most credible first.
-pub(super) fn views(endpoints: &[EndpointAnswers]) -> Vec<View> {
-    let mut views: Vec<View> = Vec::new();
+pub(super) fn views(endpoints: &[EndpointAnswers]) -> Vec<MemberListVersion> {
+    let mut views: Vec<MemberListVersion> = Vec::new();
     for (index, endpoint) in endpoints.iter().enumerate() {
         let status = endpoint.status_ok();
         let (cluster_id, members) = match (&endpoint.members, &endpoint.peer_members) {
@@ -32,7 +32,7 @@ pub(super) fn views(endpoints: &[EndpointAnswers]) -> Vec<View> {
         };
         let mut set: Vec<(Id, bool)> = members.iter().map(|member| (member.id, member.learner)).collect();
         set.sort_unstable();
-        let same = |view: &&mut View| {
+        let same = |view: &&mut MemberListVersion| {
             (view.cluster_id == cluster_id || cluster_id.is_none() || view.cluster_id.is_none())
                 && view.members.iter().map(|member| (member.id, member.learner)).eq(set.iter().copied())
         };
@@ -48,7 +48,13 @@ pub(super) fn views(endpoints: &[EndpointAnswers]) -> Vec<View> {
             view.knows_leader |= knows_leader;
             view.term = view.term.max(term);
         } else {
-            views.push(View { cluster_id, members: by_id(members), sources: vec![index], knows_leader, term });
+            views.push(MemberListVersion {
+                cluster_id,
+                members: by_id(members),
+                sources: vec![index],
+                knows_leader,
+                term,
+            });
         }
     }
     // The term comes last, because an isolated member raises its own: a known leader and the number of endpoints count more.

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
-use crate::snapshot::off_site::{Copies, Sent};
+use crate::snapshot::off_site::{OffSiteCopies, Sent};
 use crate::snapshot::{BackupSource, Form, Shelf, StoredBackup};
 
 /// An operation on the library of the transport's cluster.
@@ -170,7 +170,7 @@ pub enum LibraryAnswer {
     KeysRestored(KeysRestored),
     Tool(Option<LocalTool>),
     Sent(Sent),
-    Copies(Vec<Copies>),
+    Copies(Vec<OffSiteCopies>),
     Done,
 }
 

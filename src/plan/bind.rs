@@ -54,7 +54,7 @@ pub struct Scope<'a> {
     cache: Rc<ExpressionCache<'a>>,
     /// Parameters, facts, items, the host.
     roots: Roots,
-    names: Rc<Names>,
+    names: Rc<LetNames>,
     pub earlier: Earlier,
     /// By host: `facts` as its scope shows them.
     facts_on: Rc<RefCell<BTreeMap<String, EngineValue>>>,
@@ -69,7 +69,7 @@ impl<'a> Scope<'a> {
         Self {
             cache,
             roots,
-            names: Rc::new(Names::new(names)),
+            names: Rc::new(LetNames::new(names)),
             earlier: Earlier::default(),
             facts_on: Rc::default(),
             here: None,
@@ -234,13 +234,13 @@ impl<'a> Scope<'a> {
 }
 
 /// The `let` names of a runbook.
-struct Names {
+struct LetNames {
     texts: BTreeMap<String, String>,
     /// The names whose values contain outputs of earlier steps.
     late: BTreeSet<String>,
 }
 
-impl Names {
+impl LetNames {
     fn new(texts: &BTreeMap<String, String>) -> Self {
         let mut names = Self { texts: texts.clone(), late: BTreeSet::new() };
         // Names may refer to each other, so this is repeated until no other one is found.
@@ -308,12 +308,12 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::Model;
     use crate::cluster::observed::{Observed, Remembered};
-    use crate::plan::scope::{Around, NO_LIBRARY};
+    use crate::plan::scope::{NO_LIBRARY, ValueSources};
     use crate::runbook::scope::entity;
 
     #[test]
     fn a_host_is_its_name_also_beside_the_output_of_an_earlier_step() {
-        let around = Around {
+        let around = ValueSources {
             config: &ClusterEntry::empty("c").config,
             observed: &Observed::default(),
             library: Ok(&NO_LIBRARY),

@@ -25,7 +25,7 @@ use crate::snapshot::Shelf;
 
 use super::bind::{Roots, Scope};
 use super::misplaced::Homes;
-use super::scope::{Around, ExpressionCache, NO_LIBRARY};
+use super::scope::{ExpressionCache, NO_LIBRARY, ValueSources};
 use super::types::{Checked, Plan, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
 use crate::op::{Answered, LibraryOp, Observations};
@@ -237,7 +237,7 @@ impl<'a> Builder<'a> {
         if let Some(cache) = self.expression_cache.as_ref().filter(|cache| cache.model == self.model) {
             return Rc::clone(cache);
         }
-        let around = Around {
+        let around = ValueSources {
             config: self.request.cluster,
             observed: self.observed,
             library: self.library,

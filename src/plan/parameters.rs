@@ -286,7 +286,7 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::ModelMember;
     use crate::cluster::observed::{Observed, Remembered};
-    use crate::plan::scope::{Around, NO_LIBRARY};
+    use crate::plan::scope::{NO_LIBRARY, ValueSources};
 
     /// Without an inventory, hosts are called by their addresses, and `health` shows the names of members.
     #[test]
@@ -300,7 +300,7 @@ mod tests {
         };
         let members = vec![member("etcd-2", Some("10.0.0.2")), member("etcd-3", None), member("", None)];
         let model = Model { members, ..Model::default() };
-        let around = Around {
+        let around = ValueSources {
             config: &config,
             observed: &Observed::default(),
             library: Ok(&NO_LIBRARY),

@@ -20,7 +20,7 @@ use crate::snapshot::{Shelf, StoredBackup};
 
 /// The sources of values, for the whole plan.
 #[derive(Clone, Copy)]
-pub struct Around<'a> {
+pub struct ValueSources<'a> {
     pub config: &'a ClusterConfig,
     pub observed: &'a Observed,
     pub library: Result<&'a Shelf, &'a CallError>,
@@ -33,7 +33,7 @@ pub struct Around<'a> {
 /// The place of a library that cannot be read, or is not needed.
 pub(super) static NO_LIBRARY: Shelf = Shelf { backups: Vec::new(), broken: Vec::new() };
 
-impl Around<'_> {
+impl ValueSources<'_> {
     /// Empty if it cannot be read.
     pub fn library(&self) -> &Shelf {
         self.library.unwrap_or(&NO_LIBRARY)
@@ -47,7 +47,7 @@ impl Around<'_> {
 
 /// The values that expressions read from one model. Each is computed on first use.
 pub struct ExpressionCache<'a> {
-    pub(super) around: Around<'a>,
+    pub(super) around: ValueSources<'a>,
     pub(super) model: Model,
     /// The cluster as it is, or else as it was seen last.
     known: Remembered,
@@ -56,7 +56,7 @@ pub struct ExpressionCache<'a> {
 }
 
 impl<'a> ExpressionCache<'a> {
-    pub fn new(around: Around<'a>, model: Model) -> Self {
+    pub fn new(around: ValueSources<'a>, model: Model) -> Self {
         let known = around.observed.or_remembered(around.remembered);
         Self { around, model, known, roots: RefCell::default(), hosts: RefCell::default() }
     }

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use super::layout::host_dir;
 use super::lock::lock;
-use super::process::{Process, holders, lease_processes, read_pid_file};
+use super::process::{RecordedProcess, holders, lease_processes, read_pid_file};
 use super::state::PlaygroundState;
 use super::{PlaygroundError, failed};
 
@@ -42,7 +42,7 @@ pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
     };
     let running = running(root, &state);
     for host in &state.hosts {
-        lease_processes(&host_dir(root, &host.name)).into_iter().for_each(Process::end_group);
+        lease_processes(&host_dir(root, &host.name)).into_iter().for_each(RecordedProcess::end_group);
     }
     let killed = stop_all(&running).await?;
     // Others may still have something of the playground open.
@@ -59,7 +59,7 @@ pub async fn cut_power(root: &Path, state: &PlaygroundState) -> Result<(), Playg
     kill_all(&running).await
 }
 
-fn running(root: &Path, state: &PlaygroundState) -> Vec<(String, Process)> {
+fn running(root: &Path, state: &PlaygroundState) -> Vec<(String, RecordedProcess)> {
     let hosts = state.hosts.iter();
     hosts
         .filter_map(|host| Some((host.name.clone(), read_pid_file(&host_dir(root, &host.name))?)))
@@ -68,14 +68,14 @@ fn running(root: &Path, state: &PlaygroundState) -> Vec<(String, Process)> {
 }
 
 /// Stops all processes in parallel, and kills those that do not end in time. Returns the hosts of the latter.
-async fn stop_all(running: &[(String, Process)]) -> Result<Vec<String>, PlaygroundError> {
+async fn stop_all(running: &[(String, RecordedProcess)]) -> Result<Vec<String>, PlaygroundError> {
     signal_all(running, Signal::TERM)?;
     let stubborn = left_after(STOP_TIMEOUT, || alive(running)).await;
     kill_all(&stubborn).await?;
     Ok(stubborn.into_iter().map(|(host, _)| host).collect())
 }
 
-async fn kill_all(processes: &[(String, Process)]) -> Result<(), PlaygroundError> {
+async fn kill_all(processes: &[(String, RecordedProcess)]) -> Result<(), PlaygroundError> {
     signal_all(processes, Signal::KILL)?;
     match left_after(KILL_TIMEOUT, || alive(processes)).await.into_iter().next() {
         Some((host, process)) => Err(PlaygroundError::WillNotEnd { host, pid: process.pid }),
@@ -83,7 +83,7 @@ async fn kill_all(processes: &[(String, Process)]) -> Result<(), PlaygroundError
     }
 }
 
-fn signal_all(processes: &[(String, Process)], signal: Signal) -> Result<(), PlaygroundError> {
+fn signal_all(processes: &[(String, RecordedProcess)], signal: Signal) -> Result<(), PlaygroundError> {
     for (_, process) in processes {
         let place = PathBuf::from(format!("/proc/{}", process.pid));
         process.signal(signal).map_err(failed("signal the process", &place))?;
@@ -91,7 +91,7 @@ fn signal_all(processes: &[(String, Process)], signal: Signal) -> Result<(), Pla
     Ok(())
 }
 
-fn alive(processes: &[(String, Process)]) -> Vec<(String, Process)> {
+fn alive(processes: &[(String, RecordedProcess)]) -> Vec<(String, RecordedProcess)> {
     processes.iter().filter(|(_, process)| process.alive()).cloned().collect()
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use super::PlaygroundError;
-use super::process::{Process, with_variable};
+use super::process::{RecordedProcess, with_variable};
 use crate::base::draft;
 
 /// Its value is the playground's folder.
@@ -22,7 +22,7 @@ pub async fn end(root: &Path) -> Result<(), PlaygroundError> {
     let until = Instant::now() + KILL_TIMEOUT;
     loop {
         let running = with_variable(VARIABLE).into_iter().filter(|(_, place)| place == root);
-        let running: Vec<Process> = running.map(|(process, _)| process).collect();
+        let running: Vec<RecordedProcess> = running.map(|(process, _)| process).collect();
         let Some(first) = running.first() else { return Ok(()) };
         if Instant::now() >= until {
             return Err(PlaygroundError::StillHeld { pid: first.pid, path: root.to_owned() });

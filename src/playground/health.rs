@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::layout::{cluster_config, host_dir};
-use super::process::{Process, read_pid_file};
+use super::process::{RecordedProcess, read_pid_file};
 use super::state::{PlayHost, PlaygroundState};
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
@@ -43,7 +43,7 @@ pub async fn look(root: &Path, state: &PlaygroundState, transport: &dyn Transpor
 /// The answers of all hosts' members.
 pub fn answers(root: &Path, state: &PlaygroundState, observed: &Observed) -> Vec<(String, MemberAnswer)> {
     let answer = |host: &PlayHost| {
-        let runs = read_pid_file(&host_dir(root, &host.name)).is_some_and(Process::alive);
+        let runs = read_pid_file(&host_dir(root, &host.name)).is_some_and(RecordedProcess::alive);
         match observed.on_host(&host.name) {
             _ if !has_member(root, host, observed, runs) => MemberAnswer::NoMember,
             _ if !runs => MemberAnswer::NoProcess,

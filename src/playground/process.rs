@@ -10,19 +10,19 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open, p
 
 /// A process as the `pid` file of a host's folder names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Process {
+pub(super) struct RecordedProcess {
     pub(super) pid: u32,
     /// The start time in clock ticks since boot: it differs if the process number is used again.
     pub(super) started: u64,
 }
 
 /// The content of the `pid` file, if valid.
-pub(super) fn read_pid_file(folder: &Path) -> Option<Process> {
+pub(super) fn read_pid_file(folder: &Path) -> Option<RecordedProcess> {
     parse(&fs::read_to_string(folder.join("pid")).ok()?)
 }
 
 /// The processes of a host's leases, which wait to revert a change. Each is the leader of its own group.
-pub(super) fn lease_processes(folder: &Path) -> Vec<Process> {
+pub(super) fn lease_processes(folder: &Path) -> Vec<RecordedProcess> {
     let Ok(entries) = fs::read_dir(folder.join("state")) else {
         return Vec::new();
     };
@@ -35,14 +35,14 @@ pub(super) fn lease_processes(folder: &Path) -> Vec<Process> {
 }
 
 /// Processes of this user with this variable in the environment that they were started with, and its value.
-pub(super) fn with_variable(variable: &str) -> Vec<(Process, PathBuf)> {
+pub(super) fn with_variable(variable: &str) -> Vec<(RecordedProcess, PathBuf)> {
     let value = |pid: u32| {
         let environment = fs::read(format!("/proc/{pid}/environ")).ok()?;
         let mut pairs = environment.split(|byte| *byte == 0);
         let value = pairs.find_map(|pair| pair.strip_prefix(variable.as_bytes())?.strip_prefix(b"="))?;
         Some(PathBuf::from(OsStr::from_bytes(value)))
     };
-    let found = other_processes().filter_map(|pid| Some((Process::of(pid)?, value(pid)?)));
+    let found = other_processes().filter_map(|pid| Some((RecordedProcess::of(pid)?, value(pid)?)));
     found.collect()
 }
 
@@ -53,13 +53,13 @@ fn other_processes() -> impl Iterator<Item = u32> {
     pids.filter(|pid| *pid != std::process::id())
 }
 
-fn parse(text: &str) -> Option<Process> {
+fn parse(text: &str) -> Option<RecordedProcess> {
     let mut words = text.split_whitespace();
-    let process = Process { pid: words.next()?.parse().ok()?, started: words.next()?.parse().ok()? };
+    let process = RecordedProcess { pid: words.next()?.parse().ok()?, started: words.next()?.parse().ok()? };
     words.next().is_none().then_some(process)
 }
 
-impl Process {
+impl RecordedProcess {
     /// The process that has this number now.
     fn of(pid: u32) -> Option<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
@@ -134,18 +134,18 @@ mod tests {
     use super::*;
     use std::fs::File;
 
-    fn own() -> Process {
-        Process::of(std::process::id()).unwrap()
+    fn own() -> RecordedProcess {
+        RecordedProcess::of(std::process::id()).unwrap()
     }
 
     #[test]
     fn only_the_very_process_is_alive() {
         let own = own();
         assert!(own.alive());
-        let other = Process { started: own.started + 1, ..own };
+        let other = RecordedProcess { started: own.started + 1, ..own };
         assert!(!other.alive());
         assert!(!other.signal(Signal::TERM).unwrap(), "a reused number is not signalled");
-        let nobody = Process { pid: 0, started: 1 };
+        let nobody = RecordedProcess { pid: 0, started: 1 };
         assert!(!nobody.alive() && !nobody.signal(Signal::TERM).unwrap());
     }
 
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_pid_file_that_makes_no_sense_is_none() {
-        assert_eq!(parse("12 34\n"), Some(Process { pid: 12, started: 34 }));
+        assert_eq!(parse("12 34\n"), Some(RecordedProcess { pid: 12, started: 34 }));
         for text in ["", "12", "x 3", "1 2 3", "-1 2"] {
             assert_eq!(parse(text), None, "{text:?}");
         }

@@ -7,7 +7,7 @@ use super::down::refuse_foreign_files;
 use super::health::{MemberAnswer, answers, connect, has_member, look};
 use super::layout::{host_dir, log_path, write_host, write_inventory};
 use super::lock::make_and_lock;
-use super::process::{Process, holders, read_pid_file};
+use super::process::{RecordedProcess, holders, read_pid_file};
 use super::state::{PlayHost, PlaygroundState};
 use super::{PlaygroundError, binary, certificates, log, ports};
 use crate::base::clock::now;
@@ -131,7 +131,7 @@ fn size(members: usize, spare: usize) -> String {
 /// Hosts whose process should run and does not. If some processes run, the member list decides about the others: a host whose member was
 /// removed, or that never had one, stays as it is.
 async fn dead_hosts(root: &Path, state: &PlaygroundState, transport: &dyn Transport) -> Vec<String> {
-    let runs = |host: &&PlayHost| read_pid_file(&host_dir(root, &host.name)).is_some_and(Process::alive);
+    let runs = |host: &&PlayHost| read_pid_file(&host_dir(root, &host.name)).is_some_and(RecordedProcess::alive);
     let (running, stopped): (Vec<&PlayHost>, Vec<&PlayHost>) = state.hosts.iter().partition(runs);
     let observed =
         if running.is_empty() || stopped.is_empty() { Observed::default() } else { look(root, state, transport).await };

@@ -31,7 +31,7 @@ pub struct RunContext<'a> {
 
 /// Where the plan of a process comes from.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
+enum PlanOrigin {
     Made,
     /// A file: another operator may have it too.
     Kept,
@@ -40,15 +40,15 @@ enum Origin {
 
 /// Carries out a plan that was agreed to. If the cluster has changed since the plan was made, this is refused before any change.
 pub fn begin<'a>(consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
-    begin_from(Origin::Made, consent, means)
+    begin_from(PlanOrigin::Made, consent, means)
 }
 
 /// The same for a plan from a file. It is refused if it was carried out before, from any machine.
 pub fn begin_kept<'a>(consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
-    begin_from(Origin::Kept, consent, means)
+    begin_from(PlanOrigin::Kept, consent, means)
 }
 
-fn begin_from<'a>(origin: Origin, consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
+fn begin_from<'a>(origin: PlanOrigin, consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
     Box::pin(async move {
         let plan = consent.plan();
         let (transport, own) = (means.transport, (&means.operator, means.interrupt));
@@ -101,7 +101,7 @@ pub fn resume<'a>(
             return unrecorded(&error);
         }
         reboots::wait_for_hosts(&recorder, means.interrupt).await;
-        lock_and_drive(consent, &recorder, own, Origin::Resumed).await
+        lock_and_drive(consent, &recorder, own, PlanOrigin::Resumed).await
     })
 }
 
@@ -109,18 +109,18 @@ async fn lock_and_drive(
     consent: &Consent<'_>,
     recorder: &Recorder<'_>,
     (operator, interrupt): (&Operator, &Interrupt),
-    origin: Origin,
+    origin: PlanOrigin,
 ) -> Ending {
     let (plan, transport) = (recorder.plan, recorder.transport);
     let mut locked = Locked::default();
     if plan.locks_hosts() {
         let (mut earlier, began) = recorder.with_state(|state| (state.locked.clone(), state.changes_began));
-        locked = match take(recorder, operator, origin == Origin::Resumed, &mut earlier).await {
+        locked = match take(recorder, operator, origin == PlanOrigin::Resumed, &mut earlier).await {
             Ok(taken) => taken,
             Err((error, mut left)) => {
                 if !began {
                     // The run ends here, so the markers of its earlier processes are removed as well.
-                    let markers: Vec<lock::Left> = earlier.into_iter().map(|host| (host, None)).collect();
+                    let markers: Vec<lock::LeftMarker> = earlier.into_iter().map(|host| (host, None)).collect();
                     left.extend(lock::clear(&plan.run, transport, &markers).await);
                     left.sort_unstable();
                     left.dedup();
@@ -131,7 +131,7 @@ async fn lock_and_drive(
             }
         };
         locked.add_earlier_markers(&earlier);
-        if origin == Origin::Kept {
+        if origin == PlanOrigin::Kept {
             // Asked again under the lock: what hosts know of that run would be taken for results of this one.
             let hosts: Vec<&str> = locked.hosts.iter().map(String::as_str).collect();
             if let Some(run) = other::EarlierRun::on_hosts(&plan.run, &hosts, transport).await {

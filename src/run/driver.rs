@@ -21,7 +21,7 @@ use super::attempt::{Attempt, later};
 use super::consent::Consent;
 use super::interrupt::Interrupt;
 use super::left;
-use super::lock::{self, Locked, Lost};
+use super::lock::{self, LockLost, Locked};
 use super::next::{Next, next};
 use super::recorder::Recorder;
 
@@ -94,7 +94,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             Err(_) => None,
         };
         let end = match &lost {
-            Some(Lost::Adopted(why)) => Err(Halt::Taken(why.clone())),
+            Some(LockLost::Adopted(why)) => Err(Halt::Taken(why.clone())),
             _ => end,
         };
         let taken = matches!(end, Err(Halt::Taken(_)));
@@ -109,7 +109,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         };
         self.recorder.record_end(&ending);
         // If another process continues the run, the copies on the hosts are its own.
-        if !taken && !matches!(lost, Some(Lost::Gone(_))) {
+        if !taken && !matches!(lost, Some(LockLost::Gone(_))) {
             self.copy_journal(false).await;
         }
         ending
@@ -228,7 +228,7 @@ impl<'a, 'r> Driver<'a, 'r> {
     }
 
     /// Why this process no longer has the lock; `None`: it has.
-    pub(super) async fn lost(&self) -> Option<Lost> {
+    pub(super) async fn lost(&self) -> Option<LockLost> {
         lock::lost(self.plan, &self.life, self.transport, &self.locked.hosts).await
     }
 

@@ -125,10 +125,10 @@ pub fn read(path: &Path) -> Result<Vec<u8>, JournalError> {
 fn format_of(line: &str) -> Result<u32, String> {
     #[derive(Deserialize)]
     struct First {
-        kind: Kind,
+        kind: RecordKind,
     }
     #[derive(Deserialize)]
-    struct Kind {
+    struct RecordKind {
         created: Option<Created>,
     }
     #[derive(Deserialize)]

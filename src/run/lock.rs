@@ -44,7 +44,7 @@ pub struct Locked {
 }
 
 /// A host that may have a marker, and the process of the run that set it; `None`: any process.
-pub type Left = (String, Option<Life>);
+pub type LeftMarker = (String, Option<Life>);
 
 impl Locked {
     /// `earlier`: the hosts on which an earlier process of the run has set its marker.
@@ -57,7 +57,7 @@ impl Locked {
     }
 
     /// The hosts from which markers of the run must be removed.
-    pub(super) fn to_clear(&self, life: &Life) -> Vec<Left> {
+    pub(super) fn to_clear(&self, life: &Life) -> Vec<LeftMarker> {
         let ours = self.hosts.iter().map(|host| (host.clone(), Some(life.clone())));
         ours.chain(self.maybe_marked.iter().map(|host| (host.clone(), None))).collect()
     }
@@ -215,7 +215,7 @@ pub async fn read(transport: &dyn Transport, host: &str) -> Result<Option<Marker
 
 /// Why this process no longer has the lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Lost {
+pub(super) enum LockLost {
     /// Another process continues this run.
     Adopted(String),
     /// Another run has locked a host.
@@ -224,7 +224,7 @@ pub(super) enum Lost {
     Gone(String),
 }
 
-impl Lost {
+impl LockLost {
     fn of(plan: &Plan, life: &Life, host: &str, marker: Option<&Marker>) -> Option<Self> {
         let run = &plan.run;
         match marker {
@@ -251,12 +251,12 @@ impl Lost {
 }
 
 /// Why this process no longer has the lock, if any of the hosts shows that. Hosts that do not answer are ignored.
-pub(super) async fn lost(plan: &Plan, life: &Life, transport: &dyn Transport, hosts: &[String]) -> Option<Lost> {
+pub(super) async fn lost(plan: &Plan, life: &Life, transport: &dyn Transport, hosts: &[String]) -> Option<LockLost> {
     let markers = join_all(hosts.iter().map(|host| read(transport, host))).await;
     let reasons =
-        hosts.iter().zip(markers).filter_map(|(host, marker)| Lost::of(plan, life, host, marker.ok()?.as_ref()));
+        hosts.iter().zip(markers).filter_map(|(host, marker)| LockLost::of(plan, life, host, marker.ok()?.as_ref()));
     // `max_by_key` takes the last of equal ones, and the first host counts.
-    reasons.rev().max_by_key(Lost::weight)
+    reasons.rev().max_by_key(LockLost::weight)
 }
 
 /// The message about hosts that still have a marker; empty if there are none. `began`: the run has changed something.
@@ -273,7 +273,7 @@ pub(super) fn left_behind(plan: &Plan, hosts: &[String], began: bool) -> String 
 }
 
 /// Removes the markers of one run and keeps those of others. Returns the hosts that may still have one.
-pub async fn clear(run: &RunId, transport: &dyn Transport, left: &[Left]) -> Vec<String> {
+pub async fn clear(run: &RunId, transport: &dyn Transport, left: &[LeftMarker]) -> Vec<String> {
     let mut left = left.to_vec();
     for attempt in 0..CLEAR_ATTEMPTS {
         if attempt > 0 {

@@ -15,7 +15,7 @@ use crate::transport::{Transport, ask_host};
 
 /// How far another run is, by its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum RunProgress {
     /// Its process is at work on this machine.
     UnderWay,
     /// It has ended, or was cut off before its first change, and holds nothing.
@@ -30,7 +30,7 @@ pub enum Progress {
     Unrecorded,
 }
 
-impl Progress {
+impl RunProgress {
     /// Only its marker is left, which the next run takes away.
     pub fn blocks_nothing(&self) -> bool {
         matches!(self, Self::Over | Self::Resumable)
@@ -41,7 +41,7 @@ impl Progress {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherRun {
     pub run: RunId,
-    pub progress: Progress,
+    pub progress: RunProgress,
     /// The host to name with `--from`; `None`: this machine has the record.
     pub from: Option<String>,
 }
@@ -69,11 +69,11 @@ impl OtherRun {
         let (progress, from) = match (found.first(), longest) {
             // The copies may lack the last records.
             (Some((host, _)), Some((_, stored))) => match progress(stored) {
-                Progress::Over if !stored.state.has_ended() => (Progress::Elsewhere, Some(*host)),
+                RunProgress::Over if !stored.state.has_ended() => (RunProgress::Elsewhere, Some(*host)),
                 progress => (progress, Some(*host)),
             },
-            _ if own.is_some() => (Progress::Elsewhere, None),
-            _ => (Progress::Unrecorded, hosts.first().copied()),
+            _ if own.is_some() => (RunProgress::Elsewhere, None),
+            _ => (RunProgress::Unrecorded, hosts.first().copied()),
         };
         Self { run, progress, from: from.map(str::to_owned) }
     }
@@ -91,12 +91,12 @@ impl OtherRun {
     /// What is known of it, in words that follow its name.
     pub fn state(&self) -> String {
         match &self.progress {
-            Progress::UnderWay => "it is at work on this machine".to_owned(),
-            Progress::Over => "it is over, and only its marker is left".to_owned(),
-            Progress::Resumable => "it has not ended cleanly, and can be resumed".to_owned(),
-            Progress::Unfinished(holds) => format!("it has not come to its end: {}", holds.join("; ")),
-            Progress::Elsewhere => "it may be at work on another machine".to_owned(),
-            Progress::Unrecorded => "it has just begun, or was cut off before its first change".to_owned(),
+            RunProgress::UnderWay => "it is at work on this machine".to_owned(),
+            RunProgress::Over => "it is over, and only its marker is left".to_owned(),
+            RunProgress::Resumable => "it has not ended cleanly, and can be resumed".to_owned(),
+            RunProgress::Unfinished(holds) => format!("it has not come to its end: {}", holds.join("; ")),
+            RunProgress::Elsewhere => "it may be at work on another machine".to_owned(),
+            RunProgress::Unrecorded => "it has just begun, or was cut off before its first change".to_owned(),
         }
     }
 
@@ -105,28 +105,28 @@ impl OtherRun {
         let (resume, abandon) = (self.command("resume"), self.command("runs abandon"));
         match &self.progress {
             // The record is with the account that has begun it.
-            Progress::UnderWay if self.from.is_some() => {
+            RunProgress::UnderWay if self.from.is_some() => {
                 vec!["wait for it, or interrupt it there with Ctrl-C".to_owned()]
             }
-            Progress::UnderWay => vec![format!("etcdops runs show {} --follow", self.run)],
-            Progress::Over => vec![abandon],
-            Progress::Resumable => vec![resume, format!("or, to give it up: {abandon}")],
-            Progress::Unfinished(_) => vec![resume, format!("only if that cannot help: {abandon}")],
-            Progress::Elsewhere => {
+            RunProgress::UnderWay => vec![format!("etcdops runs show {} --follow", self.run)],
+            RunProgress::Over => vec![abandon],
+            RunProgress::Resumable => vec![resume, format!("or, to give it up: {abandon}")],
+            RunProgress::Unfinished(_) => vec![resume, format!("only if that cannot help: {abandon}")],
+            RunProgress::Elsewhere => {
                 vec![format!("if it was left behind: {resume}"), format!("or, to give it up: {abandon}")]
             }
-            Progress::Unrecorded => vec![format!("if it was left behind: {abandon}")],
+            RunProgress::Unrecorded => vec![format!("if it was left behind: {abandon}")],
         }
     }
 }
 
-fn progress(stored: &Stored) -> Progress {
+fn progress(stored: &Stored) -> RunProgress {
     let (plan, state) = (&stored.plan, &stored.state);
     let mut holds = left::unfinished(plan, state);
     if !state.has_ended() {
         match state.operator.as_ref().and_then(operator::lives) {
-            Some(true) => return Progress::UnderWay,
-            None => return Progress::Elsewhere,
+            Some(true) => return RunProgress::UnderWay,
+            None => return RunProgress::Elsewhere,
             Some(false) if state.changes_began && holds.is_empty() => {
                 holds.push("its process was ended in the middle".to_owned());
             }
@@ -135,9 +135,9 @@ fn progress(stored: &Stored) -> Progress {
     }
     let is_over = state.abandoned || !state.changes_began || state.ended == Some(RunOutcome::Done);
     match (holds.is_empty(), is_over) {
-        (false, _) => Progress::Unfinished(holds),
-        (true, true) => Progress::Over,
-        (true, false) => Progress::Resumable,
+        (false, _) => RunProgress::Unfinished(holds),
+        (true, true) => RunProgress::Over,
+        (true, false) => RunProgress::Resumable,
     }
 }
 
@@ -199,6 +199,6 @@ pub(super) async fn explained(error: &LockError, recorder: &Recorder<'_>) -> Str
     };
     let other = holder((host, marker), recorder).await;
     let commands = other.commands();
-    let first = if matches!(other.progress, Progress::Unfinished(_)) { "first: " } else { "" };
+    let first = if matches!(other.progress, RunProgress::Unfinished(_)) { "first: " } else { "" };
     format!("{error}; {}; {first}{}", other.state(), commands.join("; "))
 }

@@ -12,7 +12,7 @@ use crate::base::yaml::{Diagnostic, SourceFile, render};
 
 /// The source of a runbook.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum RunbookOrigin {
     /// Within the program.
     Embedded,
     /// In the user's folder; wins over an embedded one of the same name.
@@ -21,7 +21,7 @@ pub enum Origin {
     Path(PathBuf),
 }
 
-impl std::fmt::Display for Origin {
+impl std::fmt::Display for RunbookOrigin {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Embedded => out.write_str("built in"),
@@ -34,7 +34,7 @@ impl std::fmt::Display for Origin {
 #[derive(Clone, Debug)]
 pub struct CatalogueEntry {
     pub name: String,
-    pub origin: Origin,
+    pub origin: RunbookOrigin,
     /// It replaces an embedded one of the same name.
     pub shadows: bool,
     pub source: SourceFile,
@@ -71,7 +71,7 @@ impl Catalogue {
             let name = (*name).to_owned();
             let source = SourceFile::new(format!("{name}.yaml"), *text);
             let document = parse(source.clone());
-            (name.clone(), CatalogueEntry { name, origin: Origin::Embedded, shadows: false, source, document })
+            (name.clone(), CatalogueEntry { name, origin: RunbookOrigin::Embedded, shadows: false, source, document })
         };
         Self { entries: EMBEDDED.iter().map(entry).collect(), parts: PARTS.iter().map(entry).collect() }
     }
@@ -88,7 +88,7 @@ impl Catalogue {
         for file in files {
             let path = file.map_err(|error| unreadable(folder, &error))?.path();
             if is_yaml(&path) {
-                catalogue.add(&path, Origin::User(path.clone()))?;
+                catalogue.add(&path, RunbookOrigin::User(path.clone()))?;
             }
         }
         Ok(catalogue)
@@ -101,7 +101,7 @@ impl Catalogue {
             return Err(CatalogueError::Part { name: word.to_owned() });
         }
         if word.contains('/') || is_yaml(&path) {
-            let name = self.add(&path, Origin::Path(path.clone()))?;
+            let name = self.add(&path, RunbookOrigin::Path(path.clone()))?;
             return self.entry(&name);
         }
         self.entry(word)
@@ -140,11 +140,13 @@ impl Catalogue {
     }
 
     /// Reads one file; gives its name in the catalogue: of a file of the user's folder its stem, of another its path.
-    fn add(&mut self, path: &Path, origin: Origin) -> Result<String, CatalogueError> {
+    fn add(&mut self, path: &Path, origin: RunbookOrigin) -> Result<String, CatalogueError> {
         let shown = path.display().to_string();
         let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
         let name = match origin {
-            Origin::User(_) => path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default(),
+            RunbookOrigin::User(_) => {
+                path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default()
+            }
             _ => shown.clone(),
         };
         let (source, document) = match SourceFile::from_bytes(&shown, &bytes) {

@@ -12,7 +12,7 @@ use crate::condition::registry::ConditionKind;
 
 /// One action or condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Page {
+pub struct ReferencePage {
     pub name: &'static str,
     /// `action` or `condition`.
     pub sort: &'static str,
@@ -45,8 +45,8 @@ pub struct OutputPage {
 }
 
 /// The page of an action.
-pub fn of_action(kind: &ActionKind) -> Page {
-    Page {
+pub fn of_action(kind: &ActionKind) -> ReferencePage {
+    ReferencePage {
         name: kind.name,
         sort: "action",
         doc: kind.doc,
@@ -58,8 +58,8 @@ pub fn of_action(kind: &ActionKind) -> Page {
 }
 
 /// The page of a condition.
-pub fn of_condition(kind: &ConditionKind) -> Page {
-    Page {
+pub fn of_condition(kind: &ConditionKind) -> ReferencePage {
+    ReferencePage {
         name: kind.name,
         sort: "condition",
         doc: kind.doc,

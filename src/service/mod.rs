@@ -16,7 +16,7 @@ use crate::base::frame::Frame;
 use crate::base::quote::quote;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::config::ConfigSeen;
-use crate::config::overriding::Target;
+use crate::config::overriding::OverridePath;
 
 pub use facts::{leases, titled};
 pub use files::Files;
@@ -96,6 +96,6 @@ pub fn of_kind(kind: ServiceKind) -> &'static dyn ServiceManager {
 }
 
 /// The path of an override on this host.
-pub fn override_target<'a>(host: &'a Host, name: &'a str) -> Target<'a> {
-    Target { unit: host.service.unit.trim_end_matches(".service"), name, process: !manager(host).has_systemd() }
+pub fn override_target<'a>(host: &'a Host, name: &'a str) -> OverridePath<'a> {
+    OverridePath { unit: host.service.unit.trim_end_matches(".service"), name, process: !manager(host).has_systemd() }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
-use crate::config::next_start::{self, Around, Ground, NextStart};
+use crate::config::next_start::{self, Ground, KnownCluster, NextStart};
 use crate::config::{ConfigSeen, Setting};
 
 /// The state of the unit and its process.
@@ -128,7 +128,7 @@ impl ServiceSeen {
     }
 
     /// The expected result of etcd's next start on this host.
-    pub fn next_start(&self, around: &Around) -> NextStart {
+    pub fn next_start(&self, around: &KnownCluster) -> NextStart {
         next_start::judge(&self.config, &self.ground, around)
     }
 

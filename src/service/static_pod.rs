@@ -23,7 +23,7 @@ impl ServiceManager for StaticPod {
         let manifests: Vec<ConfigText> = files.all(ConfigKind::Manifest).cloned().collect();
         let aside = records.text("aside").unwrap_or_default();
         let file = |path: &str, kind| files.get(path, kind);
-        let folder = Folder {
+        let folder = KubeletState {
             aside: &aside,
             linked: records.yes("linked"),
             changed: records.yes("changed"),
@@ -86,7 +86,7 @@ pub fn replaced_by(later: &str) -> Option<String> {
 
 /// The state of kubelet and its manifests on a host.
 #[derive(Clone, Copy, Debug)]
-pub struct Folder<'a> {
+pub struct KubeletState<'a> {
     /// The folder of the manifests that were moved away from kubelet.
     pub aside: &'a str,
     /// Kubelet runs a changed copy of a manifest that was moved away.
@@ -100,7 +100,7 @@ pub struct Folder<'a> {
 /// The settings for etcd's next start, from the manifests in kubelet's folder and those that were moved away.
 pub fn config(
     manifests: &[ConfigText],
-    folder: Folder<'_>,
+    folder: KubeletState<'_>,
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
 ) -> ConfigSeen {

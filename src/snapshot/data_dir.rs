@@ -9,7 +9,7 @@ use super::damage::Damage;
 use super::file::V2_FOLDER;
 use super::manifest::BackupContent;
 use super::source::{ReadAt, SourcePart};
-use super::wal::{self, Flow, Log, Position, SegmentName, Snap, SnapName, Unapplied};
+use super::wal::{self, Demand, Position, ReplayedLog, SegmentName, Snap, SnapName, Unapplied};
 use crate::cluster::member::Id;
 
 /// The path of the database in a data directory.
@@ -105,7 +105,7 @@ impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
     }
 
     /// Reads the log from where etcd would start, and counts the requests to the store after `applied`.
-    fn log(&self, from: u64, applied: u64) -> Result<Log, Damage> {
+    fn log(&self, from: u64, applied: u64) -> Result<ReplayedLog, Damage> {
         let segments: Vec<(SegmentName, &ArchiveFile)> =
             self.folder("member/wal").filter_map(|(name, entry)| Some((name.parse().ok()?, entry))).collect();
         let mut names: Vec<SegmentName> = segments.iter().map(|(name, _)| *name).collect();
@@ -129,7 +129,7 @@ impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
         while done < entry.size {
             let stride = usize::try_from(entry.size - done).unwrap_or(STRIDE).min(STRIDE);
             part.read_at(done, &mut buffer[..stride])?;
-            if reader.feed(&buffer[..stride]).map_err(broken)? == Flow::Ended {
+            if reader.feed(&buffer[..stride]).map_err(broken)? == Demand::Ended {
                 return Ok(());
             }
             done += stride as u64;

@@ -12,8 +12,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::source::FileSource;
-use super::summary::{self, Depth, Summary};
-use super::wal::{Flow, Log, MemberChange, Position, SegmentName, SegmentReader};
+use super::summary::{self, ReadingDepth, Summary};
+use super::wal::{Demand, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader};
 
 /// The number of bytes of a file that are read at a time.
 const STRIDE: usize = 1 << 20;
@@ -44,7 +44,7 @@ pub struct Judged {
     /// `None`: there is no database, or it is damaged.
     pub database: Option<Summary>,
     pub database_damage: Option<String>,
-    pub log: Log,
+    pub log: ReplayedLog,
     pub log_damage: Option<String>,
 }
 
@@ -108,20 +108,20 @@ impl Task {
             summary::read(&source, depth).map_err(|damage| damage.to_string())
         };
         if !self.live {
-            return read(Depth::All(until));
+            return read(ReadingDepth::All(until));
         }
-        let transaction = || Some(read(Depth::Few).ok()?.transaction);
+        let transaction = || Some(read(ReadingDepth::Few).ok()?.transaction);
         let before = transaction();
-        let mut found = read(Depth::All(until));
+        let mut found = read(ReadingDepth::All(until));
         for _ in 1..TRIES {
             if found.is_ok() {
                 return found;
             }
-            found = read(Depth::All(until));
+            found = read(ReadingDepth::All(until));
         }
         // A file that keeps changing cannot be read consistently.
         if found.is_err() && transaction() != before {
-            return read(Depth::Few);
+            return read(ReadingDepth::Few);
         }
         found
     }
@@ -151,7 +151,7 @@ fn segment(
         if count == 0 {
             return reader.close().map_err(|broken| broken.to_string());
         }
-        if reader.feed(&buffer[..count]).map_err(|broken| broken.to_string())? == Flow::Ended {
+        if reader.feed(&buffer[..count]).map_err(|broken| broken.to_string())? == Demand::Ended {
             return Ok(());
         }
     }
@@ -220,7 +220,7 @@ fn summary_json(summary: &Summary) -> String {
     ])
 }
 
-fn log_json(log: &Log) -> String {
+fn log_json(log: &ReplayedLog) -> String {
     let position = |at: Position| object(&[("term", &at.term), ("index", &at.index)]);
     let change = |MemberChange { index, kind, member, context }: &MemberChange| {
         object(&[("index", index), ("kind", kind), ("member", member), ("context", &quoted(context))])

@@ -1,6 +1,6 @@
 //! A client's key and value as etcd stores them. The bucket `key` has one entry for each revision.
 
-use super::proto::{Field, fields};
+use super::proto::{FieldValue, fields};
 use super::summary::big_endian;
 
 /// Entries have the key `MAIN_SUB`, and a mark behind it if they are deletions.
@@ -61,12 +61,12 @@ impl<'b> KeyValue<'b> {
         let mut found = Self::default();
         for field in fields(message) {
             match field? {
-                (1, Field::Bytes(key)) => found.key = key,
-                (2, Field::Number(created)) => found.created = created,
-                (3, Field::Number(modified)) => found.modified = modified,
-                (4, Field::Number(version)) => found.version = version,
-                (5, Field::Bytes(value)) => found.value = value,
-                (6, Field::Number(lease)) => found.lease = lease,
+                (1, FieldValue::Bytes(key)) => found.key = key,
+                (2, FieldValue::Number(created)) => found.created = created,
+                (3, FieldValue::Number(modified)) => found.modified = modified,
+                (4, FieldValue::Number(version)) => found.version = version,
+                (5, FieldValue::Bytes(value)) => found.value = value,
+                (6, FieldValue::Number(lease)) => found.lease = lease,
                 _ => return None,
             }
         }

@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use super::damage::Damage;
-use super::keys::{Stored, entries};
+use super::keys::{DatabasePart, entries};
 use super::summary::KUBERNETES;
 
 /// Reads until the first such key is found. `false` also if the file cannot be read.
 pub fn has_kubernetes(path: &Path) -> bool {
     let mut found = false;
-    let _ended = Stored::open(path).and_then(|source| {
+    let _ended = DatabasePart::open(path).and_then(|source| {
         entries(&source, |_, _, stored, _| {
             found = stored.key.starts_with(KUBERNETES);
             // An error ends the reading.

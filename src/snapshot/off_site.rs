@@ -53,7 +53,7 @@ impl SentTo {
 
 /// The copies at a place, or why it could not be queried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Copies {
+pub struct OffSiteCopies {
     pub to: String,
     pub found: Result<Shelf, String>,
 }

@@ -2,14 +2,14 @@
 
 /// The value of a field. `Other`: a type that etcd's records do not use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Field<'b> {
+pub(super) enum FieldValue<'b> {
     Number(u64),
     Bytes(&'b [u8]),
     Other,
 }
 
 /// The fields of a message with their numbers. `None`: this is not a message; the caller must stop there.
-pub(super) fn fields(message: &[u8]) -> impl Iterator<Item = Option<(u64, Field<'_>)>> {
+pub(super) fn fields(message: &[u8]) -> impl Iterator<Item = Option<(u64, FieldValue<'_>)>> {
     let mut rest = message;
     std::iter::from_fn(move || {
         if rest.is_empty() {
@@ -26,7 +26,7 @@ pub(super) fn numbers<const N: usize>(message: &[u8]) -> Option<[u64; N]> {
         let (number, field) = field?;
         let place = usize::try_from(number).ok()?.checked_sub(1)?;
         match (found.get_mut(place), field) {
-            (Some(place), Field::Number(value)) => *place = value,
+            (Some(place), FieldValue::Number(value)) => *place = value,
             (Some(_), _) => return None,
             (None, _) => {}
         }
@@ -38,7 +38,7 @@ pub(super) fn numbers<const N: usize>(message: &[u8]) -> Option<[u64; N]> {
 pub(super) fn first_bytes(message: &[u8], wanted: u64) -> Option<&[u8]> {
     for field in fields(message) {
         match field? {
-            (number, Field::Bytes(bytes)) if number == wanted => return Some(bytes),
+            (number, FieldValue::Bytes(bytes)) if number == wanted => return Some(bytes),
             _ => {}
         }
     }
@@ -50,23 +50,23 @@ pub(super) fn number(message: &[u8], wanted: u64) -> Option<u64> {
     let mut found = 0;
     for field in fields(message) {
         match field? {
-            (number, Field::Number(value)) if number == wanted => found = value,
+            (number, FieldValue::Number(value)) if number == wanted => found = value,
             _ => {}
         }
     }
     Some(found)
 }
 
-fn next<'b>(rest: &mut &'b [u8]) -> Option<(u64, Field<'b>)> {
+fn next<'b>(rest: &mut &'b [u8]) -> Option<(u64, FieldValue<'b>)> {
     let tag = varint(rest)?;
     let field = match tag & 7 {
-        0 => Field::Number(varint(rest)?),
-        1 => take(rest, 8).map(|_| Field::Other)?,
+        0 => FieldValue::Number(varint(rest)?),
+        1 => take(rest, 8).map(|_| FieldValue::Other)?,
         2 => {
             let length = usize::try_from(varint(rest)?).ok()?;
-            Field::Bytes(take(rest, length)?)
+            FieldValue::Bytes(take(rest, length)?)
         }
-        5 => take(rest, 4).map(|_| Field::Other)?,
+        5 => take(rest, 4).map(|_| FieldValue::Other)?,
         _ => return None,
     };
     Some((tag >> 3, field)).filter(|(number, _)| *number > 0)

@@ -11,7 +11,7 @@ use crate::cluster::host::Keep;
 
 /// The decision about a backup, and its reason.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
-pub struct Fate {
+pub struct BackupDecision {
     pub name: String,
     pub keep: bool,
     pub why: String,
@@ -29,9 +29,9 @@ type Rule = (&'static str, Option<u32>, fn(Timestamp) -> String);
 /// - These stay regardless of the rules: the newest verified backup, the newest one that a recovery chooses automatically (the former may be a cold
 ///   copy, or a file that does not name its cluster), and the last one of each cluster.
 /// - A backup that is dated after `now` stays and is not counted, because its age is unknown.
-pub fn decide(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Fate> {
+pub fn decide(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<BackupDecision> {
     let (ahead, dated) = backups.split_at(backups.partition_point(|kept| kept.manifest.taken > now));
-    let ahead = ahead.iter().map(|kept| Fate {
+    let ahead = ahead.iter().map(|kept| BackupDecision {
         name: kept.manifest.name.clone(),
         keep: true,
         why: "dated in the future: a clock was wrong, or is".to_owned(),
@@ -39,7 +39,7 @@ pub fn decide(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Fate
     ahead.chain(by_rules(dated, keep)).collect()
 }
 
-fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<Fate> {
+fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<BackupDecision> {
     let mut reasons: Vec<Vec<String>> = vec![Vec::new(); backups.len()];
     let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
     let newest = |fits: fn(&Manifest) -> bool| {
@@ -75,7 +75,7 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<Fate> {
         } else {
             exempt(kept)
         };
-        Fate {
+        BackupDecision {
             name: kept.manifest.name.clone(),
             keep: why.is_some(),
             why: why.unwrap_or_else(|| "no rule keeps it".to_owned()),

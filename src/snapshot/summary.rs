@@ -12,7 +12,7 @@ pub(super) const KUBERNETES: &[u8] = b"/registry/";
 
 /// The part of a database that is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Depth {
+pub enum ReadingDepth {
     /// The small buckets, and one path of the tree of keys.
     Few,
     /// Every page in use, until this time. Each page is checked.
@@ -49,7 +49,7 @@ pub struct Summary {
 type KeyVisitor<'t> = &'t mut dyn FnMut(&[u8], &[u8]) -> Result<(), String>;
 
 /// Reads a summary, and checks as many pages as `depth` says.
-pub fn read<S: ReadAt + ?Sized>(source: &S, depth: Depth) -> Result<Summary, Damage> {
+pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summary, Damage> {
     let database = Database::open(source)?;
     let mut visited = database.nothing_visited();
     let buckets = database.buckets(&mut visited)?;
@@ -91,7 +91,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: Depth) -> Result<Summary, Dam
         found.alarms.extend(alarm(key)?);
         Ok(())
     })?;
-    if let Depth::All(until) = depth {
+    if let ReadingDepth::All(until) = depth {
         let read = ["members", "members_removed", "alarm"].map(str::as_bytes);
         let rest = buckets.iter().filter(|bucket| !read.contains(&bucket.name.as_slice()));
         found.whole = read_rest(&database, rest, &mut visited, until, &mut found.kubernetes)?;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use super::wal::{Log, MemberChange};
+use super::wal::{MemberChange, ReplayedLog};
 use crate::cluster::member::Member;
 
 /// The members, as IDs.
@@ -16,7 +16,7 @@ pub struct Voters {
 
 /// The members in the database, which has applied the log up to `index`.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Applied<'a> {
+pub struct AppliedMembers<'a> {
     pub index: u64,
     pub members: &'a [Member],
     pub removed: &'a [u64],
@@ -24,7 +24,7 @@ pub struct Applied<'a> {
 
 /// The part of a change that matters for later changes.
 #[derive(Default, Deserialize)]
-struct Context {
+struct ChangeContext {
     #[serde(default, rename = "peerURLs")]
     peer_urls: Option<Vec<String>>,
     #[serde(default, rename = "isPromote")]
@@ -54,7 +54,7 @@ impl Voters {
     ///
     /// etcd writes each proposed change to the log, and accepts or refuses it when it applies it, for example if another member has the same URL.
     /// Refused members must not be counted. Up to its index the database shows the result; for later changes this follows etcd's rules.
-    pub fn after(log: &Log, base: &Self, from: u64, commit: u64, applied: Applied<'_>) -> Option<Self> {
+    pub fn after(log: &ReplayedLog, base: &Self, from: u64, commit: u64, applied: AppliedMembers<'_>) -> Option<Self> {
         if log.first.is_some_and(|first| first > from + 1) {
             return None;
         }
@@ -76,7 +76,7 @@ impl Voters {
             applied.members.iter().map(|member| (member.id.0, member.peer_urls.clone())).collect();
         let mut removed: BTreeSet<u64> = applied.removed.iter().copied().collect();
         for change in within(seen, commit) {
-            let context: Context = serde_json::from_str(&change.context).unwrap_or_default();
+            let context: ChangeContext = serde_json::from_str(&change.context).unwrap_or_default();
             let new_urls = context.peer_urls.unwrap_or_default();
             let is_member = found.has(change.member);
             let taken = urls.iter().any(|(id, urls)| {
@@ -126,11 +126,11 @@ mod tests {
         }
     }
 
-    fn log(changes: Vec<MemberChange>) -> Log {
-        Log { identity: Some((1, 9)), first: Some(1), changes, ..Log::default() }
+    fn log(changes: Vec<MemberChange>) -> ReplayedLog {
+        ReplayedLog { identity: Some((1, 9)), first: Some(1), changes, ..ReplayedLog::default() }
     }
 
-    fn voters(log: &Log, commit: u64, applied: Applied<'_>) -> Vec<u64> {
+    fn voters(log: &ReplayedLog, commit: u64, applied: AppliedMembers<'_>) -> Vec<u64> {
         let found = Voters::after(log, &Voters::default(), 0, commit, applied).unwrap();
         found.voters.into_iter().collect()
     }
@@ -140,19 +140,19 @@ mod tests {
         let log = log(vec![joins(1, 1, "http://a"), joins(2, 2, "http://b"), joins(7, 3, "http://b")]);
         // The database has applied it all, and has not taken the third.
         let members = [member(1, "http://a"), member(2, "http://b")];
-        let applied = |index| Applied { index, members: &members, removed: &[] };
+        let applied = |index| AppliedMembers { index, members: &members, removed: &[] };
         assert_eq!(voters(&log, 9, applied(9)), [1, 2]);
         // Its last entries are in the log alone.
         assert_eq!(voters(&log, 9, applied(5)), [1, 2]);
         // Without a database only the rules are left.
-        assert_eq!(voters(&log, 9, Applied::default()), [1, 2]);
+        assert_eq!(voters(&log, 9, AppliedMembers::default()), [1, 2]);
     }
 
     #[test]
     fn members_that_never_started_are_counted() {
         let log = log(vec![joins(1, 1, "http://a"), joins(2, 2, "http://b"), joins(3, 3, "http://c")]);
         let members = [member(1, "http://a"), member(2, "http://b"), member(3, "http://c")];
-        let applied = Applied { index: 3, members: &members, removed: &[] };
+        let applied = AppliedMembers { index: 3, members: &members, removed: &[] };
         // The log may not call the last of them committed yet.
         assert_eq!(voters(&log, 3, applied), [1, 2, 3]);
     }
@@ -164,13 +164,13 @@ mod tests {
             change(2, 3, 2, r#"{"peerURLs":["http://b"]}"#),
             change(3, 2, 2, r#"{"peerURLs":["http://c"]}"#),
         ]);
-        let found = |commit| Voters::after(&log, &Voters::default(), 0, commit, Applied::default()).unwrap();
+        let found = |commit| Voters::after(&log, &Voters::default(), 0, commit, AppliedMembers::default()).unwrap();
         assert_eq!(found(3).learners, BTreeSet::from([2]));
         let mut log = log.clone();
         log.changes.push(change(4, 0, 2, r#"{"peerURLs":["http://c"],"isPromote":true}"#));
         log.changes.push(change(5, 1, 2, ""));
         log.changes.push(joins(6, 2, "http://d"));
-        let found = |commit| Voters::after(&log, &Voters::default(), 0, commit, Applied::default()).unwrap();
+        let found = |commit| Voters::after(&log, &Voters::default(), 0, commit, AppliedMembers::default()).unwrap();
         assert_eq!(found(4).voters, BTreeSet::from([1, 2]), "promoted");
         assert_eq!(found(5).voters, BTreeSet::from([1]));
         assert_eq!(found(6).voters, BTreeSet::from([1]), "one that was removed never returns");
@@ -180,7 +180,7 @@ mod tests {
     fn the_members_of_another_cluster_are_ignored() {
         let log = log(vec![joins(1, 1, "http://a")]);
         let foreign = [member(7, "http://a")];
-        let applied = Applied { index: 9, members: &foreign, removed: &[] };
+        let applied = AppliedMembers { index: 9, members: &foreign, removed: &[] };
         assert_eq!(voters(&log, 9, applied), [1]);
     }
 }

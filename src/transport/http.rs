@@ -28,7 +28,7 @@ pub struct Http {
 }
 
 /// A request, and what is known of its connection.
-struct Sent<'a> {
+struct SentRequest<'a> {
     request: &'a HttpRequest,
     target: Address,
     dialer: &'a Dialer,
@@ -46,7 +46,7 @@ impl Http {
     pub async fn perform(&self, request: &HttpRequest, bound: Duration) -> Result<HttpAnswer, CallError> {
         let what = format!("{} request", request.method);
         let error = |found: DialError| CallError::new(found.fault, what.clone(), &request.url, found.message);
-        let sent = Sent {
+        let sent = SentRequest {
             request,
             target: target_of(&request.url).map_err(error)?,
             dialer: if request.cluster_tls { &self.cluster } else { &self.world },
@@ -60,7 +60,7 @@ impl Http {
     }
 }
 
-impl Sent<'_> {
+impl SentRequest<'_> {
     async fn answer(&self) -> Result<HttpAnswer, DialError> {
         if !self.dialer.silent_for(&self.request.url).is_zero() {
             // The port did not answer before. The dialer knows how long to wait for such a port.

@@ -9,7 +9,7 @@ const MEMORY: Duration = Duration::from_secs(60);
 
 /// The time limits for a host that has not answered before.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Patience {
+pub(super) struct SilenceLimits {
     /// After this time without an answer a host counts as silent. Also the limit for the next attempt.
     pub(super) short: Duration,
     /// The limit right after another failed attempt.
@@ -22,7 +22,7 @@ pub(super) struct Silence(Option<(Instant, Instant)>);
 
 impl Silence {
     /// The time limit of an attempt, `full` at most.
-    pub(super) fn patience(&self, full: Duration, patience: Patience, now: Instant) -> Duration {
+    pub(super) fn patience(&self, full: Duration, patience: SilenceLimits, now: Instant) -> Duration {
         match self.0 {
             Some((_, last)) if self.silent_for(now) >= patience.short => {
                 let lately = now.saturating_duration_since(last) < JUST_NOW;
@@ -58,7 +58,8 @@ mod tests {
     use super::*;
 
     const FULL: Duration = Duration::from_secs(8);
-    const PATIENCE: Patience = Patience { short: Duration::from_millis(1500), shortest: Duration::from_millis(300) };
+    const PATIENCE: SilenceLimits =
+        SilenceLimits { short: Duration::from_millis(1500), shortest: Duration::from_millis(300) };
 
     #[test]
     fn only_silent_hosts_get_a_shorter_limit() {

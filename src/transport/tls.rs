@@ -18,7 +18,7 @@ use crate::op::Fault;
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error(transparent)]
-    Files(#[from] tls::TlsError),
+    Files(#[from] tls::PemError),
     #[error("the CA bundle {} cannot be used: {why}", path.display())]
     Authority { path: PathBuf, why: String },
     #[error("this machine has no certificate authorities; name the cluster's with `--cacert`")]

@@ -8,8 +8,8 @@ use super::{Ui, text};
 use crate::base::clock::rfc3339;
 use crate::base::counted::counted;
 use crate::cluster::host::ClusterConfig;
-use crate::snapshot::off_site::Copies;
-use crate::snapshot::retention::Fate;
+use crate::snapshot::off_site::OffSiteCopies;
+use crate::snapshot::retention::BackupDecision;
 use crate::snapshot::{Form, How, Manifest, Proof, Shelf, StoredBackup};
 
 /// Names the form of `backups list -o json`.
@@ -196,7 +196,7 @@ pub fn proved(kept: &StoredBackup) -> String {
 }
 
 /// `copies`: the off-site copies, by place.
-pub fn list_json(cluster: &ClusterConfig, shelf: &Shelf, copies: &[Copies]) -> Value {
+pub fn list_json(cluster: &ClusterConfig, shelf: &Shelf, copies: &[OffSiteCopies]) -> Value {
     let broken: Vec<Value> = shelf.broken.iter().map(|(name, why)| json!({ "name": name, "why": why })).collect();
     json!({
         "schema": LIST,
@@ -208,13 +208,13 @@ pub fn list_json(cluster: &ClusterConfig, shelf: &Shelf, copies: &[Copies]) -> V
     })
 }
 
-fn copies_json(place: &Copies) -> Value {
+fn copies_json(place: &OffSiteCopies) -> Value {
     let found = place.found.as_ref();
     json!({ "to": place.to, "backups": found.map_or(&[][..], |shelf| &shelf.backups), "error": found.err() })
 }
 
 /// The kept and removed backups, with the reasons.
-pub fn fates(fates: &[Fate]) -> Table {
+pub fn fates(fates: &[BackupDecision]) -> Table {
     let mut table = Table::new([Column::Name("BACKUP"), Column::Name("FATE"), Column::Prose("WHY")]);
     for fate in fates {
         table.row([Cell::new(fate.name.as_str()), Cell::fate(fate.keep), Cell::new(fate.why.as_str())]);
@@ -222,6 +222,6 @@ pub fn fates(fates: &[Fate]) -> Table {
     table
 }
 
-pub fn fates_json(cluster: &ClusterConfig, fates: &[Fate]) -> Value {
+pub fn fates_json(cluster: &ClusterConfig, fates: &[BackupDecision]) -> Value {
     json!({ "schema": PRUNE, "cluster": cluster.name, "backups": fates })
 }

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use super::table::{Cell, Column, Table};
 use crate::base::size::bytes;
 use crate::cluster::host::ClusterConfig;
-use crate::look::old_copies::Fate;
+use crate::look::old_copies::CopyDecision;
 
-pub fn table(fates: &[Fate]) -> Table {
+pub fn table(fates: &[CopyDecision]) -> Table {
     let mut table = Table::new([
         Column::Name("HOST"),
         Column::Name("COPY"),
@@ -27,7 +27,7 @@ pub fn table(fates: &[Fate]) -> Table {
     table
 }
 
-pub fn json(cluster: &ClusterConfig, fates: &[Fate]) -> Value {
+pub fn json(cluster: &ClusterConfig, fates: &[CopyDecision]) -> Value {
     let rows: Vec<Value> = fates
         .iter()
         .map(|fate| {

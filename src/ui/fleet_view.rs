@@ -11,7 +11,7 @@ use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::text::{self, one_line};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::look::verdict::{Health, Severity, Verdict};
+use crate::look::verdict::{ClusterVerdict, Health, Severity};
 
 /// A cluster and its state.
 pub struct ClusterRow {
@@ -26,12 +26,12 @@ impl ClusterRow {
         let is_critical = |severity| severity == Severity::Critical;
         let mut severities = self.health.problems.iter().map(|problem| problem.severity);
         match self.health.verdict {
-            Verdict::NoQuorum => 0,
-            Verdict::Unknown => 2,
+            ClusterVerdict::NoQuorum => 0,
+            ClusterVerdict::Unknown => 2,
             _ if self.health.alert.is_some() || severities.clone().any(is_critical) => 1,
-            Verdict::Degraded => 3,
-            Verdict::Healthy if severities.any(|severity| severity != Severity::Notice) => 4,
-            Verdict::Healthy => 5,
+            ClusterVerdict::Degraded => 3,
+            ClusterVerdict::Healthy if severities.any(|severity| severity != Severity::Notice) => 4,
+            ClusterVerdict::Healthy => 5,
         }
     }
 }
@@ -101,7 +101,7 @@ fn first_problem(health: &Health) -> String {
 
 /// `100 clusters: 1 no-quorum, 2 degraded, 97 healthy`.
 fn headline(rows: &[ClusterRow]) -> String {
-    let order = [Verdict::NoQuorum, Verdict::Unknown, Verdict::Degraded, Verdict::Healthy];
+    let order = [ClusterVerdict::NoQuorum, ClusterVerdict::Unknown, ClusterVerdict::Degraded, ClusterVerdict::Healthy];
     let counts = order.iter().filter_map(|verdict| {
         let count = rows.iter().filter(|row| row.health.verdict == *verdict).count();
         (count > 0).then(|| format!("{count} {}", verdict.word()))
@@ -193,10 +193,10 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
         },
         by_cluster("etcdops_cluster_state", "0 healthy, 1 degraded, 2 no quorum, 3 unknown.", |health| {
             Some(match health.verdict {
-                Verdict::Healthy => 0,
-                Verdict::Degraded => 1,
-                Verdict::NoQuorum => 2,
-                Verdict::Unknown => 3,
+                ClusterVerdict::Healthy => 0,
+                ClusterVerdict::Degraded => 1,
+                ClusterVerdict::NoQuorum => 2,
+                ClusterVerdict::Unknown => 3,
             })
         }),
         by_cluster(
@@ -248,7 +248,7 @@ mod tests {
         let problem =
             Problem { severity: Severity::Warning, text: "no backup for 3 days".to_owned(), hint: String::new() };
         let health = Health {
-            verdict: Verdict::Healthy,
+            verdict: ClusterVerdict::Healthy,
             quorum: Quorum::default(),
             writes: Writes::default(),
             alert: None,

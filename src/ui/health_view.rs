@@ -13,7 +13,7 @@ use crate::base::clock;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::look::problems::name;
-use crate::look::verdict::{Health, Problem, Severity, Verdict};
+use crate::look::verdict::{ClusterVerdict, Health, Problem, Severity};
 
 /// From this width on, the table shows all columns.
 const WIDE: usize = 140;
@@ -43,7 +43,7 @@ fn member_name(seen: &MemberSeen) -> Cell {
 }
 
 /// A column of the table, with what it shows of a member.
-struct Shown {
+struct MemberColumn {
     column: Column,
     cell: fn(&MemberSeen) -> Cell,
     /// Shown only if there is room.
@@ -52,10 +52,10 @@ struct Shown {
     detail: bool,
 }
 
-fn columns() -> Vec<Shown> {
-    let column = |column, cell| Shown { column, cell, wide: false, detail: false };
-    let wide = |shown| Shown { wide: true, ..shown };
-    let detail = |shown| Shown { detail: true, ..shown };
+fn columns() -> Vec<MemberColumn> {
+    let column = |column, cell| MemberColumn { column, cell, wide: false, detail: false };
+    let wide = |shown| MemberColumn { wide: true, ..shown };
+    let detail = |shown| MemberColumn { detail: true, ..shown };
     vec![
         column(Column::Name("MEMBER"), member_name),
         wide(column(Column::Name("ID"), |seen| id(seen).into())),
@@ -90,8 +90,8 @@ fn health_table(observed: &Observed, ui: &Ui) -> String {
 fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint: Paint) -> String {
     let (state, alerts) = (health.state(), health.alert.is_some());
     let state = match health.verdict {
-        Verdict::Healthy if !alerts => paint.green(state),
-        Verdict::Degraded if !alerts => paint.yellow(state),
+        ClusterVerdict::Healthy if !alerts => paint.green(state),
+        ClusterVerdict::Degraded if !alerts => paint.yellow(state),
         _ => paint.red(state),
     };
     let quorum = health.quorum;
@@ -104,10 +104,10 @@ fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint
     parts.extend(match health.verdict {
         // An alert matters more than the number of failures that the cluster tolerates.
         _ if alerts => None,
-        Verdict::Healthy | Verdict::Degraded => {
+        ClusterVerdict::Healthy | ClusterVerdict::Degraded => {
             Some(format!("{} needed, tolerates {}", quorum.needed, text::count(quorum.tolerates, "more failure")))
         }
-        Verdict::NoQuorum | Verdict::Unknown => Some(format!("{} needed", quorum.needed)),
+        ClusterVerdict::NoQuorum | ClusterVerdict::Unknown => Some(format!("{} needed", quorum.needed)),
     });
     let leader = observed.leader.and_then(|id| observed.by_id(id));
     parts.push(

@@ -11,7 +11,7 @@ use super::lines::Lines;
 use super::live::Live;
 use super::paint::Paint;
 use super::plan_view::View;
-use super::prompt::{Shown, rows, shown};
+use super::prompt::{DrawnQuestion, rows, shown};
 use super::runbook_view::RunbookRow;
 use super::screen::Screen;
 use super::{Captured, OutputOptions, Ui, backups_view, health_view, plan_view, recover_view, runs_view, sample};
@@ -23,14 +23,14 @@ use crate::event::Renderer;
 use crate::look::alarms::Writes;
 use crate::look::recovery::{Choice, Choices, Findings, Way};
 use crate::look::rehearsal::{self, Rehearsal};
-use crate::look::verdict::{Health, Problem, Quorum, Severity, Verdict};
+use crate::look::verdict::{ClusterVerdict, Health, Problem, Quorum, Severity};
 use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault};
 use crate::run::consent::{Question, QuestionKind};
-use crate::runbook::catalogue::{Catalogue, Origin};
+use crate::runbook::catalogue::{Catalogue, RunbookOrigin};
 use crate::runbook::parse::parse;
 use crate::snapshot::manifest::tests::sample as kept;
-use crate::snapshot::retention::Fate;
+use crate::snapshot::retention::BackupDecision;
 
 /// Clears the screen, blinks, returns to the start of the line, reverses what follows, and begins a line of its own.
 const NAME: &str = "etcd-\x1b[2J\x1b[5m\u{9b}5m\r\u{8}\u{202e}\u{2066}\u{200b}\nforged: all is well";
@@ -93,7 +93,7 @@ fn observed() -> Observed {
 
 fn health() -> Health {
     Health {
-        verdict: Verdict::Degraded,
+        verdict: ClusterVerdict::Degraded,
         quorum: Quorum::default(),
         writes: Writes::default(),
         alert: None,
@@ -137,7 +137,7 @@ fn looks() {
 
 #[test]
 fn backups_and_recovery() {
-    let fate = Fate { name: NAME.to_owned(), keep: true, why: NAME.to_owned() };
+    let fate = BackupDecision { name: NAME.to_owned(), keep: true, why: NAME.to_owned() };
     let copy =
         CopySeen { there: true, damage: vec![NAME.to_owned()], alarms: vec![NAME.to_owned()], ..CopySeen::default() };
     let error = CallError::new(Fault::Refused, "read", NAME, NAME);
@@ -161,7 +161,13 @@ fn backups_and_recovery() {
         ui.data(&backups_view::fates(std::slice::from_ref(&fate)).render(ui.paint(), ui.screen.data_columns));
         is_harmless("backups", &captured.data());
         ui.data(&recover_view::render(&ui, &found, &choices));
-        recover_view::json(&ui, &hostile(&sample::cluster()), (Verdict::NoQuorum, Quorum::default()), &found, &choices);
+        recover_view::json(
+            &ui,
+            &hostile(&sample::cluster()),
+            (ClusterVerdict::NoQuorum, Quorum::default()),
+            &found,
+            &choices,
+        );
         is_harmless("recover", &captured.data());
     }
 }
@@ -216,7 +222,7 @@ fn runbooks() {
     runbook.parameters.insert(format!("{name} {line}"), parameter);
     let mistakes = parse(SourceFile::new(NAME, format!("title: {line}\nsteps: [{{id: \"{line}\"}}]\n"))).unwrap_err();
     entry.name = line.clone();
-    entry.origin = Origin::User(line.clone().into());
+    entry.origin = RunbookOrigin::User(line.clone().into());
     entry.source.text = format!("# {line}\n{}", entry.source.text);
     let mut broken = entry.clone();
     broken.document = Err(mistakes.clone());
@@ -252,7 +258,7 @@ fn questions_and_talk() {
             let (ui, captured) = ui(columns);
             let question =
                 Question { text: format!("Delete the data of {NAME}?"), kind, detail: vec![NAME.to_owned()] };
-            let Shown { above, tail } = shown(&question, &ui, true);
+            let DrawnQuestion { above, tail } = shown(&question, &ui, true);
             ui.talk(&above);
             ui.talk(&tail);
             is_harmless("question", &captured.talk());

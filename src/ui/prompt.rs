@@ -83,7 +83,7 @@ impl Prompt {
             return OperatorAnswer::NoTerminal;
         };
         let offered = self.plan.as_ref().filter(|_| question.kind == QuestionKind::Plan);
-        let Shown { above, tail } = shown(question, &self.ui, offered.is_some());
+        let DrawnQuestion { above, tail } = shown(question, &self.ui, offered.is_some());
         self.ui.talk(&above);
         let mut tries = 0;
         while tries < TRIES {
@@ -98,9 +98,9 @@ impl Prompt {
             }
             tries += 1;
             match judge(&question.kind, &line) {
-                Judged::Agreed => return OperatorAnswer::Yes,
-                Judged::Declined => return OperatorAnswer::No,
-                Judged::Again(why) => self.ui.talk(&why),
+                TypedAnswer::Agreed => return OperatorAnswer::Yes,
+                TypedAnswer::Declined => return OperatorAnswer::No,
+                TypedAnswer::Again(why) => self.ui.talk(&why),
             }
         }
         OperatorAnswer::No
@@ -190,7 +190,7 @@ impl Theme for AsWritten {
 }
 
 /// A question as it is drawn.
-pub(super) struct Shown {
+pub(super) struct DrawnQuestion {
     pub(super) above: String,
     /// The last lines, up to the cursor.
     pub(super) tail: String,
@@ -202,7 +202,7 @@ fn paragraph(head: &str, text: &str, width: usize) -> String {
 }
 
 /// The question with its detail, wrapped between words; names stay whole.
-pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> Shown {
+pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQuestion {
     let (width, paint) = (ui.screen.talk_width(), ui.paint_talk());
     let sentence = paragraph("", &question.text, width);
     let mut lines: Vec<String> = sentence.lines().map(|line| paint.bold(line)).collect();
@@ -227,25 +227,25 @@ pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> Shown {
             if fits { format!("Type {phrase}: ") } else { format!("Type\n  {phrase}\n> ") }
         }
     };
-    Shown { above: lines.join("\n"), tail }
+    DrawnQuestion { above: lines.join("\n"), tail }
 }
 
-enum Judged {
+enum TypedAnswer {
     Agreed,
     Declined,
     Again(String),
 }
 
-fn judge(kind: &QuestionKind, line: &str) -> Judged {
+fn judge(kind: &QuestionKind, line: &str) -> TypedAnswer {
     let word = line.trim();
     match kind {
-        _ if word.is_empty() => Judged::Declined,
-        QuestionKind::Typed(phrase) if word == phrase => Judged::Agreed,
-        QuestionKind::Typed(_) => Judged::Again(format!("`{word}` is not it.")),
+        _ if word.is_empty() => TypedAnswer::Declined,
+        QuestionKind::Typed(phrase) if word == phrase => TypedAnswer::Agreed,
+        QuestionKind::Typed(_) => TypedAnswer::Again(format!("`{word}` is not it.")),
         QuestionKind::YesNo | QuestionKind::Plan => match word.to_lowercase().as_str() {
-            "y" | "yes" => Judged::Agreed,
-            "n" | "no" => Judged::Declined,
-            _ => Judged::Again("Type y or n.".to_owned()),
+            "y" | "yes" => TypedAnswer::Agreed,
+            "n" | "no" => TypedAnswer::Declined,
+            _ => TypedAnswer::Again("Type y or n.".to_owned()),
         },
     }
 }
@@ -281,7 +281,7 @@ mod tests {
             kind: QuestionKind::Typed(HOST.to_owned()),
             detail: vec![format!("The data directory of {HOST} is renamed, not deleted.")],
         };
-        let Shown { above, tail } = shown(&question, &ui, false);
+        let DrawnQuestion { above, tail } = shown(&question, &ui, false);
         assert_eq!(above.matches(HOST).count(), 2, "{above}");
         assert!(above.lines().all(|line| line.len() <= 80), "{above}");
         assert!(tail.lines().any(|line| line.trim() == HOST), "{tail}");
@@ -304,14 +304,14 @@ mod tests {
     fn only_a_clear_yes_agrees() {
         for (word, agreed) in [("y", true), ("YES", true), ("", false), ("n", false), (" no ", false)] {
             let judged = judge(&QuestionKind::YesNo, word);
-            assert_eq!(matches!(judged, Judged::Agreed), agreed, "{word}");
-            assert!(!matches!(judged, Judged::Again(_)), "{word}");
+            assert_eq!(matches!(judged, TypedAnswer::Agreed), agreed, "{word}");
+            assert!(!matches!(judged, TypedAnswer::Again(_)), "{word}");
         }
-        assert!(matches!(judge(&QuestionKind::YesNo, "yep"), Judged::Again(_)));
+        assert!(matches!(judge(&QuestionKind::YesNo, "yep"), TypedAnswer::Again(_)));
         let typed = QuestionKind::Typed("tools-k8s".to_owned());
-        assert!(matches!(judge(&typed, "tools-k8s"), Judged::Agreed));
-        assert!(matches!(judge(&typed, "y"), Judged::Again(_)));
-        assert!(matches!(judge(&typed, "Tools-K8s"), Judged::Again(_)));
+        assert!(matches!(judge(&typed, "tools-k8s"), TypedAnswer::Agreed));
+        assert!(matches!(judge(&typed, "y"), TypedAnswer::Again(_)));
+        assert!(matches!(judge(&typed, "Tools-K8s"), TypedAnswer::Again(_)));
     }
 
     #[tokio::test]

@@ -8,7 +8,7 @@ use super::table::{Cell, Column, Table};
 use super::text;
 use crate::cluster::host::ClusterConfig;
 use crate::look::recovery::{Choice, Choices, Findings};
-use crate::look::verdict::{Quorum, Verdict};
+use crate::look::verdict::{ClusterVerdict, Quorum};
 use crate::op::CallError;
 use crate::op::copy::{CopySeen, MemberRole};
 
@@ -55,7 +55,7 @@ fn copy_document((host, copy): &(String, Result<CopySeen, CallError>)) -> Value 
 pub fn json(
     ui: &Ui,
     cluster: &ClusterConfig,
-    (verdict, quorum): (Verdict, Quorum),
+    (verdict, quorum): (ClusterVerdict, Quorum),
     found: &Findings,
     choices: &Choices,
 ) {

@@ -18,11 +18,11 @@ use crate::run::left;
 use crate::run::state::CallState;
 use crate::run::store::Stored;
 
-use rows::{Call, calls};
+use rows::{CallRow, calls};
 
 /// The form of a report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum Form {
+pub enum ReportForm {
     /// One page without other files, for a browser and for printing.
     #[default]
     Html,
@@ -30,7 +30,7 @@ pub enum Form {
     Markdown,
 }
 
-impl Form {
+impl ReportForm {
     /// The ending of a file's name.
     pub const fn ending(self) -> &'static str {
         match self {
@@ -48,26 +48,26 @@ enum ReportPart {
     Facts(Vec<(&'static str, String)>),
     List(Vec<String>),
     Table(Vec<&'static str>, Vec<Vec<String>>),
-    Steps(Vec<Call>),
+    Steps(Vec<CallRow>),
     /// Text with its own line breaks.
     Verbatim(String),
 }
 
 /// The state of the run, and whether it is shown as good.
-struct Outcome {
+struct RunSummary {
     words: &'static str,
     is_good: bool,
 }
 
 /// The whole report.
-pub fn render(stored: &Stored, form: Form) -> String {
+pub fn render(stored: &Stored, form: ReportForm) -> String {
     let standing = runs_view::row(stored).state;
-    let outcome = Outcome { words: standing.words().0, is_good: standing == runs_view::Standing::Done };
+    let outcome = RunSummary { words: standing.words().0, is_good: standing == runs_view::RunStanding::Done };
     let parts = parts(stored);
     let title = &stored.plan.title;
     match form {
-        Form::Html => html::page(title, &outcome, &parts),
-        Form::Markdown => markdown::page(title, &outcome, &parts),
+        ReportForm::Html => html::page(title, &outcome, &parts),
+        ReportForm::Markdown => markdown::page(title, &outcome, &parts),
     }
 }
 
@@ -139,7 +139,7 @@ fn facts(stored: &Stored) -> Vec<(&'static str, String)> {
 }
 
 /// The losses of the steps that were started, and their warnings.
-fn lost(plan: &Plan, calls: &[Call]) -> Vec<String> {
+fn lost(plan: &Plan, calls: &[CallRow]) -> Vec<String> {
     let is_started = |number: usize| calls.iter().any(|call| call.number == number);
     let started = plan.steps.iter().zip(1..).filter(|(_, number)| is_started(*number));
     let mut lost: Vec<String> = Vec::new();
@@ -184,7 +184,7 @@ fn remains(stored: &Stored) -> Vec<String> {
 }
 
 /// Each member before the run, and after the last step that was done.
-fn members(plan: &Plan, calls: &[Call]) -> (Vec<&'static str>, Vec<Vec<String>>) {
+fn members(plan: &Plan, calls: &[CallRow]) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let before = &plan.baseline.model;
     let is_done = |number: usize| {
         let mut own = calls.iter().filter(|call| call.number == number).peekable();
@@ -252,11 +252,11 @@ mod tests {
     #[test]
     fn text_from_outside_stays_text() {
         let name = "<script>alert(1)</script> [a](http://x) | *b* \"'\u{202e}";
-        let page = render(&stored(name), Form::Html);
+        let page = render(&stored(name), ReportForm::Html);
         assert!(!page.contains("<script") && !page.contains('\u{202e}'), "{page}");
         assert!(page.contains("&lt;script&gt;"), "{page}");
         assert!(!page.contains("http://x\"") && page.contains("default-src 'none'"), "{page}");
-        let text = render(&stored(name), Form::Markdown);
+        let text = render(&stored(name), ReportForm::Markdown);
         let lines = text.lines().filter(|line| !line.starts_with("    "));
         let outside = lines.collect::<Vec<_>>().join("\n");
         assert!(!outside.contains("<script") && !outside.contains("[a]("), "{text}");
@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn the_report_has_what_was_done_lost_and_left() {
-        for form in [Form::Html, Form::Markdown] {
+        for form in [ReportForm::Html, ReportForm::Markdown] {
             let page = render(&stored("etcd-2"), form);
             for part in [
                 "Restart etcd",

@@ -4,8 +4,8 @@ use serde::Serialize;
 
 use super::table::{Cell, Column, Table};
 use super::{Ui, text};
-use crate::runbook::catalogue::{CatalogueEntry, Origin};
-use crate::runbook::reference::Page;
+use crate::runbook::catalogue::{CatalogueEntry, RunbookOrigin};
+use crate::runbook::reference::ReferencePage;
 use crate::runbook::types::{Parameter, Runbook};
 
 /// One row of `runbooks list`.
@@ -28,7 +28,7 @@ impl RunbookRow {
         Self {
             name: entry.name.clone(),
             from: entry.origin.to_string(),
-            built_in: entry.origin == Origin::Embedded,
+            built_in: entry.origin == RunbookOrigin::Embedded,
             shadows: entry.shadows,
             title: runbook.map(|runbook| short(&runbook.title)),
             parameters: runbook.map(|runbook| runbook.parameters.keys().cloned().collect()).unwrap_or_default(),
@@ -100,7 +100,7 @@ impl Ui {
                 "schema": "etcdops/runbook/v1",
                 "name": entry.name,
                 "from": entry.origin.to_string(),
-                "built_in": entry.origin == Origin::Embedded,
+                "built_in": entry.origin == RunbookOrigin::Embedded,
                 "title": runbook.title,
                 "description": runbook.description,
                 "parameters": runbook.parameters,
@@ -118,7 +118,7 @@ impl Ui {
     }
 
     /// Pages of the reference.
-    pub fn reference(&self, pages: &[Page]) {
+    pub fn reference(&self, pages: &[ReferencePage]) {
         if self.is_json() {
             self.json(&serde_json::json!({"schema": "etcdops/reference/v1", "pages": pages}));
             return;
@@ -128,7 +128,7 @@ impl Ui {
         self.data(&texts.join("\n\n"));
     }
 
-    fn page(&self, page: &Page, width: usize) -> String {
+    fn page(&self, page: &ReferencePage, width: usize) -> String {
         let paint = self.paint();
         let mut lines = vec![format!("{}  {}", paint.bold(page.name), page.sort)];
         lines.push(text::wrap("  ", page.doc, width));

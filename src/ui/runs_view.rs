@@ -13,7 +13,7 @@ use crate::run::{left, operator};
 /// The state of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Standing {
+pub enum RunStanding {
     Done,
     /// Done, but something taken was not given back.
     DoneUncleanly,
@@ -33,7 +33,7 @@ pub enum Standing {
     Unreadable,
 }
 
-impl Standing {
+impl RunStanding {
     /// Whether `resume` can carry on.
     pub fn resumable(self) -> bool {
         matches!(
@@ -69,7 +69,7 @@ impl Standing {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunRow {
     pub id: String,
-    pub state: Standing,
+    pub state: RunStanding,
     pub resumable: bool,
     pub cluster: Option<String>,
     pub runbook: Option<String>,
@@ -134,21 +134,21 @@ pub fn unreadable(id: &str, problem: &str) -> RunRow {
 }
 
 /// The state of a run, from its record and from its process.
-pub fn standing(state: &State) -> Standing {
+pub fn standing(state: &State) -> RunStanding {
     if state.abandoned {
-        return Standing::Abandoned;
+        return RunStanding::Abandoned;
     }
     match state.ended {
-        Some(RunOutcome::Done) => Standing::Done,
-        Some(RunOutcome::DoneUncleanly) => Standing::DoneUncleanly,
-        Some(RunOutcome::Failed) => Standing::Failed,
-        Some(RunOutcome::InDoubt) => Standing::InDoubt,
-        Some(RunOutcome::Stopped) => Standing::Stopped,
-        Some(RunOutcome::Refused) => Standing::Refused,
+        Some(RunOutcome::Done) => RunStanding::Done,
+        Some(RunOutcome::DoneUncleanly) => RunStanding::DoneUncleanly,
+        Some(RunOutcome::Failed) => RunStanding::Failed,
+        Some(RunOutcome::InDoubt) => RunStanding::InDoubt,
+        Some(RunOutcome::Stopped) => RunStanding::Stopped,
+        Some(RunOutcome::Refused) => RunStanding::Refused,
         None => match state.operator.as_ref().and_then(operator::lives) {
-            Some(true) => Standing::Running,
-            Some(false) => Standing::Crashed,
-            None => Standing::Elsewhere,
+            Some(true) => RunStanding::Running,
+            Some(false) => RunStanding::Crashed,
+            None => RunStanding::Elsewhere,
         },
     }
 }
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn a_failed_run_says_what_it_still_holds() {
         let row = row(&stored(sample::events()));
-        assert_eq!(row.state, Standing::Failed);
+        assert_eq!(row.state, RunStanding::Failed);
         assert!(row.resumable);
         assert_eq!((row.steps_done, row.steps), (Some(1), Some(4)));
         assert_eq!(row.left, ["etcd-2: stop etcd"]);
@@ -214,7 +214,7 @@ RUN                   STATE       STEPS  CLUSTER    WHAT               BY
         let mut events = sample::events();
         events.truncate(11);
         let stored = stored(events);
-        assert_eq!(standing(&stored.state), Standing::Elsewhere);
+        assert_eq!(standing(&stored.state), RunStanding::Elsewhere);
         assert_eq!(left::doubtful(&stored), ["etcd-2: start etcd"]);
     }
 }

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use etcdops::base::systemd::{env_file, unit_file, words};
 use etcdops::base::yaml::SourceFile;
 use etcdops::cluster::inventory::Inventory;
-use etcdops::snapshot::summary::Depth;
-use etcdops::snapshot::wal::{Flow, SegmentName, SegmentReader, read_snap};
+use etcdops::snapshot::summary::ReadingDepth;
+use etcdops::snapshot::wal::{Demand, SegmentName, SegmentReader, read_snap};
 use etcdops::snapshot::{archive, data_dir, file, summary};
 use etcdops::{run, runbook, transport};
 
@@ -32,8 +32,8 @@ pub const ALL: [(&str, Parser); 8] = [
 
 pub fn snapshot(bytes: &[u8]) {
     let _ = file::content_of(bytes);
-    let _ = summary::read(bytes, Depth::Few);
-    let _ = summary::read(bytes, Depth::All(Instant::now() + Duration::from_secs(1)));
+    let _ = summary::read(bytes, ReadingDepth::Few);
+    let _ = summary::read(bytes, ReadingDepth::All(Instant::now() + Duration::from_secs(1)));
     if let Ok(entries) = archive::entries(bytes) {
         let _ = data_dir::read(bytes, &entries, "");
     }
@@ -44,7 +44,7 @@ pub fn wal(bytes: &[u8]) {
     let mut reader = SegmentReader::new(0, 3);
     reader.open(SegmentName { seq: 0, index: 0 }, bytes.len() as u64, true);
     for part in bytes.chunks(700) {
-        if !matches!(reader.feed(part), Ok(Flow::More)) {
+        if !matches!(reader.feed(part), Ok(Demand::More)) {
             break;
         }
     }

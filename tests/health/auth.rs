@@ -5,7 +5,7 @@ use std::time::Instant;
 use etcdops::base::duration::Span;
 use etcdops::base::secret::Secret;
 use etcdops::cluster::observed::CauseKind;
-use etcdops::look::verdict::Verdict;
+use etcdops::look::verdict::ClusterVerdict;
 use etcdops::look::{Depth, Evidence, observe_with_evidence};
 use etcdops::transport::etcd::Credentials;
 
@@ -66,12 +66,12 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
         let evidence = look(&cluster, Span::seconds(10)).await;
         let health = judged(&evidence, &cluster);
         assert!(evidence.observed.quorum_proved, "{version}: {evidence:#?}");
-        assert!(matches!(health.verdict, Verdict::Healthy | Verdict::Degraded), "{version} {health:#?}");
+        assert!(matches!(health.verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded), "{version} {health:#?}");
 
         let user = |password: &str| Credentials { user: "root".to_owned(), password: Secret::new(password.to_owned()) };
         let known = transport(&cluster, Some(user("secret")));
         let whole = observe_with_evidence(&cluster, &known, Span::seconds(10), Depth::Thorough).await;
-        assert_eq!(judged(&whole, &cluster).verdict, Verdict::Healthy, "{version}: {whole:#?}");
+        assert_eq!(judged(&whole, &cluster).verdict, ClusterVerdict::Healthy, "{version}: {whole:#?}");
         assert!(whole.observed.members.iter().all(|seen| seen.revision.is_some()));
 
         // Up to 3.4 the status needs no login.
@@ -96,7 +96,7 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
             observe_with_evidence(&cluster, &transport(&cluster, Some(user("secret"))), bound, Depth::Thorough).await;
         for (whose, evidence) in [("nobody", &evidence), ("root", &known)] {
             let health = judged(evidence, &cluster);
-            assert_eq!(health.verdict, Verdict::NoQuorum, "{version}, seen by {whose}: {evidence:#?}");
+            assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{version}, seen by {whose}: {evidence:#?}");
         }
         etcds.thaw(1);
         etcds.thaw(2);

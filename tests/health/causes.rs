@@ -5,7 +5,7 @@ use std::time::Instant;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::TlsFiles;
 use etcdops::cluster::observed::CauseKind;
-use etcdops::look::verdict::Verdict;
+use etcdops::look::verdict::ClusterVerdict;
 
 use super::{all_healthy, cause, cluster_of, configured, in_time, judged, look, until};
 use crate::support::certificates::Authority;
@@ -23,7 +23,7 @@ async fn an_endpoint_that_is_no_member_is_a_row() {
     let stray = evidence.observed.members.iter().find(|seen| seen.member.is_none()).unwrap();
     assert!(cause(stray).1.contains("load balancer"), "{stray:#?}");
     let health = judged(&evidence, &cluster);
-    assert_eq!((health.verdict, health.quorum.voters), (Verdict::Healthy, 1));
+    assert_eq!((health.verdict, health.quorum.voters), (ClusterVerdict::Healthy, 1));
 }
 
 /// The cause for one endpoint, and that the look ended in time.
@@ -32,7 +32,7 @@ async fn only_cause(url: String, tls: TlsFiles) -> (CauseKind, String) {
     let (bound, started) = (Span::seconds(2), Instant::now());
     let evidence = look(&cluster, bound).await;
     in_time(started, bound);
-    assert_eq!(judged(&evidence, &cluster).verdict, Verdict::Unknown, "{evidence:#?}");
+    assert_eq!(judged(&evidence, &cluster).verdict, ClusterVerdict::Unknown, "{evidence:#?}");
     let (kind, message) = cause(&evidence.observed.members[0]);
     (kind, message.to_owned())
 }

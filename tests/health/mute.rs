@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Shell};
-use etcdops::look::verdict::Verdict;
+use etcdops::look::verdict::ClusterVerdict;
 
 use super::{all_healthy, cause, cluster_of, in_time, judged, look, row, until};
 use crate::support::etcd::{Etcds, USUAL};
@@ -33,7 +33,7 @@ async fn is_mute(etcds: &mut Etcds, mut cluster: ClusterConfig) {
     let evidence = look(&cluster, bound).await;
     in_time(started, bound);
     let health = judged(&evidence, &cluster);
-    assert_eq!(health.verdict, Verdict::NoQuorum, "etcd {version}: {evidence:#?}");
+    assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "etcd {version}: {evidence:#?}");
     let url = etcds.url(0);
     let seen = evidence.observed.members.iter().find(|seen| seen.endpoint == url);
     let (_, message) = cause(seen.unwrap());
@@ -50,7 +50,7 @@ async fn lost_quorum_is_told_and_a_restarted_member_is_mute() {
     until(&cluster, "no leader", |seen| seen.leader.is_none()).await;
     let evidence = look(&cluster, Span::seconds(10)).await;
     let health = judged(&evidence, &cluster);
-    assert_eq!(health.verdict, Verdict::NoQuorum, "{health:#?}");
+    assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{health:#?}");
     assert!(evidence.observed.member_list_known, "the list needs no quorum");
     assert_eq!(evidence.observed.members.len(), 3);
     assert!(cause(row(&evidence, "e2")).1.contains("connection refused"));

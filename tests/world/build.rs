@@ -12,7 +12,7 @@ use super::shared::Shared;
 use super::state::{FileEntry, Later, Pace, SimHost, State, Unit};
 use super::{World, container, pod};
 use etcdops::base::duration::Span;
-use etcdops::cluster::host::{Clients, ClusterConfig, Freeze, Host, Service, ServiceKind};
+use etcdops::cluster::host::{Clients, ClusterConfig, FreezeCommands, Host, Service, ServiceKind};
 use etcdops::cluster::inventory::ClusterEntry;
 use etcdops::cluster::version::Version;
 use etcdops::snapshot::off_site::Sent;
@@ -265,7 +265,7 @@ impl Builder {
     }
 
     fn config(&self, names: &[String]) -> ClusterConfig {
-        let freeze = self.agent.then(|| Freeze {
+        let freeze = self.agent.then(|| FreezeCommands {
             on: "agent --disable".to_owned(),
             off: "agent --enable".to_owned(),
             check: Some("agent --is-disabled".to_owned()),

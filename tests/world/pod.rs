@@ -8,7 +8,7 @@ use etcdops::cluster::version::Version;
 use etcdops::config::{ConfigKind, ConfigSeen};
 use etcdops::op::library::LocalTool;
 use etcdops::service::ServiceSeen;
-use etcdops::service::static_pod::{self, Folder};
+use etcdops::service::static_pod::{self, KubeletState};
 
 const FOLDER: &str = "/etc/kubernetes/manifests";
 const ASIDE: &str = "/etc/kubernetes/manifests.etcdops";
@@ -104,7 +104,7 @@ impl SimHost {
             own.text = Some(changed);
         }
         let file = |path: &str, kind| self.config_text(path, kind);
-        let folder = Folder { aside: ASIDE, linked: false, changed: later.is_some(), kubelet: true };
+        let folder = KubeletState { aside: ASIDE, linked: false, changed: later.is_some(), kubelet: true };
         static_pod::config(&files, folder, Some(self.version), &file)
     }
 

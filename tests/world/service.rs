@@ -10,8 +10,8 @@ use super::upgrade::PROGRAM_SIZE;
 use etcdops::base::clock::rfc3339;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::version::Version;
-use etcdops::config::next_start::{Folder, Ground};
-use etcdops::config::overriding::{Target, draft};
+use etcdops::config::next_start::{Ground, ResolvedFolder};
+use etcdops::config::overriding::{OverridePath, draft};
 use etcdops::config::reader::{self, Sources};
 use etcdops::config::{self, ConfigKind, ConfigSeen, ConfigText, Setting};
 use etcdops::op::host::LogSeen;
@@ -50,9 +50,9 @@ impl SimHost {
     }
 }
 
-fn target<'a>(unit: &'a str, name: &'a str) -> Target<'a> {
+fn target<'a>(unit: &'a str, name: &'a str) -> OverridePath<'a> {
     let process = false;
-    Target { unit, name, process }
+    OverridePath { unit, name, process }
 }
 
 impl State {
@@ -265,7 +265,7 @@ impl State {
         let folder = |key: &str| {
             let path = self.unit_setting(host, key)?;
             let filled = holds(&path);
-            Some(Folder { path, filled })
+            Some(ResolvedFolder { path, filled })
         };
         let process = target.process.as_ref();
         let copy = self.copy_in_place(host);

@@ -73,11 +73,11 @@ impl Action for RecoveryFromBackup {
         let remains = Remains::ask(site, seen)?;
         let backup = remains.backup(&self.backup)?;
         let revisions = Revisions::of(&backup.manifest, &remains, &self.known, self.bump, self.raise);
-        Ok(Restore { wanted: self, site, remains, backup, revisions }.output())
+        Ok(Restoration { wanted: self, site, remains, backup, revisions }.output())
     }
 }
 
-struct Restore<'a> {
+struct Restoration<'a> {
     wanted: &'a RecoveryFromBackup,
     site: &'a Site<'a>,
     remains: Remains<'a>,
@@ -85,7 +85,7 @@ struct Restore<'a> {
     revisions: Revisions,
 }
 
-impl Restore<'_> {
+impl Restoration<'_> {
     fn output(&self) -> Value {
         let with_tool = self.with_tool(self.revisions.bump > 0);
         let lent = with_tool.is_empty();

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::cluster::member::Id;
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
-use crate::config::next_start::{self, Around, Ground, Outcome, Trouble};
+use crate::config::next_start::{self, Ground, KnownCluster, StartOutcome, StartTrouble};
 use crate::config::writer::{self, Edit};
 use crate::config::{ConfigSeen, renamed};
 use crate::op::CopySeen;
@@ -22,7 +22,7 @@ const V3_7: Version = Version::new(3, 7, 0);
 const ENABLE_V2: &str = "enable-v2";
 
 /// A path of versions from the present one to the wanted one.
-pub(super) struct Path<'a> {
+pub(super) struct VersionPath<'a> {
     pub(super) from: Version,
     pub(super) steps: &'a [WantedVersion],
     pub(super) down: bool,
@@ -39,7 +39,7 @@ struct PlannedHost<'a> {
     config: ConfigSeen,
 }
 
-impl Path<'_> {
+impl VersionPath<'_> {
     /// The details of each step, by version: such as whether the log needs a raft snapshot first, and which settings change on which hosts.
     pub(super) fn check(
         &self,
@@ -172,8 +172,8 @@ impl PlannedHost<'_> {
         }
         let ground =
             Ground { version: Some(next), v2_request: None, v2_before_upgrade: None, ..self.service.ground.clone() };
-        let start = next_start::judge(&self.config, &ground, &Around::default());
-        let fatal = |trouble: &Trouble| matches!(trouble.outcome, Outcome::Fails | Outcome::Forces);
+        let start = next_start::judge(&self.config, &ground, &KnownCluster::default());
+        let fatal = |trouble: &StartTrouble| matches!(trouble.outcome, StartOutcome::Fails | StartOutcome::Forces);
         let troubles = start.troubles.into_iter().filter(fatal);
         troubles.map(|trouble| format!("{}: {trouble}: {}", self.host, trouble.remedy)).collect()
     }

@@ -17,7 +17,7 @@ const NOTES: u64 = 1 << 20;
 
 /// A program of etcd in a folder of this machine.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Program {
+pub(super) struct LocalProgram {
     folder: String,
     name: String,
     size: u64,
@@ -32,16 +32,16 @@ pub(super) fn list_command(folder: &str) -> String {
 }
 
 /// Parses its output: `26882210 /srv/etcd/3.5.35/etcd`.
-pub(super) fn programs(listed: &str) -> Vec<Program> {
+pub(super) fn programs(listed: &str) -> Vec<LocalProgram> {
     let program = |line: &str| {
         let (size, path) = line.split_once(' ')?;
         let (folder, name) = path.rsplit_once('/')?;
-        Some(Program { folder: folder.to_owned(), name: name.to_owned(), size: size.parse().ok()? })
+        Some(LocalProgram { folder: folder.to_owned(), name: name.to_owned(), size: size.parse().ok()? })
     };
     listed.lines().filter_map(program).collect()
 }
 
-impl Program {
+impl LocalProgram {
     /// The version in the name of its folder: `3.6.16`, `etcd-v3.6.16-linux-amd64`.
     fn version(&self) -> Option<Version> {
         self.folder.rsplit('/').next()?.split('-').find_map(|word| {
@@ -52,17 +52,17 @@ impl Program {
 }
 
 /// The versions of which there is the server.
-pub(super) fn versions(programs: &[Program]) -> Vec<Version> {
-    programs.iter().filter(|program| program.name == "etcd").filter_map(Program::version).collect()
+pub(super) fn versions(programs: &[LocalProgram]) -> Vec<Version> {
+    programs.iter().filter(|program| program.name == "etcd").filter_map(LocalProgram::version).collect()
 }
 
 /// Whether the server is in this folder itself, which has no version in its name.
-pub(super) fn is_bare(programs: &[Program], folder: &str) -> bool {
+pub(super) fn is_bare(programs: &[LocalProgram], folder: &str) -> bool {
     programs.iter().any(|program| program.name == "etcd" && program.folder == folder.trim_end_matches('/'))
 }
 
 /// The bytes of a version's programs. A version may be there for several processors: the largest counts.
-fn size_of(programs: &[Program], wanted: WantedVersion) -> u64 {
+fn size_of(programs: &[LocalProgram], wanted: WantedVersion) -> u64 {
     let mut sizes: BTreeMap<&str, u64> = BTreeMap::new();
     let named = programs.iter().any(|program| program.version().is_some_and(|version| wanted.is(version)));
     for program in programs {
@@ -75,7 +75,11 @@ fn size_of(programs: &[Program], wanted: WantedVersion) -> u64 {
 
 /// The bytes that each host needs for these steps. `sent`: the programs on this machine, if they come from here. All versions are sent before
 /// the first is installed. While one is installed, the programs that it replaces are still there twice: kept for the way back, and in use.
-pub(super) fn needed(units: &BTreeMap<&str, &ServiceSeen>, steps: &[WantedVersion], sent: Option<&[Program]>) -> Value {
+pub(super) fn needed(
+    units: &BTreeMap<&str, &ServiceSeen>,
+    steps: &[WantedVersion],
+    sent: Option<&[LocalProgram]>,
+) -> Value {
     let installed = units.values().map(|unit| unit.installed.values().sum::<u64>()).max().unwrap_or_default();
     let (uploads, largest) = match sent {
         Some(programs) => {
@@ -122,7 +126,7 @@ mod tests {
         let unit = ServiceSeen { installed, data_dir: Some("/srv/data".to_owned()), ..ServiceSeen::default() };
         let units = BTreeMap::from([("etcd-1", &unit)]);
         let steps: Vec<WantedVersion> = ["3.5.35", "3.6.16"].iter().map(|step| step.parse().unwrap()).collect();
-        let needs = |steps: &[WantedVersion], sent: Option<&[Program]>| {
+        let needs = |steps: &[WantedVersion], sent: Option<&[LocalProgram]>| {
             let needed = needed(&units, steps, sent);
             ["own", "programs", "etcd"].map(|key| needed[key].as_u64().unwrap())
         };

@@ -13,12 +13,12 @@ use crate::base::secret::is_name;
 pub struct EnvFile {
     pub values: Vec<Assignment>,
     /// Lines that systemd reads differently from what they look like, or differently from version to version.
-    pub doubtful: Vec<Doubt>,
+    pub doubtful: Vec<MisleadingLine>,
 }
 
 /// A line whose meaning is not what it looks like.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Doubt {
+pub struct MisleadingLine {
     /// Its number, from 1 on.
     pub line: usize,
     pub why: String,
@@ -97,7 +97,7 @@ enum In {
 
 /// The assignment being read.
 #[derive(Default)]
-struct Open {
+struct OpenAssignment {
     name: String,
     begin: usize,
     behind: usize,
@@ -106,7 +106,7 @@ struct Open {
     solid: usize,
 }
 
-impl Open {
+impl OpenAssignment {
     fn goes_on(&self) -> String {
         format!("the value of {} continues after the end of the file", self.name.trim())
     }
@@ -123,7 +123,7 @@ impl Open {
 #[expect(clippy::too_many_lines, reason = "a state machine: one arm for each state")]
 pub fn read(text: &str) -> EnvFile {
     let mut file = EnvFile::default();
-    let mut open = Open::default();
+    let mut open = OpenAssignment::default();
     let mut line = 0;
     let mut escape = 0;
     let mut state = In::PreKey;
@@ -140,7 +140,7 @@ pub fn read(text: &str) -> EnvFile {
                 In::PreKey
             }
             In::PreKey => {
-                open = Open { name: c.to_string(), begin: line, ..Open::default() };
+                open = OpenAssignment { name: c.to_string(), begin: line, ..OpenAssignment::default() };
                 In::Key
             }
             In::Key if newline => {
@@ -242,7 +242,7 @@ pub fn read(text: &str) -> EnvFile {
 impl EnvFile {
     fn doubt(&mut self, text: &str, at: usize, why: String, about: About) {
         let line = line_number(text, at);
-        self.doubtful.push(Doubt { line, why, about });
+        self.doubtful.push(MisleadingLine { line, why, about });
     }
 
     /// The doubtful parts, regardless of their lines.
@@ -250,7 +250,7 @@ impl EnvFile {
         self.doubtful.iter().map(|doubt| doubt.why.as_str()).collect()
     }
 
-    fn add(&mut self, open: &mut Open, text: &str, at: usize, after: usize) {
+    fn add(&mut self, open: &mut OpenAssignment, text: &str, at: usize, after: usize) {
         let name = open.name.trim();
         if !is_name(name) {
             let why = format!("`{name}` is not a variable name: systemd ignores the line");

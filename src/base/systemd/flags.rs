@@ -6,7 +6,7 @@ use super::{Word, words};
 
 /// One flag as written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Flag {
+struct WrittenFlag {
     /// Its words.
     whole: Range<usize>,
     /// Its value as written, with quotes; empty if it has none.
@@ -56,7 +56,7 @@ pub fn is_value(word: &str) -> bool {
     !word.starts_with('-') || word.parse::<i64>().is_ok()
 }
 
-fn find(text: &str, key: &str) -> Option<Vec<Flag>> {
+fn find(text: &str, key: &str) -> Option<Vec<WrittenFlag>> {
     let all = words(text)?;
     let mut found = Vec::new();
     for (index, word) in all.iter().enumerate() {
@@ -68,13 +68,13 @@ fn find(text: &str, key: &str) -> Option<Vec<Flag>> {
             continue;
         }
         found.push(if inside {
-            Flag { whole: word.start..word.end, value: behind_equals(text, word)?, valued: true }
+            WrittenFlag { whole: word.start..word.end, value: behind_equals(text, word)?, valued: true }
         } else if text[word.start..word.end] != word.text {
             return None;
         } else if let Some(next) = all.get(index + 1).filter(|next| is_value(&next.text)) {
-            Flag { whole: word.start..next.end, value: next.start..next.end, valued: true }
+            WrittenFlag { whole: word.start..next.end, value: next.start..next.end, valued: true }
         } else {
-            Flag { whole: word.start..word.end, value: word.end..word.end, valued: false }
+            WrittenFlag { whole: word.start..word.end, value: word.end..word.end, valued: false }
         });
     }
     Some(found)

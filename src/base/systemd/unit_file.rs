@@ -20,13 +20,13 @@ pub struct Directive {
 
 /// A logical line being put together.
 #[derive(Default)]
-struct Open {
+struct OpenLine {
     begin: usize,
     text: String,
     places: Vec<Range<usize>>,
 }
 
-impl Open {
+impl OpenLine {
     fn push(&mut self, letter: char, place: &Range<usize>) {
         self.text.push(letter);
         self.places.extend(std::iter::repeat_n(place.clone(), letter.len_utf8()));
@@ -37,7 +37,7 @@ impl Open {
 pub fn read(text: &str) -> Vec<Directive> {
     let mut found = Vec::new();
     let mut section = String::new();
-    let mut open: Option<Open> = None;
+    let mut open: Option<OpenLine> = None;
     let mut at = 0;
     for raw in text.split_inclusive('\n') {
         let (start, end) = (at, at + raw.len());
@@ -46,7 +46,7 @@ pub fn read(text: &str) -> Vec<Directive> {
         if line.trim_start().starts_with(['#', ';']) {
             continue;
         }
-        let current = open.get_or_insert_with(|| Open { begin: start, ..Open::default() });
+        let current = open.get_or_insert_with(|| OpenLine { begin: start, ..OpenLine::default() });
         let (body, goes_on) = line.strip_suffix('\\').map_or((line, false), |body| (body, true));
         for (offset, letter) in body.char_indices() {
             let place = start + offset..start + offset + letter.len_utf8();
@@ -66,7 +66,7 @@ pub fn read(text: &str) -> Vec<Directive> {
     found
 }
 
-fn close(open: &Open, end: usize, section: &mut String, found: &mut Vec<Directive>) {
+fn close(open: &OpenLine, end: usize, section: &mut String, found: &mut Vec<Directive>) {
     let whole = open.text.trim();
     if whole.starts_with('[') {
         whole.trim_matches(['[', ']']).clone_into(section);

@@ -28,7 +28,7 @@ impl Positions {
     /// Walks over the source. The error is the first thing that is no YAML, or that no file of
     /// ours may be: empty, several documents, too deep.
     pub fn of(source: &SourceFile) -> Result<Self, Box<Diagnostic>> {
-        Walk::new(source).run()
+        EventWalk::new(source).run()
     }
 
     /// Mistakes that a typed reader misses: duplicate keys in one mapping, and letters that look like others.
@@ -77,7 +77,7 @@ pub(super) fn escape(step: &str) -> String {
 }
 
 /// A mapping or sequence that has begun.
-struct Open {
+struct OpenCollection {
     pointer: String,
     key: Option<Range<usize>>,
     start: usize,
@@ -89,24 +89,24 @@ struct Open {
     again: bool,
 }
 
-impl Open {
+impl OpenCollection {
     /// Whether the next scalar is a key.
     fn expects_key(&self) -> bool {
         self.index.is_none() && self.pending.is_none()
     }
 }
 
-struct Walk<'a> {
+struct EventWalk<'a> {
     source: &'a SourceFile,
     /// The byte at which each character begins.
     bytes: Vec<usize>,
-    open: Vec<Open>,
+    open: Vec<OpenCollection>,
     found: Positions,
     /// The end of the last scalar or mark: the true end of block collections.
     last_end: usize,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> EventWalk<'a> {
     fn new(source: &'a SourceFile) -> Self {
         let mut bytes: Vec<usize> = source.text.char_indices().map(|(byte, _)| byte).collect();
         bytes.push(source.text.len());
@@ -195,7 +195,7 @@ impl<'a> Walk<'a> {
         if self.open.len() >= DEEPEST {
             return Err(self.at(range, format!("values are nested deeper than {DEEPEST} levels")).into());
         }
-        if self.open.last().is_some_and(Open::expects_key) {
+        if self.open.last().is_some_and(OpenCollection::expects_key) {
             return Err(self
                 .at(range, "a key must be plain text")
                 .hint("an expression such as `${{ x }}` must be quoted, a value such as `{a: b}` needs a key")
@@ -204,7 +204,7 @@ impl<'a> Walk<'a> {
         let (pointer, key) = self.place();
         self.last_end = range.end;
         let again = self.found.places.contains_key(&pointer);
-        self.open.push(Open { pointer, key, start: range.start, index, pending: None, again });
+        self.open.push(OpenCollection { pointer, key, start: range.start, index, pending: None, again });
         Ok(())
     }
 

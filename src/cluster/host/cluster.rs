@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::install::without_command;
-use super::{Freeze, Host, Install, OffSite, Shell};
+use super::{FreezeCommands, Host, Install, OffSite, Shell};
 use crate::base::duration::Span;
 use crate::base::secret::Secret;
 use crate::cluster::inventory::address::parse_url;
@@ -156,7 +156,7 @@ impl ClusterConfig {
         if let Some(Clients { stop, start, check }) = &self.clients {
             found.extend([stop, start].into_iter().chain(check));
         }
-        for Freeze { on, off, check, busy } in self.hosts.iter().filter_map(|host| host.freeze.as_ref()) {
+        for FreezeCommands { on, off, check, busy } in self.hosts.iter().filter_map(|host| host.freeze.as_ref()) {
             found.extend([on, off].into_iter().chain(check).chain(busy));
         }
         if let Some(Install::Command(command)) = &self.install {

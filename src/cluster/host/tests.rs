@@ -1,9 +1,9 @@
-use super::{ClusterConfig, Freeze, Host};
+use super::{ClusterConfig, FreezeCommands, Host};
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::{Id, Member};
 
 fn busy(on: &str) -> Option<String> {
-    let freeze = Freeze { on: on.to_owned(), off: "true".to_owned(), check: None, busy: None };
+    let freeze = FreezeCommands { on: on.to_owned(), off: "true".to_owned(), check: None, busy: None };
     freeze.busy_command()
 }
 

@@ -4,7 +4,7 @@ use super::address;
 use super::cluster_keys::CLUSTER_ONLY;
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::expr::Template;
-use crate::cluster::host::{Become, Freeze, Host, Route, Service, ServiceKind, Shell, TlsFiles};
+use crate::cluster::host::{Become, FreezeCommands, Host, Route, Service, ServiceKind, Shell, TlsFiles};
 
 /// The keys that both a cluster and one of its hosts can have.
 pub(super) const SHARED: [&str; 7] = ["api", "tls", "ssh", "service", "data_dir", "wal_dir", "freeze"];
@@ -117,9 +117,9 @@ fn port<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<u16> {
     port
 }
 
-fn freeze<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Freeze> {
+fn freeze<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<FreezeCommands> {
     let fields = reader.fields(node, &["on", "off", "check", "busy"]);
-    Some(Freeze {
+    Some(FreezeCommands {
         on: command(reader, node, &fields, "on")?,
         off: command(reader, node, &fields, "off")?,
         check: optional_command(reader, &fields, "check"),

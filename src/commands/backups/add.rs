@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use super::{AddArgs, BackupCommands, NOTHING_ADDED};
+use super::{AddBackupArgs, BackupCommands, NOTHING_ADDED};
 use crate::base::files::safe_name;
 use crate::base::quote::quote;
 use crate::commands::{Exit, Failure};
@@ -15,7 +15,7 @@ use crate::snapshot::source::FileSource;
 use crate::ui::backups_view;
 
 impl BackupCommands<'_> {
-    pub(super) async fn add(&self, args: &AddArgs) -> Result<Exit, Failure> {
+    pub(super) async fn add(&self, args: &AddBackupArgs) -> Result<Exit, Failure> {
         let add = Add {
             name: args.name.clone().unwrap_or_else(|| own_name(&args.file)),
             from: args.file.display().to_string(),

@@ -12,7 +12,7 @@ use crate::base::printable::shown_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::commands::{Exit, Failure};
 use crate::snapshot::keys::{
-    KeyDifference, Keys, Mark, Selection, Sorted, Sorter, Stored, difference, unsorted, value_of,
+    DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted, value_of,
 };
 use crate::snapshot::{Damage, StoredBackup};
 use crate::transport::library::Library;
@@ -112,13 +112,13 @@ fn json_lists<'k>(
 }
 
 /// The database of a backup, decrypted if need be.
-pub(in crate::commands) fn open(cluster: &ClusterConfig, kept: &StoredBackup) -> Result<Stored, Failure> {
+pub(in crate::commands) fn open(cluster: &ClusterConfig, kept: &StoredBackup) -> Result<DatabasePart, Failure> {
     let name = &kept.manifest.name;
     let Some(library) = Library::of(cluster) else {
         return Err(Failure::usage(format!("{} has no backup library", cluster.name)));
     };
     let plain = library.plain(kept).map_err(|error| Failure::of(Exit::Refused, &error))?;
-    Stored::open(plain.path()).map_err(|damage| unreadable(name, &damage))
+    DatabasePart::open(plain.path()).map_err(|damage| unreadable(name, &damage))
 }
 
 pub(in crate::commands) fn unreadable(name: &str, damage: &Damage) -> Failure {

@@ -10,7 +10,7 @@ use crate::commands::calls::watched_library;
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::{Exit, Failure};
 use crate::op::{CallError, LibraryAnswer, LibraryOp, Watch};
-use crate::snapshot::off_site::{Copies, due};
+use crate::snapshot::off_site::{OffSiteCopies, due};
 use crate::snapshot::{Shelf, StoredBackup};
 use crate::ui::{Ui, backups_view, text};
 
@@ -19,7 +19,7 @@ const LONGEST: Span = Span::seconds(7 * 86_400);
 
 impl BackupCommands<'_> {
     /// What every place has; nothing is asked if the inventory names none.
-    pub(super) async fn copies(&self) -> Result<Vec<Copies>, Failure> {
+    pub(super) async fn copies(&self) -> Result<Vec<OffSiteCopies>, Failure> {
         if self.settings.cluster.backups.copies.is_empty() {
             return Ok(Vec::new());
         }
@@ -32,7 +32,7 @@ impl BackupCommands<'_> {
     }
 
     /// Below the library's table: the number of copies at each place, and the backups that exist only there.
-    pub(super) fn show_copies(&self, library: &Shelf, copies: &[Copies]) {
+    pub(super) fn show_copies(&self, library: &Shelf, copies: &[OffSiteCopies]) {
         let ui = &self.context.ui;
         for place in copies {
             let there = match &place.found {

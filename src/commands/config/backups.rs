@@ -3,7 +3,7 @@
 
 use futures_util::future::join_all;
 
-use super::findings::{Finding, Verdict, finding};
+use super::findings::{CheckVerdict, Finding, finding};
 use crate::base::encryption::{KeyError, PrivateKeys, Recipients, try_out};
 use crate::cluster::host::{ClusterConfig, Encrypt};
 use crate::transport::library::Library;
@@ -15,27 +15,27 @@ pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
     let keys = encrypt.identity.as_ref().map(|path| (path.display(), PrivateKeys::read(path, None)));
     if encrypt.to.is_empty() {
         let (_, Err(error)) = keys? else { return None };
-        return found(Verdict::Wrong, error.to_string());
+        return found(CheckVerdict::Wrong, error.to_string());
     }
     let recipients = match Recipients::read(&encrypt.to) {
         Ok(recipients) => recipients,
-        Err(why) => return found(Verdict::Wrong, format!("backups cannot be encrypted: {why}")),
+        Err(why) => return found(CheckVerdict::Wrong, format!("backups cannot be encrypted: {why}")),
     };
     let to = format!("encrypted to {}", text::count(recipients.names().len(), "key"));
     let Some((path, keys)) = keys else {
         let why = "no private key is configured, so a recovery needs --identity FILE; try that file now: etcdops backups verify --identity FILE";
-        return found(Verdict::Warning, format!("{to}; {why}"));
+        return found(CheckVerdict::Warning, format!("{to}; {why}"));
     };
     match keys.map(|keys| try_out(&recipients, &keys)) {
-        Ok(Ok(())) => found(Verdict::Ok, format!("{to}; {path} decrypts them")),
+        Ok(Ok(())) => found(CheckVerdict::Ok, format!("{to}; {path} decrypts them")),
         Ok(Err(why)) => found(
-            Verdict::Wrong,
+            CheckVerdict::Wrong,
             format!("{to}; {path} does not decrypt them, and a recovery could not read them: {why}"),
         ),
         Err(error @ KeyError::Passphrase(_)) => {
-            found(Verdict::Warning, format!("{to}; the private key was not tried: {error}"))
+            found(CheckVerdict::Warning, format!("{to}; the private key was not tried: {error}"))
         }
-        Err(error) => found(Verdict::Wrong, format!("{to}; a recovery could not read them: {error}")),
+        Err(error) => found(CheckVerdict::Wrong, format!("{to}; a recovery could not read them: {error}")),
     }
 }
 
@@ -51,9 +51,9 @@ pub(super) async fn copies(cluster: &ClusterConfig) -> Vec<Finding> {
             match library.try_place(place).await {
                 Ok(from) => {
                     let text = format!("{to} can be written and read, with the credentials of {from}");
-                    finding("here", "copies", Verdict::Ok, text)
+                    finding("here", "copies", CheckVerdict::Ok, text)
                 }
-                Err(error) => finding("here", "copies", Verdict::Wrong, format!("{to}: {}", error.message)),
+                Err(error) => finding("here", "copies", CheckVerdict::Wrong, format!("{to}: {}", error.message)),
             }
         }
     });

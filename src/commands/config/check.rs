@@ -7,7 +7,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
-use super::findings::{Finding, Verdict, finding, print};
+use super::findings::{CheckVerdict, Finding, finding, print};
 use super::lines::WrittenHosts;
 use super::{backups, peers};
 use crate::base::counted::counted;
@@ -31,8 +31,8 @@ pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     match context.connect(&settings).await {
         Ok(transport) => found.extend(check_hosts(&settings.cluster, &transport, settings.look_timeout()).await),
         // A file that is wrong has been reported already.
-        Err(_) if found.iter().any(|one| one.verdict == Verdict::Wrong) => {}
-        Err(failure) => found.push(finding("here", "connect", Verdict::Wrong, failure.one_line())),
+        Err(_) if found.iter().any(|one| one.verdict == CheckVerdict::Wrong) => {}
+        Err(failure) => found.push(finding("here", "connect", CheckVerdict::Wrong, failure.one_line())),
     }
     found.extend(backups::copies(&settings.cluster).await);
     let written = WrittenHosts::read(settings.file.as_ref(), &settings.cluster.name);
@@ -42,7 +42,7 @@ pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
         }
     }
     print(&context.ui, &settings, &found);
-    let is_wrong = found.iter().any(|one| one.verdict == Verdict::Wrong);
+    let is_wrong = found.iter().any(|one| one.verdict == CheckVerdict::Wrong);
     Ok(if is_wrong { Exit::Usage } else { Exit::Done })
 }
 
@@ -51,7 +51,7 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
     let cluster = &settings.cluster;
     let mut found = Vec::new();
     if let Some(file) = &settings.file {
-        found.push(finding("here", "inventory", Verdict::Ok, file));
+        found.push(finding("here", "inventory", CheckVerdict::Ok, file));
     }
     let mut sets = vec![&cluster.tls];
     sets.extend(cluster.hosts.iter().filter_map(|host| host.tls.as_ref()));
@@ -67,22 +67,25 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
                 let has_expired = own.as_ref().is_some_and(|own| own.not_after < now);
                 let remedy = if has_expired { "; a new one: etcdops certs renew --client" } else { "" };
                 found.push(match own.and_then(|own| own.why_not_valid(now)) {
-                    Some(why) => {
-                        finding("here", "certificates", Verdict::Wrong, format!("the client certificate {why}{remedy}"))
-                    }
-                    None => finding("here", "certificates", Verdict::Ok, format!("{trusted}{identity}")),
+                    Some(why) => finding(
+                        "here",
+                        "certificates",
+                        CheckVerdict::Wrong,
+                        format!("the client certificate {why}{remedy}"),
+                    ),
+                    None => finding("here", "certificates", CheckVerdict::Ok, format!("{trusted}{identity}")),
                 });
                 for warning in material.warnings {
-                    found.push(finding("here", "certificates", Verdict::Warning, warning));
+                    found.push(finding("here", "certificates", CheckVerdict::Warning, warning));
                 }
             }
-            Err(error) => found.push(finding("here", "certificates", Verdict::Wrong, error.to_string())),
+            Err(error) => found.push(finding("here", "certificates", CheckVerdict::Wrong, error.to_string())),
         }
     }
     if let PasswordSource::File(path, _) = &settings.password {
         found.push(match read_private_secret(path) {
-            Ok(_) => finding("here", "password", Verdict::Ok, path.display().to_string()),
-            Err(error) => finding("here", "password", Verdict::Wrong, error.to_string()),
+            Ok(_) => finding("here", "password", CheckVerdict::Ok, path.display().to_string()),
+            Err(error) => finding("here", "password", CheckVerdict::Wrong, error.to_string()),
         });
     }
     found.extend(backups::encryption(&cluster.backups.encrypt));
@@ -90,7 +93,7 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
     for path in configs {
         if let Err(error) = fs::File::open(path) {
             let text = format!("cannot read {}: {error}", path.display());
-            found.push(finding("here", "ssh configuration", Verdict::Wrong, text));
+            found.push(finding("here", "ssh configuration", CheckVerdict::Wrong, text));
         }
     }
     found
@@ -123,7 +126,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
         let troubles = service.as_ref().map(|service| service.next_start(&around).troubles);
         found.extend(troubles.into_iter().flatten().map(|trouble| {
             let text = format!("{trouble}; {}", trouble.remedy);
-            finding(&host.name, "next start", Verdict::Warning, text)
+            finding(&host.name, "next start", CheckVerdict::Warning, text)
         }));
     }
     found.extend(misplaced(cluster, &observed, &services, transport).await);
@@ -131,10 +134,12 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
     for seen in &observed.members {
         let place = seen.host.as_ref().unwrap_or(&seen.endpoint);
         found.push(match (seen.standing, &seen.cause) {
-            (Standing::Healthy, _) => finding(place, "etcd", Verdict::Ok, &seen.endpoint),
-            (_, Some(cause)) => finding(place, "etcd", Verdict::Wrong, &cause.message),
-            (Standing::Unhealthy, None) => finding(place, "etcd", Verdict::Warning, "it answers, but is not healthy"),
-            (Standing::Unreachable, None) => finding(place, "etcd", Verdict::Wrong, "no answer"),
+            (Standing::Healthy, _) => finding(place, "etcd", CheckVerdict::Ok, &seen.endpoint),
+            (_, Some(cause)) => finding(place, "etcd", CheckVerdict::Wrong, &cause.message),
+            (Standing::Unhealthy, None) => {
+                finding(place, "etcd", CheckVerdict::Warning, "it answers, but is not healthy")
+            }
+            (Standing::Unreachable, None) => finding(place, "etcd", CheckVerdict::Wrong, "no answer"),
         });
     }
     found.sort_by_key(|one| {
@@ -168,7 +173,7 @@ async fn misplaced(
             line = line.replace(misplaced::NAME, &unit);
         }
         let text = format!("{text}; correct its line in the inventory");
-        Finding { line: Some(line), ..finding(&host, what, Verdict::Wrong, text) }
+        Finding { line: Some(line), ..finding(&host, what, CheckVerdict::Wrong, text) }
     });
     join_all(findings).await
 }
@@ -178,37 +183,37 @@ fn no_shell(host: &Host, error: &CallError) -> Finding {
     let hint = Failure::from(error.clone()).hint;
     let hint = hint.filter(|hint| !hint.contains("config check"));
     let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
-    finding(&host.name, "shell", Verdict::Wrong, format!("{}{hint}", error.message))
+    finding(&host.name, "shell", CheckVerdict::Wrong, format!("{}{hint}", error.message))
 }
 
 /// `is_new`: etcd has never had a member there, and must not run before `add-member` starts it.
 fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> {
     let name = &host.name;
-    let mut found = vec![finding(name, "shell", Verdict::Ok, "ssh and sudo work")];
+    let mut found = vec![finding(name, "shell", CheckVerdict::Ok, "ssh and sudo work")];
     if host.shell == Shell::Local {
         found.clear();
     }
     if let Some(why) = seen.why_masked() {
-        found.push(finding(name, "unit", Verdict::Wrong, why));
+        found.push(finding(name, "unit", CheckVerdict::Wrong, why));
         return found;
     }
     if !seen.exists {
         let text = format!("there is no unit `{}`; name it with `service: {{unit: …}}`", host.service.unit);
-        found.push(finding(name, "unit", Verdict::Wrong, text));
+        found.push(finding(name, "unit", CheckVerdict::Wrong, text));
         return found;
     }
     let state = format!("{} is {}", host.service.unit, seen.active);
-    let verdict = if seen.is_active() || is_new { Verdict::Ok } else { Verdict::Warning };
+    let verdict = if seen.is_active() || is_new { CheckVerdict::Ok } else { CheckVerdict::Warning };
     found.push(finding(name, "unit", verdict, state));
     if let Some(text) = &seen.unreadable {
-        found.push(finding(name, "unit", Verdict::Warning, text));
+        found.push(finding(name, "unit", CheckVerdict::Warning, text));
     }
     found.extend((!is_new).then(|| check_data_dir(host, seen)));
     if let (Some(version), true) = (seen.version, seen.tools.is_empty()) {
         let text = format!(
             "neither etcdutl nor etcdctl is installed; for backups of etcd {version} another host must restore"
         );
-        found.push(finding(name, "tools", Verdict::Warning, text));
+        found.push(finding(name, "tools", CheckVerdict::Warning, text));
     }
     found
 }
@@ -217,12 +222,14 @@ fn check_data_dir(host: &Host, seen: &ServiceSeen) -> Finding {
     let tell = |verdict, text: String| finding(&host.name, "data directory", verdict, text);
     match (&host.data_dir, &seen.data_dir) {
         (Some(listed), Some(used)) if used != listed && seen.data_dir_link.as_ref() != Some(listed) => {
-            tell(Verdict::Wrong, format!("the inventory says {listed}, etcd uses {used}; take the wrong line out"))
+            tell(CheckVerdict::Wrong, format!("the inventory says {listed}, etcd uses {used}; take the wrong line out"))
         }
-        (_, Some(used)) if seen.data_dir_exists => tell(Verdict::Ok, used.clone()),
-        (_, Some(used)) => tell(Verdict::Warning, format!("{used} does not exist")),
-        (Some(listed), None) => tell(Verdict::Warning, format!("{listed}: the unit does not say which one it uses")),
-        (None, None) => tell(Verdict::Warning, "the unit does not say; name it with `data_dir`".to_owned()),
+        (_, Some(used)) if seen.data_dir_exists => tell(CheckVerdict::Ok, used.clone()),
+        (_, Some(used)) => tell(CheckVerdict::Warning, format!("{used} does not exist")),
+        (Some(listed), None) => {
+            tell(CheckVerdict::Warning, format!("{listed}: the unit does not say which one it uses"))
+        }
+        (None, None) => tell(CheckVerdict::Warning, "the unit does not say; name it with `data_dir`".to_owned()),
     }
 }
 
@@ -294,7 +301,7 @@ mod tests {
         let config = cluster(&["etcd-1", "etcd-2", "etcd-3"]);
         let leads = [("etcd-1", member("etcd-1")), ("etcd-2", member("etcd-3")), ("etcd-3", member("etcd-2"))];
         let found = check_hosts(&config, &Stage(BTreeMap::from(leads)), Span::seconds(2)).await;
-        let wrong = found.iter().filter(|one| one.what == "ssh" && one.verdict == Verdict::Wrong);
+        let wrong = found.iter().filter(|one| one.what == "ssh" && one.verdict == CheckVerdict::Wrong);
         let lines: Vec<&str> = wrong.filter_map(|one| one.line.as_deref()).collect();
         assert_eq!(lines, ["etcd-2: {ssh: etcd-3}", "etcd-3: {ssh: etcd-2}"], "{found:#?}");
     }
@@ -311,7 +318,7 @@ mod tests {
         let mut events = cluster(&["etcd-1"]);
         events.hosts[0].client_url = Some("http://etcd-1:2479".to_owned());
         let found = check_hosts(&events, &Stage(BTreeMap::from([("etcd-1", Ok(main))])), Span::seconds(2)).await;
-        let wrong = found.iter().find(|one| one.what == "unit" && one.verdict == Verdict::Wrong);
+        let wrong = found.iter().find(|one| one.what == "unit" && one.verdict == CheckVerdict::Wrong);
         let line = wrong.and_then(|one| one.line.as_deref());
         assert_eq!(line, Some("etcd-1: {service: {unit: etcd-events}}"), "{found:#?}");
     }
@@ -330,18 +337,18 @@ mod tests {
             ("silent", Err(CallError::new(Fault::Timeout, "use the shell", "silent", "no answer"))),
         ]));
         let found = check_hosts(&config, &stage, Span::seconds(2)).await;
-        let has = |place: &str, what: &str, verdict: Verdict, part: &str| {
+        let has = |place: &str, what: &str, verdict: CheckVerdict, part: &str| {
             found
                 .iter()
                 .any(|one| one.place == place && one.what == what && one.verdict == verdict && one.text.contains(part))
         };
-        assert!(has("good", "data directory", Verdict::Ok, "/var/lib/etcd"), "{found:#?}");
-        assert!(has("good", "unit", Verdict::Ok, "active"), "{found:#?}");
-        assert!(has("wrong-dir", "data directory", Verdict::Wrong, "etcd uses /var/lib/etcd"), "{found:#?}");
-        assert!(has("no-unit", "unit", Verdict::Wrong, "no unit `etcd`"), "{found:#?}");
-        assert!(has("no-ssh", "shell", Verdict::Wrong, "key verification failed"), "{found:#?}");
+        assert!(has("good", "data directory", CheckVerdict::Ok, "/var/lib/etcd"), "{found:#?}");
+        assert!(has("good", "unit", CheckVerdict::Ok, "active"), "{found:#?}");
+        assert!(has("wrong-dir", "data directory", CheckVerdict::Wrong, "etcd uses /var/lib/etcd"), "{found:#?}");
+        assert!(has("no-unit", "unit", CheckVerdict::Wrong, "no unit `etcd`"), "{found:#?}");
+        assert!(has("no-ssh", "shell", CheckVerdict::Wrong, "key verification failed"), "{found:#?}");
         let silent = found.iter().find(|one| one.place == "silent").unwrap();
         assert_eq!(silent.text, "no answer", "this command does not name itself");
-        assert!(has("http://127.0.0.1:1", "etcd", Verdict::Wrong, "refused"), "{found:#?}");
+        assert!(has("http://127.0.0.1:1", "etcd", CheckVerdict::Wrong, "refused"), "{found:#?}");
     }
 }

@@ -10,7 +10,7 @@ use crate::ui::table::{Cell, Column, Table};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Verdict {
+pub(super) enum CheckVerdict {
     Ok,
     Warning,
     Wrong,
@@ -22,7 +22,7 @@ pub(super) struct Finding {
     /// A host, or `here`.
     pub(super) place: String,
     pub(super) what: &'static str,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: CheckVerdict,
     pub(super) text: String,
     /// The right line below `hosts:` of the inventory.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,7 +32,7 @@ pub(super) struct Finding {
     pub(super) replaces: bool,
 }
 
-pub(super) fn finding(place: &str, what: &'static str, verdict: Verdict, text: impl Into<String>) -> Finding {
+pub(super) fn finding(place: &str, what: &'static str, verdict: CheckVerdict, text: impl Into<String>) -> Finding {
     Finding { place: place.to_owned(), what, verdict, text: text.into(), line: None, replaces: false }
 }
 
@@ -42,7 +42,7 @@ pub(super) fn print(ui: &Ui, settings: &Settings, found: &[Finding]) {
         ui.json(&json!({
             "schema": "etcdops/config-check/v1",
             "cluster": settings.cluster.name,
-            "ok": found.iter().all(|one| one.verdict != Verdict::Wrong),
+            "ok": found.iter().all(|one| one.verdict != CheckVerdict::Wrong),
             "findings": found,
         }));
         return;
@@ -51,9 +51,9 @@ pub(super) fn print(ui: &Ui, settings: &Settings, found: &[Finding]) {
         Table::new([Column::Name("PLACE"), Column::Name("WHAT"), Column::Name("VERDICT"), Column::Prose("DETAIL")]);
     for one in found {
         let (word, tone) = match one.verdict {
-            Verdict::Ok => ("ok", Tone::Good),
-            Verdict::Warning => ("warning", Tone::Warning),
-            Verdict::Wrong => ("wrong", Tone::Bad),
+            CheckVerdict::Ok => ("ok", Tone::Good),
+            CheckVerdict::Warning => ("warning", Tone::Warning),
+            CheckVerdict::Wrong => ("wrong", Tone::Bad),
         };
         table.row([Cell::new(&one.place), Cell::new(one.what), Cell::toned(word, tone), Cell::new(&one.text)]);
     }

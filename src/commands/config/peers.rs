@@ -1,6 +1,6 @@
 //! Whether the inventory knows every member's host, and every host's peer URL: what it lacks, as lines to paste.
 
-use super::findings::{Finding, Verdict, finding};
+use super::findings::{CheckVerdict, Finding, finding};
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
@@ -34,7 +34,7 @@ pub(super) fn missing_lines(
 /// The fault of a host, with its line below `hosts:`.
 fn missing_line(host: &str, text: String, keys: &str) -> Finding {
     let line = Some(format!("{host}: {{{keys}}}"));
-    Finding { line, ..finding(host, "peer URL", Verdict::Wrong, text) }
+    Finding { line, ..finding(host, "peer URL", CheckVerdict::Wrong, text) }
 }
 
 fn of_member(host: &Host, member: &Member) -> Option<Finding> {

@@ -17,7 +17,7 @@ use crate::transport::library;
 
 /// The backup library, read in parallel: it may be on a file server that never answers.
 #[derive(Default)]
-pub(super) struct Backups {
+pub(super) struct LibraryReading {
     reading: Option<JoinHandle<Result<(Shelf, Sent), CallError>>>,
     /// It did not answer in time before, and is no longer waited for.
     late: bool,
@@ -25,7 +25,7 @@ pub(super) struct Backups {
     pub(super) found: Option<Shelf>,
 }
 
-impl Backups {
+impl LibraryReading {
     pub(super) fn look(&mut self, settings: &Settings) {
         let by_default = settings.origins.of("backups.store") == Origin::Default;
         if let (None, Some(folder)) = (&self.reading, settings.cluster.library()) {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
-use super::{Backups, Mode, examine, exit, nagios, time_limit};
+use super::{LibraryReading, Mode, examine, exit, nagios, time_limit};
 use crate::cluster::observed::Observed;
 use crate::commands::settings::{GlobalOptions, Loaded, Surroundings, load, resolve_in};
 use crate::commands::{Context, Exit, Failure};
 use crate::look::alarms::Writes;
-use crate::look::verdict::{Health, Problem, Quorum, Severity, Verdict};
+use crate::look::verdict::{ClusterVerdict, Health, Problem, Quorum, Severity};
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::transport::process;
 use crate::ui::Format;
@@ -92,7 +92,7 @@ async fn look(
     let settings = resolve_in(global, surroundings, loaded).await?;
     let transport = context.connect_unasked(&settings).await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, settings.look_timeout());
-    let mut shelf = Backups::default();
+    let mut shelf = LibraryReading::default();
     let (evidence, mut health) = examine(context, &settings, &transport, bound, &mut shelf, Mode::InFleet).await;
     for problem in &mut health.problems {
         problem.hint = context.ui.with_flags_of(&problem.hint, &settings.cluster.name);
@@ -104,7 +104,7 @@ async fn look(
 fn unknown(context: &Context, failure: &Failure, name: &str) -> Health {
     let hint = failure.hint.as_deref().unwrap_or("etcdops health");
     Health {
-        verdict: Verdict::Unknown,
+        verdict: ClusterVerdict::Unknown,
         quorum: Quorum::default(),
         writes: Writes { accepted: None, reason: Some("the cluster could not be asked".to_owned()) },
         alert: None,

@@ -28,12 +28,12 @@ pub(super) struct ClusterDraft {
     pub(super) unit: Option<String>,
     /// Those of hosts with another one, by the names under which ssh knows them.
     pub(super) units: BTreeMap<String, String>,
-    pub(super) hosts: Vec<Line>,
+    pub(super) hosts: Vec<HostLine>,
 }
 
 /// A host with keys of its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Line {
+pub(super) struct HostLine {
     pub(super) name: String,
     pub(super) keys: Vec<(&'static str, String)>,
     pub(super) unit: Option<String>,
@@ -157,7 +157,7 @@ mod tests {
             tls: TlsFiles { ca: Some("/etc/my certs/ca.crt".into()), ..TlsFiles::default() },
             ssh_user: Some("root".to_owned()),
             unit: Some("etcd3".to_owned()),
-            hosts: vec![Line {
+            hosts: vec![HostLine {
                 name: "etcd-9".to_owned(),
                 keys: vec![("peer_url", "https://etcd-9:2380".to_owned())],
                 unit: Some("etcd-events".to_owned()),

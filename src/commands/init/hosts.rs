@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
-use super::draft::{ClusterDraft, Line};
+use super::draft::{ClusterDraft, HostLine};
 use super::{Secrets, refused};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{host_name, parse_url};
@@ -153,7 +153,7 @@ pub(super) fn with_hosts(draft: &ClusterDraft, names: &[String]) -> Result<Clust
     for name in names {
         if !draft.hosts.iter().any(|host| host.name == *name) {
             let unit = draft.units.get(name).cloned();
-            draft.hosts.push(Line { name: name.clone(), keys: vec![("ssh", name.clone())], unit, unsure: None });
+            draft.hosts.push(HostLine { name: name.clone(), keys: vec![("ssh", name.clone())], unit, unsure: None });
         }
     }
     draft.cluster().map_err(refused)
@@ -205,12 +205,12 @@ async fn other_units(
 }
 
 /// The inventory's lines for hosts that their endpoints do not describe completely.
-pub(super) fn lines(found: &[FoundHost], units: &BTreeMap<String, String>) -> Vec<Line> {
+pub(super) fn lines(found: &[FoundHost], units: &BTreeMap<String, String>) -> Vec<HostLine> {
     let peer = found.iter().find_map(|one| one.member.as_ref()?.peer_urls.first());
     found.iter().filter_map(|one| line(one, peer.map(String::as_str), units)).collect()
 }
 
-fn line(found: &FoundHost, peer: Option<&str>, units: &BTreeMap<String, String>) -> Option<Line> {
+fn line(found: &FoundHost, peer: Option<&str>, units: &BTreeMap<String, String>) -> Option<HostLine> {
     let mut keys = Vec::new();
     if let Ok(ssh) = &found.ssh
         && *ssh != found.name
@@ -237,7 +237,7 @@ fn line(found: &FoundHost, peer: Option<&str>, units: &BTreeMap<String, String>)
         _ => None,
     };
     let unit = found.ssh.as_ref().ok().and_then(|ssh| units.get(ssh)).cloned();
-    (!keys.is_empty() || unit.is_some() || unsure.is_some()).then(|| Line {
+    (!keys.is_empty() || unit.is_some() || unsure.is_some()).then(|| HostLine {
         name: found.name.clone(),
         keys,
         unit,
@@ -291,7 +291,7 @@ mod tests {
         };
         all.push(spare);
         let lines = lines(&all, &BTreeMap::new());
-        let line = |name: &str, key, value: &str| Line {
+        let line = |name: &str, key, value: &str| HostLine {
             name: name.to_owned(),
             keys: vec![(key, value.to_owned())],
             unit: None,

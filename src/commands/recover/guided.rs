@@ -15,7 +15,7 @@ use super::{ADDING, RecoverArgs, from_backup, from_copy, off_site, parameter, sa
 use crate::cluster::host::Host;
 use crate::look::leftovers;
 use crate::look::recovery::{self, BackupFound, Choice, Choices, Findings, Way};
-use crate::look::verdict::{Circumstances, Health, Severity, Verdict, verdict};
+use crate::look::verdict::{Circumstances, ClusterVerdict, Health, Severity, verdict};
 use crate::snapshot::Shelf;
 use crate::transport::Transport;
 use crate::ui::prompt::Prompt;
@@ -95,7 +95,7 @@ async fn backups(
 
 /// No read went through a quorum, and no leader is known.
 fn needs_recovery(health: &Health) -> bool {
-    matches!(health.verdict, Verdict::NoQuorum | Verdict::Unknown)
+    matches!(health.verdict, ClusterVerdict::NoQuorum | ClusterVerdict::Unknown)
 }
 
 fn report_no_recovery(context: &Context, health: &Health) -> Exit {
@@ -106,7 +106,7 @@ fn report_no_recovery(context: &Context, health: &Health) -> Exit {
         ui.hint(&problem.hint);
         return Exit::Degraded;
     }
-    if health.verdict == Verdict::Healthy {
+    if health.verdict == ClusterVerdict::Healthy {
         ui.say("The cluster is healthy: there is nothing to recover.");
         return Exit::Done;
     }

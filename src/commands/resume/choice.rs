@@ -5,7 +5,7 @@ use crate::commands::{Context, Exit, Failure};
 use crate::run::store::Stored;
 use crate::run::{left, lock};
 use crate::transport::Transport;
-use crate::ui::runs_view::{self, RunRow, Standing};
+use crate::ui::runs_view::{self, RunRow, RunStanding};
 
 /// The named run, or the newest unfinished one of the cluster that is chosen.
 pub(super) async fn find_own(context: &Context, prefix: Option<&str>) -> Result<Stored, Failure> {
@@ -21,11 +21,11 @@ pub(super) async fn find_own(context: &Context, prefix: Option<&str>) -> Result<
         return load(prefix);
     }
     let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
-    for row in rows.iter().filter(|row| row.state == Standing::Unreadable) {
+    for row in rows.iter().filter(|row| row.state == RunStanding::Unreadable) {
         let why = row.problem.as_deref().unwrap_or_default();
         context.ui.warn(&format!("run {} is passed over: {why}", row.id));
     }
-    let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == Standing::Running).collect();
+    let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == RunStanding::Running).collect();
     let has_replaced =
         |row: &RunRow| load(&row.id).is_ok_and(|run| left::may_have_changed_cluster_id(&run.plan, &run.state));
     open.retain(|row| {

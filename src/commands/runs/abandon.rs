@@ -26,7 +26,7 @@ use crate::run::store::Stored;
 use crate::run::{left, lock, operator};
 use crate::transport::Transport;
 use crate::transport::real::RealTransport;
-use crate::ui::runs_view::{self, Standing};
+use crate::ui::runs_view::{self, RunStanding};
 
 pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, yes: bool) -> Result<Exit, Failure> {
     let run = match from {
@@ -44,7 +44,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     };
     let stored = &run.stored;
     let state = runs_view::standing(&stored.state);
-    if matches!(state, Standing::Done | Standing::Refused) {
+    if matches!(state, RunStanding::Done | RunStanding::Refused) {
         if !clear_old_markers(context, stored).await? {
             context.ui.say(&format!("Run {} has ended; there is nothing to give up.", stored.id));
         }
@@ -80,7 +80,7 @@ pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &S
         let marker = marker.ok()??;
         (marker.run == plan.run).then(|| (host.to_owned(), None))
     });
-    let markers: Vec<lock::Left> = ours.collect();
+    let markers: Vec<lock::LeftMarker> = ours.collect();
     if markers.is_empty() {
         return Ok(false);
     }
@@ -122,7 +122,7 @@ async fn give_up(
     context: &Context,
     (settings, transport): (&Settings, &RealTransport),
     stored: &Stored,
-    (state, yes): (Standing, bool),
+    (state, yes): (RunStanding, bool),
     mut journal: FileJournal,
 ) -> Result<Exit, Failure> {
     let ui = &context.ui;
@@ -130,7 +130,7 @@ async fn give_up(
     // Commands that the inventory no longer has are missing from the suggestions below.
     let _gone = stored.plan.cluster.take_commands(&settings.cluster);
     let stored = &stored;
-    if state != Standing::Abandoned {
+    if state != RunStanding::Abandoned {
         let event = Event {
             seq: stored.state.last_seq + 1,
             at: context.now(),
@@ -264,7 +264,7 @@ pub(super) async fn clear_markers(
 ) -> Result<(), Failure> {
     let mut hosts: Vec<String> = cluster.hosts.iter().map(|host| host.name.clone()).collect();
     hosts.sort_unstable();
-    let left: Vec<lock::Left> = hosts.iter().map(|host| (host.clone(), None)).collect();
+    let left: Vec<lock::LeftMarker> = hosts.iter().map(|host| (host.clone(), None)).collect();
     lock::clear(run, transport, &left).await;
     let looks = hosts.iter().map(|host| lock::read(transport, host));
     let found = join_all(looks).await;

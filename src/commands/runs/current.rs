@@ -16,7 +16,7 @@ use crate::run::left::{self, Left};
 use crate::run::store::{Store, Stored};
 use crate::transport::Transport;
 use crate::transport::real::RealTransport;
-use crate::ui::runs_view::{self, RunRow, Standing};
+use crate::ui::runs_view::{self, RunRow, RunStanding};
 
 /// The longest that a list waits for hosts.
 const BRIEF: Span = Span::seconds(2);
@@ -27,7 +27,7 @@ pub(super) struct Connections(BTreeMap<String, Option<(ClusterConfig, RealTransp
 
 /// Whether hosts may know more about the run than its record.
 pub(super) fn is_open(row: &RunRow) -> bool {
-    row.state.resumable() || row.state != Standing::Running && !row.left.is_empty()
+    row.state.resumable() || row.state != RunStanding::Running && !row.left.is_empty()
 }
 
 impl Connections {

@@ -7,7 +7,7 @@ use crate::event::Event;
 use crate::run::present;
 use crate::run::store::Stored;
 use crate::ui::live;
-use crate::ui::runs_view::{self, Standing};
+use crate::ui::runs_view::{self, RunStanding};
 
 use super::{show_leftovers, show_plan, wrong};
 
@@ -33,7 +33,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: Stored, plan: b
             renderer.show(event);
         }
         shown = shown.max(stored.events.len());
-        if runs_view::standing(&stored.state) != Standing::Running || ui.data_closed() {
+        if runs_view::standing(&stored.state) != RunStanding::Running || ui.data_closed() {
             break;
         }
         for event in present::read(&store.folder_of(&stored.id)) {
@@ -52,7 +52,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: Stored, plan: b
             }
         }
         let length = std::fs::metadata(store.journal_of(&stored.id)).map_or(0, |record| record.len());
-        if length != stored.bytes || runs_view::standing(&stored.state) != Standing::Running {
+        if length != stored.bytes || runs_view::standing(&stored.state) != RunStanding::Running {
             stored = store.load(&stored.id).map_err(|error| wrong(&error))?;
         }
     }

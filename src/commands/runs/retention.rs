@@ -2,12 +2,12 @@
 
 use crate::commands::Context;
 use crate::commands::settings::Settings;
-use crate::ui::runs_view::{self, RunRow, Standing};
+use crate::ui::runs_view::{self, RunRow, RunStanding};
 use crate::ui::text;
 
 /// Whether the record is no longer needed: the run is over, and has left nothing on any host.
 fn may_go(row: &RunRow) -> bool {
-    let over = matches!(row.state, Standing::Done | Standing::Refused | Standing::Abandoned);
+    let over = matches!(row.state, RunStanding::Done | RunStanding::Refused | RunStanding::Abandoned);
     over && row.left.is_empty() && row.data.is_empty()
 }
 

@@ -1,6 +1,6 @@
 //! The service and the timer, as text.
 
-use super::Task;
+use super::TimerTask;
 use crate::base::duration::Span;
 use crate::base::systemd::write::{argument, assignment, name_part, prose};
 
@@ -15,7 +15,7 @@ const LONGEST_DELAY: u64 = 900;
 /// The action and its interval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Job {
-    pub(super) task: Task,
+    pub(super) task: TimerTask,
     pub(super) cluster: String,
     pub(super) every: Span,
     /// The program and its words.
@@ -27,7 +27,7 @@ pub(super) struct Job {
 }
 
 /// The units' name, without its ending.
-pub(super) fn name(task: Task, cluster: &str) -> String {
+pub(super) fn name(task: TimerTask, cluster: &str) -> String {
     format!("etcdops-{}-{}", task.command(), name_part(cluster))
 }
 
@@ -39,8 +39,8 @@ impl Job {
     pub(super) fn units(&self) -> Result<[String; 2], String> {
         let command = self.task.command();
         let about = match self.task {
-            Task::Backup => format!("Backup of the etcd cluster {}", prose(&self.cluster)),
-            Task::Rehearse => format!("Rehearsal of a recovery of the etcd cluster {}", prose(&self.cluster)),
+            TimerTask::Backup => format!("Backup of the etcd cluster {}", prose(&self.cluster)),
+            TimerTask::Rehearse => format!("Rehearsal of a recovery of the etcd cluster {}", prose(&self.cluster)),
         };
         let network = if self.of_user { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" };
         let mut service = format!(
@@ -108,7 +108,7 @@ mod tests {
 
     fn job(every: &str) -> Job {
         Job {
-            task: Task::Backup,
+            task: TimerTask::Backup,
             cluster: "prod 100%".to_owned(),
             every: every.parse().unwrap(),
             argv: ["/usr/local/bin/etcdops", "--config", "/srv/a b/$x%.yaml", "backup", "--yes"]
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn unusual_characters_are_escaped() {
-        assert_eq!(name(Task::Backup, "prod 1"), r"etcdops-backup-prod\x201");
+        assert_eq!(name(TimerTask::Backup, "prod 1"), r"etcdops-backup-prod\x201");
         let [service, timer] = job("6h").units().unwrap();
         assert!(
             service

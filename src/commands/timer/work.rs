@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use super::{BOUND, Task};
+use super::{BOUND, TimerTask};
 use crate::base::duration::Span;
 use crate::base::files;
 use crate::base::quote::{join, quote};
@@ -13,7 +13,7 @@ use crate::transport::process;
 
 /// The planned changes on this machine.
 pub(super) struct Work {
-    pub(super) task: Task,
+    pub(super) task: TimerTask,
     /// The units' name, without its ending.
     pub(super) name: String,
     pub(super) of_user: bool,
@@ -116,8 +116,8 @@ impl Work {
     pub(super) async fn tell_installed(&self, context: &Context, every: Span, cluster: &str) {
         let ui = &context.ui;
         let done = match self.task {
-            Task::Backup => format!("{cluster} is backed up"),
-            Task::Rehearse => format!("A recovery of {cluster} is rehearsed"),
+            TimerTask::Backup => format!("{cluster} is backed up"),
+            TimerTask::Rehearse => format!("A recovery of {cluster} is rehearsed"),
         };
         ui.say(&format!("{done} every {every} by {}.timer.", self.name));
         let user = if self.of_user { "--user " } else { "" };

@@ -10,8 +10,8 @@ fn has(free: u64, device: Option<&str>) -> Observation {
     Observation::Host(HostAnswer::Disk(DiskSeen { free, total: 1 << 40, device: device.map(str::to_owned) }))
 }
 
-fn needs(free: f64) -> Disk {
-    Disk {
+fn needs(free: f64) -> DiskSpace {
+    DiskSpace {
         of: vec!["etcd-1".to_owned(), "etcd-2".to_owned()],
         free,
         log: 0.0,
@@ -47,7 +47,7 @@ fn the_fullest_disk_decides() {
 #[test]
 fn this_machine_needs_room_for_backups() {
     site_of(|site| {
-        let disk = Disk { library: 5000.0, ..needs(1000.0) };
+        let disk = DiskSpace { library: 5000.0, ..needs(1000.0) };
         assert_eq!(disk.asks(site).last(), Some(&Look::Library(LibraryOp::Room)));
         let judged = |room| {
             let seen = [has(4096, None), has(4096, None), Observation::Library(LibraryAnswer::Room(room))];
@@ -61,7 +61,7 @@ fn this_machine_needs_room_for_backups() {
 #[test]
 fn needs_on_the_same_file_system_are_summed() {
     site_of(|site| {
-        let disk = Disk {
+        let disk = DiskSpace {
             of: vec!["etcd-1".to_owned()],
             log: 500.0,
             own: 300.0,
@@ -89,7 +89,7 @@ fn needs_on_the_same_file_system_are_summed() {
             panic!("1500 are needed");
         };
         assert_eq!(saw, "etcd-1 has only 1.5 KiB free for /srv/data and /srv/log, 1.5 KiB needed");
-        let beside = Disk { found: Vec::new(), ..disk };
+        let beside = DiskSpace { found: Vec::new(), ..disk };
         let beside = beside.paths(site, "etcd-1", &Leaving::new());
         assert!(beside.len() == 2 && (beside[0].bytes - 1500.0).abs() < 1.0, "no log of its own: {}", beside[0].bytes);
     });
@@ -100,8 +100,13 @@ fn programs_need_room_where_they_are_installed() {
     site_of(|site| {
         let found =
             HostPaths { host: "etcd-1".to_owned(), program_dir: Some("/opt/bin".to_owned()), ..HostPaths::default() };
-        let disk =
-            Disk { of: vec!["etcd-1".to_owned()], own: 300.0, programs: 200.0, found: vec![found], ..needs(100.0) };
+        let disk = DiskSpace {
+            of: vec!["etcd-1".to_owned()],
+            own: 300.0,
+            programs: 200.0,
+            found: vec![found],
+            ..needs(100.0)
+        };
         let judge = |free: [u64; 3], devices: [&str; 3]| {
             let seen: Vec<_> = free.iter().zip(devices).map(|(free, device)| has(*free, Some(device))).collect();
             disk.judged(site, &seen)
@@ -120,17 +125,17 @@ fn programs_need_room_where_they_are_installed() {
 #[test]
 fn the_helper_needs_additional_room() {
     site_of(|site| {
-        let disk = Disk { own: 300.0, helper: Some("etcd-2".to_owned()), helping: 500.0, ..needs(1000.0) };
+        let disk = DiskSpace { own: 300.0, helper: Some("etcd-2".to_owned()), helping: 500.0, ..needs(1000.0) };
         let on = |free| has(free, Some("1"));
         let judge =
-            |disk: &Disk, free: &[u64]| disk.judged(site, &free.iter().map(|free| on(*free)).collect::<Vec<_>>());
+            |disk: &DiskSpace, free: &[u64]| disk.judged(site, &free.iter().map(|free| on(*free)).collect::<Vec<_>>());
         assert!(judge(&disk, &[1300, 1300, 1800, 1800]).is_ok());
         let Err(Unmet::No { saw, .. }) = judge(&disk, &[1300, 1300, 1799, 1799]) else {
             panic!("each would fit, and both do not");
         };
         assert!(saw.starts_with("etcd-2 has only"), "{saw}");
         // A helper that is not among the hosts needs room only for uploads and for what it restores.
-        let apart = Disk { of: vec!["etcd-1".to_owned()], ..disk };
+        let apart = DiskSpace { of: vec!["etcd-1".to_owned()], ..disk };
         assert_eq!(apart.asks(site).len(), 3);
         assert!(judge(&apart, &[1300, 1300, 800]).is_ok());
         assert!(matches!(judge(&apart, &[1300, 1300, 799]), Err(Unmet::No { .. })));
@@ -147,7 +152,7 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
         data_dir: Some("/srv/data".to_owned()),
         ..HostPaths::default()
     };
-    let disk = Disk {
+    let disk = DiskSpace {
         found: vec![found("etcd-1"), found("etcd-2")],
         leaving: vec!["etcd-1".to_owned(), "etcd-2".to_owned()],
         kept_on: Some("etcd-3".to_owned()),
@@ -157,7 +162,7 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
     };
     site_of(|site| {
         assert_eq!(disk.asks(site).len(), 5, "what leaves, their disks, and that of the keeper");
-        let judge = |disk: &Disk, one: u64, room: u64| {
+        let judge = |disk: &DiskSpace, one: u64, room: u64| {
             let answers = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(room, None)];
             disk.judged(site, &answers)
         };
@@ -171,7 +176,7 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
             assert!(saw.contains(words) && hint.is_some_and(|hint| hint.ends_with("or so")), "{saw}");
         }
         // A host that keeps the old data and is restored itself needs room for both.
-        let both = Disk {
+        let both = DiskSpace {
             of: vec!["etcd-1".to_owned(), "etcd-3".to_owned()],
             leaving: vec!["etcd-1".to_owned()],
             found: vec![found("etcd-1"), found("etcd-3")],

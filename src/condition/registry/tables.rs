@@ -38,7 +38,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
         "fenced",
         "Old members are stopped and cannot come back by themselves; what cannot be fenced is named.",
     ),
-    ConditionKind::of::<quorum::Quorum>("quorum", "The cluster keeps its quorum through a change."),
+    ConditionKind::of::<quorum::QuorumSurvives>("quorum", "The cluster keeps its quorum through a change."),
     ConditionKind::of::<service::ServiceIs>(
         "service",
         "The unit on a host: there, running, proved stopped, fenced, without data.",
@@ -64,7 +64,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
         "bootstrap",
         "Starting etcd on these hosts begins with nothing nowhere: each has its data, or is a new member that is set to join.",
     ),
-    ConditionKind::of::<next_start::NextStart>(
+    ConditionKind::of::<next_start::NextStartContinues>(
         "next_start",
         "Etcd on these hosts continues with its data when it is started next: no setting forces a new cluster, names another folder, or keeps it from starting. Every step that starts etcd requires this automatically.",
     ),
@@ -72,7 +72,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
         "startable",
         "Enough voters have intact data on these hosts to make a quorum by being started.",
     ),
-    ConditionKind::of::<old_copies::OldCopies>(
+    ConditionKind::of::<old_copies::OldCopiesUsable>(
         "old_copies",
         "Data directories that were put aside on these hosts are intact, and make a quorum once they are back in their places.",
     ),
@@ -84,12 +84,12 @@ pub static CONDITIONS: &[ConditionKind] = &[
         "configurable",
         "The settings for joining, founding or continuing a cluster can be written in their places; otherwise shows the lines to change by hand.",
     ),
-    ConditionKind::of::<disk::Disk>("disk", "Hosts have this much space free."),
+    ConditionKind::of::<disk::DiskSpace>("disk", "Hosts have this much space free."),
     ConditionKind::of::<defrag_room::DefragRoom>(
         "defrag_room",
         "The disks of members have room for a second copy of the database, which each defragmentation writes.",
     ),
-    ConditionKind::of::<old_data::OldData>(
+    ConditionKind::of::<old_data::OldDataMovable>(
         "old_data",
         "The old data of hosts can be moved off, into a folder on another host.",
     ),
@@ -116,8 +116,8 @@ pub static CONDITIONS: &[ConditionKind] = &[
         "Hosts hold no data that clients have written, only what a package's etcd made when it was installed.",
     ),
     ConditionKind::of::<v2_data::V2Data>("v2_data", "The hosts have no data of the v2 API that a backup lacks."),
-    ConditionKind::of::<clock::Clock>("clock", "The clocks of hosts agree with the bastion's."),
-    ConditionKind::of::<certificates::Certificates>(
+    ConditionKind::of::<clock::ClocksAgree>("clock", "The clocks of hosts agree with the bastion's."),
+    ConditionKind::of::<certificates::CertificatesValid>(
         "certificates",
         "The certificates that etcd on hosts is set to use are valid by the host's own clock.",
     ),

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use crate::config::overriding::{Target, draft};
+use crate::config::overriding::{OverridePath, draft};
 use crate::config::reader::{self, Sources};
 use crate::config::{ConfigKind, ConfigSeen, ConfigText, running};
 
@@ -64,7 +64,7 @@ fn a_config_file_is_read_on_the_host_and_its_changed_copy_is_mounted() {
 }
 
 fn overridden(config: &ConfigSeen) -> String {
-    let to = Target { unit: "etcd", name: "debug-log", process: false };
+    let to = OverridePath { unit: "etcd", name: "debug-log", process: false };
     let wanted = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
     draft(config, to, &wanted).unwrap().exec.unwrap()
 }

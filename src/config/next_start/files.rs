@@ -1,6 +1,6 @@
 //! Finds certificates and keys that etcd cannot read.
 
-use super::{Ground, Trouble, name_in_source};
+use super::{Ground, StartTrouble, name_in_source};
 use crate::config::ConfigSeen;
 
 /// Settings that name a file that etcd needs to start. In etcd's config file they are in a section.
@@ -27,14 +27,14 @@ fn names_file(key: &str) -> bool {
     NEEDED.contains(&key)
 }
 
-pub(super) fn troubles(config: &ConfigSeen, ground: &Ground) -> Vec<Trouble> {
+pub(super) fn troubles(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
     let settings = config.settings.iter().filter(|(key, _)| names_file(key));
     let troubles = settings.filter_map(|(key, setting)| {
         let why = ground.files.get(&setting.value)?;
         let says = format!("{}={}, which {why}", name_in_source(config, key), setting.value);
         let user = config.user.as_deref().unwrap_or("root");
         let remedy = format!("put a valid file there that {user} may read");
-        Some(Trouble::fatal(config.place_of(key), says, remedy))
+        Some(StartTrouble::fatal(config.place_of(key), says, remedy))
     });
     troubles.collect()
 }

@@ -31,9 +31,9 @@ fn config(version: Version, files: &[(&str, &str)]) -> ConfigSeen {
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "the grounds below have it in this form")]
-fn folder(path: &str, filled: bool) -> Option<Folder> {
+fn folder(path: &str, filled: bool) -> Option<ResolvedFolder> {
     let path = path.to_owned();
-    Some(Folder { path, filled })
+    Some(ResolvedFolder { path, filled })
 }
 
 /// A member that runs as it is configured.
@@ -41,16 +41,16 @@ fn running(version: Version) -> Ground {
     Ground { data: folder(DATA, true), runs_on: Some(DATA.to_owned()), version: Some(version), ..Ground::default() }
 }
 
-fn around() -> Around {
-    Around {
+fn around() -> KnownCluster {
+    KnownCluster {
         others: vec!["etcd-2".to_owned(), "etcd-3".to_owned()],
         lowest: Some(Version::new(3, 5, 0)),
         downgrade_to: None,
     }
 }
 
-fn judged(version: Version, files: &[(&str, &str)]) -> (Outcome, Vec<String>) {
-    let around = Around { lowest: Some(version), ..around() };
+fn judged(version: Version, files: &[(&str, &str)]) -> (StartOutcome, Vec<String>) {
+    let around = KnownCluster { lowest: Some(version), ..around() };
     let next = judge(&config(version, files), &running(version), &around);
     let texts = next.troubles.iter().map(|one| format!("{one}. {}", one.remedy));
     (next.outcome, texts.collect())
@@ -78,7 +78,7 @@ fn force_new_cluster_is_found_in_every_place_with_file_and_line() {
         ),
     ] {
         let (outcome, texts) = judged(NEW, &files);
-        assert_eq!(outcome, Outcome::Forces, "{files:?}");
+        assert_eq!(outcome, StartOutcome::Forces, "{files:?}");
         assert!(texts[0].starts_with(&format!("{place}: {put_out}")), "{texts:?}");
     }
 }
@@ -87,13 +87,13 @@ fn force_new_cluster_is_found_in_every_place_with_file_and_line() {
 fn booleans_are_parsed_like_in_etcd() {
     let plain = unit("", "");
     for (value, outcome) in [
-        ("1", Outcome::Forces),
-        ("t", Outcome::Forces),
-        ("TRUE", Outcome::Forces),
-        ("\"True\"", Outcome::Forces),
-        ("false", Outcome::Continues),
-        ("0", Outcome::Continues),
-        ("", Outcome::Continues),
+        ("1", StartOutcome::Forces),
+        ("t", StartOutcome::Forces),
+        ("TRUE", StartOutcome::Forces),
+        ("\"True\"", StartOutcome::Forces),
+        ("false", StartOutcome::Continues),
+        ("0", StartOutcome::Continues),
+        ("", StartOutcome::Continues),
     ] {
         let env = format!("ETCD_FORCE_NEW_CLUSTER={value}\n");
         assert_eq!(judged(NEW, &[(UNIT, &plain), (ENV, &env)]).0, outcome, "{value}");
@@ -102,15 +102,15 @@ fn booleans_are_parsed_like_in_etcd() {
     let by_file = unit("", "--config-file /etc/etcd.yaml");
     let env = "ETCD_FORCE_NEW_CLUSTER=true\n";
     let silent = judged(NEW, &[(UNIT, &by_file), (ENV, env), (CONFIG, "name: a\n")]);
-    assert_eq!(silent, (Outcome::Continues, Vec::new()));
+    assert_eq!(silent, (StartOutcome::Continues, Vec::new()));
 }
 
 #[test]
 fn a_variable_names_the_config_file_from_3_4_on() {
     let named = unit("ETCD_CONFIG_FILE=/etc/etcd.yaml", "");
     let files = [(UNIT, named.as_str()), (CONFIG, "force-new-cluster: true\n")];
-    assert_eq!(judged(Version::new(3, 4, 0), &files).0, Outcome::Forces);
-    assert_eq!(judged(Version::new(3, 3, 27), &files).0, Outcome::Continues);
+    assert_eq!(judged(Version::new(3, 4, 0), &files).0, StartOutcome::Forces);
+    assert_eq!(judged(Version::new(3, 3, 27), &files).0, StartOutcome::Continues);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_changed_data_or_wal_dir_is_reported() {
     let config = config(NEW, &[(UNIT, &plain), (ENV, "ETCD_DATA_DIR=/srv/etcd\n")]);
     let found = |ground: &Ground| {
         let next = judge(&config, ground, &around());
-        (next.outcome, next.troubles.first().map(Trouble::to_string))
+        (next.outcome, next.troubles.first().map(StartTrouble::to_string))
     };
     for (filled, holds) in [(false, "holds nothing"), (true, "holds other data")] {
         let ground = Ground { data: folder("/srv/etcd", filled), ..running(NEW) };
@@ -131,7 +131,7 @@ fn a_changed_data_or_wal_dir_is_reported() {
     let stopped =
         Ground { data: folder("/srv/etcd", false), runs_on: None, elsewhere: vec![DATA.to_owned()], ..running(NEW) };
     let (outcome, says) = found(&stopped);
-    assert_eq!(outcome, Outcome::Founds);
+    assert_eq!(outcome, StartOutcome::Founds);
     assert!(says.unwrap().contains(&format!("{DATA} holds a member's data")));
     // The log alone.
     let config = super::tests::config(NEW, &[(UNIT, &plain), (ENV, "ETCD_WAL_DIR=/wal\n")]);
@@ -149,20 +149,20 @@ fn a_port_that_etcd_would_have_to_open_twice_is_found() {
         judged(NEW, &[(UNIT, &unit("", "")), (ENV, &text)])
     };
     let (peers, clients) = ("http://10.0.0.1:2380", "http://10.0.0.1:2379,http://127.0.0.1:2379");
-    assert_eq!(found(peers, clients, "http://127.0.0.1:2381"), (Outcome::Continues, Vec::new()));
+    assert_eq!(found(peers, clients, "http://127.0.0.1:2381"), (StartOutcome::Continues, Vec::new()));
     // Other addresses of the host have ports of their own.
-    assert_eq!(found(peers, clients, "http://127.0.0.1:2380"), (Outcome::Continues, Vec::new()));
+    assert_eq!(found(peers, clients, "http://127.0.0.1:2380"), (StartOutcome::Continues, Vec::new()));
     let (outcome, says) = found("http://10.0.0.1:2380,http://10.0.0.1:2379", clients, "");
-    assert_eq!(outcome, Outcome::Fails);
+    assert_eq!(outcome, StartOutcome::Fails);
     let place = format!("{ENV} line 1 has ETCD_LISTEN_PEER_URLS=http://10.0.0.1:2380,http://10.0.0.1:2379, but ");
     let why = "listen-peer-urls and listen-client-urls both need port 2379: etcd does not start.";
     assert!(says[0].starts_with(&format!("{place}{why}")), "{says:?}");
-    assert_eq!(found(peers, clients, "http://0.0.0.0:2379").0, Outcome::Fails);
-    assert_eq!(found("http://[::]:2379", "http://localhost:2379", "").0, Outcome::Fails);
+    assert_eq!(found(peers, clients, "http://0.0.0.0:2379").0, StartOutcome::Fails);
+    assert_eq!(found("http://[::]:2379", "http://localhost:2379", "").0, StartOutcome::Fails);
     let set = |text: &str| judged(NEW, &[(UNIT, &unit("", "")), (ENV, text)]).0;
     let peers = "ETCD_LISTEN_PEER_URLS=http://127.0.0.1:2379\n";
-    assert_eq!(set(peers), Outcome::Fails, "etcd's default for clients");
-    assert_eq!(set(&format!("{peers}ETCD_SOCKET_REUSE_PORT=true\n")), Outcome::Continues);
+    assert_eq!(set(peers), StartOutcome::Fails, "etcd's default for clients");
+    assert_eq!(set(&format!("{peers}ETCD_SOCKET_REUSE_PORT=true\n")), StartOutcome::Continues);
 }
 
 #[test]
@@ -188,30 +188,30 @@ fn settings_that_keep_etcd_from_starting_are_found() {
             ..running(version)
         };
         let next = judge(&config(version, &[(UNIT, unit)]), &ground, &around());
-        assert_eq!(next.outcome, Outcome::Fails, "{says}");
+        assert_eq!(next.outcome, StartOutcome::Fails, "{says}");
         assert!(next.troubles[0].to_string().contains(says), "{:?}", next.troubles);
     }
     let old = judged(Version::new(3, 3, 27), &[(UNIT, &twice)]);
-    assert_eq!(old, (Outcome::Continues, Vec::new()), "3.3 only warns of that");
+    assert_eq!(old, (StartOutcome::Continues, Vec::new()), "3.3 only warns of that");
 }
 
 #[test]
 fn an_older_version_starts_only_during_a_downgrade() {
     let next = |installed: Version, downgrade_to: Option<Version>| {
-        let around = Around { lowest: Some(Version::new(3, 6, 16)), downgrade_to, ..around() };
+        let around = KnownCluster { lowest: Some(Version::new(3, 6, 16)), downgrade_to, ..around() };
         judge(&config(installed, &[(UNIT, &unit("", ""))]), &running(installed), &around).outcome
     };
     let target = Some(Version::new(3, 5, 0));
-    assert_eq!(next(NEW, None), Outcome::Fails);
-    assert_eq!(next(NEW, target), Outcome::Continues);
-    assert_eq!(next(Version::new(3, 6, 16), target), Outcome::Continues);
-    assert_eq!(next(Version::new(3, 4, 23), target), Outcome::Fails);
+    assert_eq!(next(NEW, None), StartOutcome::Fails);
+    assert_eq!(next(NEW, target), StartOutcome::Continues);
+    assert_eq!(next(Version::new(3, 6, 16), target), StartOutcome::Continues);
+    assert_eq!(next(Version::new(3, 4, 23), target), StartOutcome::Fails);
 }
 
 #[test]
 fn a_new_member_joins_or_founds() {
     let plain = unit("", "");
-    for (state, outcome) in [("existing", Outcome::Joins), ("new", Outcome::Founds)] {
+    for (state, outcome) in [("existing", StartOutcome::Joins), ("new", StartOutcome::Founds)] {
         let env = format!("ETCD_INITIAL_CLUSTER_STATE={state}\n");
         let ground = Ground { data: folder(DATA, false), version: Some(NEW), ..Ground::default() };
         let next = judge(&config(NEW, &[(UNIT, &plain), (ENV, &env)]), &ground, &around());

@@ -1,6 +1,6 @@
 //! Reads a unit whose command starts a container: etcd's command line and variables are arguments of the engine.
 
-use super::{Environment, UnitReading, values_of};
+use super::{UnitReading, Variables, values_of};
 use crate::base::systemd::{self, Argument};
 use crate::config::container::{self, Container};
 use crate::config::{Blocked, ConfigKind, Doubt, SettingFrom, literal};
@@ -20,7 +20,7 @@ impl UnitReading<'_> {
         if let Some(written) = self.word_for(&container.image) {
             container.image_word = written;
         }
-        let mut own = Environment::new();
+        let mut own = Variables::new();
         for path in &container.env_files {
             let file = (self.sources.file)(path, ConfigKind::EnvFile);
             let from = SettingFrom::EnvFile(path.clone());

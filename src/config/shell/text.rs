@@ -2,7 +2,7 @@
 
 /// A command and its words, without quotes and with expansions as written.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Command {
+pub(super) struct ShellCommand {
     /// The number of its first line, counted from 1.
     pub(super) line: usize,
     pub(super) words: Vec<String>,
@@ -10,7 +10,7 @@ pub(super) struct Command {
 
 /// The text being read.
 struct ShellReader {
-    found: Vec<Command>,
+    found: Vec<ShellCommand>,
     words: Vec<String>,
     word: Option<String>,
     line: usize,
@@ -33,13 +33,13 @@ impl ShellReader {
     fn end_command(&mut self) {
         self.end_word();
         if !self.words.is_empty() {
-            self.found.push(Command { line: self.first_line, words: std::mem::take(&mut self.words) });
+            self.found.push(ShellCommand { line: self.first_line, words: std::mem::take(&mut self.words) });
         }
     }
 }
 
 /// The commands in their order.
-pub(super) fn commands(text: &str) -> Vec<Command> {
+pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
     let mut reader = ShellReader { found: Vec::new(), words: Vec::new(), word: None, line: 1, first_line: 1 };
     let mut quote = None;
     // Inside `$(…)`, and inside backquotes.

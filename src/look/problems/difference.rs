@@ -4,7 +4,7 @@ use super::space::DISARM;
 use super::{Evidence, critical};
 use crate::base::counted::counted;
 use crate::base::quote::quote;
-use crate::look::compare::{Comparison, Group};
+use crate::look::compare::{Comparison, EqualMembers};
 use crate::look::losses::Lost;
 use crate::look::verdict::Problem;
 
@@ -77,7 +77,7 @@ fn with_names(evidence: &Evidence, found: &Comparison) -> Comparison {
 fn difference(found: &Comparison) -> (String, String) {
     let at =
         if found.by_revision { "after the same changes".to_owned() } else { format!("at revision {}", found.revision) };
-    let held = |group: &Group| {
+    let held = |group: &EqualMembers| {
         let keys = counted(group.store.keys, "key", "keys");
         let places = group.places.join(", ");
         if found.by_revision {

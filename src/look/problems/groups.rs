@@ -25,14 +25,14 @@ pub(super) struct Trouble {
 }
 
 /// The names of one member.
-struct Names {
+struct NamesOfMember {
     shown: String,
     host: String,
     member: String,
     endpoint: String,
 }
 
-impl Names {
+impl NamesOfMember {
     fn of(evidence: &Evidence, seen: &MemberSeen) -> Self {
         Self {
             shown: if is_stray(evidence, seen) { format!("endpoint {}", seen.endpoint) } else { name(seen) },
@@ -44,19 +44,22 @@ impl Names {
 }
 
 /// Members with the same trouble.
-pub(super) struct Group {
-    names: Vec<Names>,
+pub(super) struct TroubledMembers {
+    names: Vec<NamesOfMember>,
     trouble: Trouble,
 }
 
 /// Groups members by their trouble.
-pub(super) fn groups<'a>(evidence: &Evidence, each: impl Iterator<Item = (&'a MemberSeen, Trouble)>) -> Vec<Group> {
-    let mut found: Vec<Group> = Vec::new();
+pub(super) fn groups<'a>(
+    evidence: &Evidence,
+    each: impl Iterator<Item = (&'a MemberSeen, Trouble)>,
+) -> Vec<TroubledMembers> {
+    let mut found: Vec<TroubledMembers> = Vec::new();
     for (seen, trouble) in each {
-        let names = Names::of(evidence, seen);
+        let names = NamesOfMember::of(evidence, seen);
         match found.iter_mut().find(|group| are_the_same(&group.trouble, &trouble)) {
             Some(group) => group.names.push(names),
-            None => found.push(Group { names: vec![names], trouble }),
+            None => found.push(TroubledMembers { names: vec![names], trouble }),
         }
     }
     found
@@ -67,7 +70,7 @@ fn are_the_same(one: &Trouble, other: &Trouble) -> bool {
     own(one) == own(other)
 }
 
-impl Group {
+impl TroubledMembers {
     pub(super) fn problem(&self) -> Problem {
         Problem { severity: self.trouble.severity, text: self.text(), hint: self.hint() }
     }
@@ -103,8 +106,8 @@ impl Group {
     }
 }
 
-fn fill_line(line: &str, all: &[&Names]) -> String {
-    let joined = |part: fn(&Names) -> &String, with: &str| {
+fn fill_line(line: &str, all: &[&NamesOfMember]) -> String {
+    let joined = |part: fn(&NamesOfMember) -> &String, with: &str| {
         let parts: Vec<&str> = all.iter().map(|names| part(names).as_str()).collect();
         parts.join(with)
     };

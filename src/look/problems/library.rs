@@ -5,12 +5,12 @@ use jiff::Timestamp;
 use super::{FROM_BACKUP, RECOVER, all_are_damaged};
 use crate::base::quote::quote;
 use crate::look::Evidence;
-use crate::look::verdict::{Health, Verdict};
+use crate::look::verdict::{ClusterVerdict, Health};
 use crate::snapshot::Shelf;
 
 /// Proposes to salvage data if there is neither a backup nor an intact copy. After a loss of data, names the backup from before it.
 pub(in crate::look) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf, now: Timestamp) {
-    if health.verdict == Verdict::NoQuorum && all_are_damaged(evidence) && !shelf.has_restorable(now) {
+    if health.verdict == ClusterVerdict::NoQuorum && all_are_damaged(evidence) && !shelf.has_restorable(now) {
         for problem in health.problems.iter_mut().filter(|problem| problem.hint == RECOVER) {
             problem.hint = format!("{RECOVER} --salvage");
         }

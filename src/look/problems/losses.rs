@@ -6,7 +6,7 @@ use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Standing};
 use crate::look::compare::Comparison;
-use crate::look::losses::{Finding, Lost};
+use crate::look::losses::{Lost, UnexplainedLoss};
 use crate::look::record::LastKnown;
 use crate::look::verdict::Problem;
 
@@ -42,7 +42,7 @@ fn may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
     record.keys.is_some() && evidence.keys() >= record.keys && evidence.observed.read_revision >= record.revision
 }
 
-fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, finding: &Finding) -> Problem {
+fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, finding: &UnexplainedLoss) -> Problem {
     let (at, revision) = (&record.at, record.revision.unwrap_or_default());
     let keys = record.keys.map(|keys| format!(" with {}", counted(keys, "key", "keys")));
     let keys = keys.unwrap_or_default();
@@ -123,7 +123,7 @@ fn with_more(evidence: &Evidence) -> Vec<&String> {
     evidence.compared.iter().flat_map(Comparison::with_more).collect()
 }
 
-fn still_there(evidence: &Evidence, finding: &Finding) -> String {
+fn still_there(evidence: &Evidence, finding: &UnexplainedLoss) -> String {
     let more = with_more(evidence);
     if !more.is_empty() {
         let names: Vec<&str> = more.into_iter().map(String::as_str).collect();
@@ -143,7 +143,7 @@ fn add_again(cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> S
 }
 
 /// How to bring back the data of absent hosts. A host that starts while the others serve would take over their data.
-fn bring_back(evidence: &Evidence, finding: &Finding, otherwise: &str) -> String {
+fn bring_back(evidence: &Evidence, finding: &UnexplainedLoss, otherwise: &str) -> String {
     let Some(host) = with_more(evidence).into_iter().chain(&finding.away).next() else {
         return format!("{otherwise}\n{ACCEPT}");
     };

@@ -8,7 +8,7 @@ use super::{RECOVER, lag, losses, moved, no_quorum, separate, warning};
 use crate::action::explain::{Explanation, explain};
 use crate::cluster::observed::{CauseKind, MemberSeen, Role};
 use crate::look::Evidence;
-use crate::look::verdict::{Circumstances, Problem, Quorum, Severity, Verdict, answers_without_leader};
+use crate::look::verdict::{Circumstances, ClusterVerdict, Problem, Quorum, Severity, answers_without_leader};
 use crate::op::{CallError, Fault};
 
 pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> {
@@ -39,11 +39,11 @@ pub(super) fn stray(evidence: &Evidence, seen: &MemberSeen) -> Option<Trouble> {
 pub(super) fn member(
     evidence: &Evidence,
     seen: &MemberSeen,
-    (verdict, quorum): (Verdict, Quorum),
+    (verdict, quorum): (ClusterVerdict, Quorum),
     around: Circumstances,
 ) -> Option<Trouble> {
     let cause = seen.cause.as_ref().filter(|_| !is_stray(evidence, seen))?;
-    if verdict == Verdict::Unknown && (cause.kind == CauseKind::Auth || has_no_names(evidence)) {
+    if verdict == ClusterVerdict::Unknown && (cause.kind == CauseKind::Auth || has_no_names(evidence)) {
         return None;
     }
     let service = seen.host.as_ref().and_then(|host| evidence.services.get(host));
@@ -53,7 +53,7 @@ pub(super) fn member(
     };
     let starts_in_vain = matches!(service, Some(Ok(service)) if service.start_timed_out());
     // The lost quorum is the cause, which has a problem of its own.
-    if verdict == Verdict::NoQuorum && (why.is_none() || starts_in_vain) && may_wait(evidence, seen) {
+    if verdict == ClusterVerdict::NoQuorum && (why.is_none() || starts_in_vain) && may_wait(evidence, seen) {
         return None;
     }
     let (text, detail) = match (&why, service) {
@@ -68,7 +68,7 @@ pub(super) fn member(
         }
         _ => (cause.message.clone(), None),
     };
-    let severity = if verdict == Verdict::NoQuorum { Severity::Critical } else { Severity::Warning };
+    let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
     Some(Trouble { severity, text, detail, hint: remedy(evidence, seen, why, (verdict, quorum)) })
 }
 
@@ -90,7 +90,7 @@ fn remedy(
     evidence: &Evidence,
     seen: &MemberSeen,
     why: Option<Explanation>,
-    (verdict, quorum): (Verdict, Quorum),
+    (verdict, quorum): (ClusterVerdict, Quorum),
 ) -> String {
     if let Some(hint) = refused_certificate(seen) {
         return hint;
@@ -98,10 +98,10 @@ fn remedy(
     if let Some(why) = why {
         // Nothing is replaced without a quorum.
         return match verdict {
-            Verdict::NoQuorum if why.lost && no_quorum::comes_back(evidence, quorum) => {
+            ClusterVerdict::NoQuorum if why.lost && no_quorum::comes_back(evidence, quorum) => {
                 format!("once the others have a quorum: {}", why.hint)
             }
-            Verdict::NoQuorum if why.lost => RECOVER.to_owned(),
+            ClusterVerdict::NoQuorum if why.lost => RECOVER.to_owned(),
             _ => why.hint,
         };
     }
@@ -119,7 +119,7 @@ fn remedy(
     if let Some(hint) = hint_if_running(evidence, seen) {
         return hint;
     }
-    if verdict != Verdict::NoQuorum && is_host_off(evidence, seen) {
+    if verdict != ClusterVerdict::NoQuorum && is_host_off(evidence, seen) {
         return "switch {host} on\nif it is permanently lost: etcdops replace-member {member}".to_owned();
     }
     let hint = match cause {
@@ -130,7 +130,7 @@ fn remedy(
             "is {endpoint} right? etcd's client port is 2379 by default; `etcdops config show` shows where it is configured"
         }
         Some(CauseKind::Etcd) if seen.raft_term.is_some() => return look_into_log(seen),
-        _ if verdict == Verdict::NoQuorum => match (cause, &seen.host) {
+        _ if verdict == ClusterVerdict::NoQuorum => match (cause, &seen.host) {
             (Some(CauseKind::Connect), Some(_)) => "etcdops start {host}",
             _ => RECOVER,
         },

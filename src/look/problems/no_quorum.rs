@@ -1,6 +1,6 @@
 //! A lost quorum, and what brings it back. Ways that lose nothing come first.
 
-use super::groups::Group;
+use super::groups::TroubledMembers;
 use super::limits::{has_expired, renew};
 use super::{RECOVER, critical, host_or_name, moved, name};
 use crate::action::explain::{explain, is_hindered};
@@ -11,7 +11,12 @@ use crate::look::Evidence;
 use crate::look::verdict::{Problem, Quorum, voters};
 
 /// `ill`: why members are unhealthy. A single reason is moved into this problem.
-pub(super) fn no_quorum(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quorum, ill: &mut Vec<Group>) -> Problem {
+pub(super) fn no_quorum(
+    evidence: &Evidence,
+    cluster: &ClusterConfig,
+    quorum: Quorum,
+    ill: &mut Vec<TroubledMembers>,
+) -> Problem {
     let text = format!(
         "quorum is lost: {} of {} voters are well, {} are needed; nothing can be written or read safely",
         quorum.healthy, quorum.voters, quorum.needed

@@ -17,7 +17,7 @@ const MAKE_ROOM: &str = "etcdops defrag --compact";
 pub(super) const DISARM: &str = "etcdops alarms disarm";
 
 /// One member's database compared with its quota.
-struct Room<'a> {
+struct QuotaUse<'a> {
     seen: &'a MemberSeen,
     size: u64,
     /// The size in bytes after a defragmentation; the present size if a version does not report it.
@@ -27,7 +27,7 @@ struct Room<'a> {
     assumed: bool,
 }
 
-impl<'a> Room<'a> {
+impl<'a> QuotaUse<'a> {
     fn of(evidence: &Evidence, seen: &'a MemberSeen) -> Option<Self> {
         let size = seen.db_size?;
         let known = quota(evidence, seen);
@@ -65,9 +65,9 @@ fn quota(evidence: &Evidence, seen: &MemberSeen) -> Option<u64> {
     evidence.observed.members.iter().find_map(|other| other.db_quota)
 }
 
-fn rooms(evidence: &Evidence) -> impl Iterator<Item = Room<'_>> {
+fn rooms(evidence: &Evidence) -> impl Iterator<Item = QuotaUse<'_>> {
     let members = evidence.observed.members.iter().filter(|seen| seen.member.is_some());
-    members.filter_map(|seen| Room::of(evidence, seen))
+    members.filter_map(|seen| QuotaUse::of(evidence, seen))
 }
 
 /// Whether the next write is refused, even if no alarm is raised yet.
@@ -101,7 +101,7 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
     Some(critical(format!("the cluster refuses all writes: its database is full, {sizes}{by}"), steps))
 }
 
-fn more_quota(room: &Room<'_>) -> String {
+fn more_quota(room: &QuotaUse<'_>) -> String {
     format!(
         "if that frees too little: delete keys, or raise ETCD_QUOTA_BACKEND_BYTES (now {}) on every host, then restart them one at a time \
          with: etcdops restart",
@@ -111,7 +111,7 @@ fn more_quota(room: &Room<'_>) -> String {
 
 /// Members whose database is nearly full, in one line with the fullest one's numbers.
 pub(super) fn nearly_full(evidence: &Evidence) -> Option<Problem> {
-    let near: Vec<Room<'_>> = rooms(evidence).filter(|room| room.percent(room.size) > NEARLY).collect();
+    let near: Vec<QuotaUse<'_>> = rooms(evidence).filter(|room| room.percent(room.size) > NEARLY).collect();
     let fullest = near.iter().max_by_key(|room| (room.percent(room.in_use), room.size))?;
     let names: Vec<String> = near.iter().map(|room| name(room.seen)).collect();
     let (percent, in_use) = (fullest.percent(fullest.size), fullest.percent(fullest.in_use));

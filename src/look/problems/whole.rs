@@ -1,7 +1,7 @@
 //! Problems of the cluster as a whole: it has no quorum, or its state is unknown.
 
 use super::critical;
-use super::groups::Group;
+use super::groups::TroubledMembers;
 use super::limits::{has_expired, renew};
 use super::names::host_or_name;
 use super::no_quorum::no_quorum;
@@ -9,23 +9,23 @@ use super::warning;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberSeen};
 use crate::look::Evidence;
-use crate::look::verdict::{Problem, Quorum, Verdict, proved_stopped};
+use crate::look::verdict::{ClusterVerdict, Problem, Quorum, proved_stopped};
 
 /// The problem of the cluster as a whole. If all unhealthy members share one reason, it is moved from `ill` into this problem.
 pub(super) fn whole(
     evidence: &Evidence,
     cluster: &ClusterConfig,
-    (verdict, quorum): (Verdict, Quorum),
-    ill: &mut Vec<Group>,
+    (verdict, quorum): (ClusterVerdict, Quorum),
+    ill: &mut Vec<TroubledMembers>,
 ) -> Option<Problem> {
     match verdict {
-        Verdict::NoQuorum => Some(no_quorum(evidence, cluster, quorum, ill)),
-        Verdict::Unknown => Some(unknown(evidence, cluster, ill)),
-        Verdict::Degraded if !evidence.observed.quorum_proved && !evidence.read_denied => Some(critical(
+        ClusterVerdict::NoQuorum => Some(no_quorum(evidence, cluster, quorum, ill)),
+        ClusterVerdict::Unknown => Some(unknown(evidence, cluster, ill)),
+        ClusterVerdict::Degraded if !evidence.observed.quorum_proved && !evidence.read_denied => Some(critical(
             "a leader is known, but no read through the quorum was answered from here",
             "run `etcdops health` on another machine too, and look at `etcdops logs`: the network between members, or a slow disk",
         )),
-        Verdict::Healthy | Verdict::Degraded if !evidence.observed.quorum_proved => Some(warning(
+        ClusterVerdict::Healthy | ClusterVerdict::Degraded if !evidence.observed.quorum_proved => Some(warning(
             "the quorum could not be proved by a read: these credentials do not allow it",
             "give `--user` and `--password-file`, or `--cert` and `--key` of a user of etcd",
         )),
@@ -33,7 +33,7 @@ pub(super) fn whole(
     }
 }
 
-fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<Group>) -> Problem {
+fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledMembers>) -> Problem {
     if evidence.observed.members.is_empty() && cluster.endpoints.is_empty() {
         return critical(
             format!("cluster {} has no endpoints", cluster.name),

@@ -7,7 +7,7 @@ use crate::cluster::observed::Observed;
 use crate::look::Evidence;
 use crate::look::answers::{Answers, EndpointAnswers};
 use crate::look::separate;
-use crate::look::views::{View, views};
+use crate::look::views::{MemberListVersion, views};
 use crate::op::{EtcdAnswer, Fault, HttpAnswer};
 
 pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
@@ -68,8 +68,8 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
 /// The other member lists that members of our cluster report.
 fn other_views(
     endpoints: &[EndpointAnswers],
-    chosen: Option<&View>,
-    others: impl Iterator<Item = View>,
+    chosen: Option<&MemberListVersion>,
+    others: impl Iterator<Item = MemberListVersion>,
 ) -> Vec<String> {
     let own_id = chosen.and_then(|view| view.cluster_id);
     let is_ours = |place: &usize| {

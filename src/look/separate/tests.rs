@@ -3,7 +3,7 @@ use crate::cluster::host::Host;
 use crate::look::answers::{Answers, Counted};
 use crate::look::rows::evidence;
 use crate::look::sample::{self, assert_contains};
-use crate::look::verdict::{Circumstances, Health, Severity, Verdict, verdict};
+use crate::look::verdict::{Circumstances, ClusterVerdict, Health, Severity, verdict};
 use crate::op::etcd::StatusAnswer;
 
 fn url(host: u64) -> String {
@@ -73,7 +73,7 @@ fn a_member_that_was_restored_alone_is_one_line_with_its_cure() {
     let (text, hint) = only(&health);
     assert_contains(text, "etcd-3 is a cluster of its own (21 keys, revision 22)");
     assert_eq!(hint[0], "etcdops replace-member etcd-3");
-    assert_eq!((health.verdict, health.problems[0].severity), (Verdict::Degraded, Severity::Critical));
+    assert_eq!((health.verdict, health.problems[0].severity), (ClusterVerdict::Degraded, Severity::Critical));
     assert_eq!((health.quorum.voters, health.quorum.healthy), (3, 2));
     assert_eq!(health.state(), "split: etcd-3 on its own");
 }
@@ -87,7 +87,7 @@ fn an_empty_cluster_started_by_a_package_on_a_spare_host_is_a_warning() {
     let (text, hint) = only(&health);
     assert!(text.contains("etcd-4 runs a cluster of its own (0 keys"), "{text}");
     assert_eq!(hint, ["etcdops stop etcd-4", "etcdops add-member etcd-4"]);
-    assert_eq!((health.verdict, health.problems[0].severity), (Verdict::Healthy, Severity::Warning));
+    assert_eq!((health.verdict, health.problems[0].severity), (ClusterVerdict::Healthy, Severity::Warning));
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn three_clusters_of_one_with_the_same_ids_are_three() {
             "etcdops add-member etcd-3",
         ]
     );
-    assert_eq!((health.verdict, health.state()), (Verdict::Degraded, "split into 3 clusters of one"));
+    assert_eq!((health.verdict, health.state()), (ClusterVerdict::Degraded, "split into 3 clusters of one"));
 }
 
 #[test]

@@ -3,32 +3,32 @@
 use super::Survey;
 use crate::cluster::host::Host;
 use crate::cluster::member::Member;
-use crate::look::answers::Question;
+use crate::look::answers::EndpointQuestion;
 use crate::op::{self, EtcdOp, HttpRequest, To};
 
 impl<'a> Survey<'a> {
-    pub(super) fn destination(&self, endpoint: usize, question: Question) -> Option<To> {
+    pub(super) fn destination(&self, endpoint: usize, question: EndpointQuestion) -> Option<To> {
         let url = &self.answers.endpoints[endpoint].url;
         let etcd = |op| Some(To::Etcd { endpoint: url.clone(), op });
         let client = |path: &str| Some(To::Http(HttpRequest::get(url, path)));
         let peer = |path: &str| Some(To::Http(HttpRequest::get(&self.peer_url(endpoint)?, path)));
         match question {
-            Question::Status => etcd(EtcdOp::Status),
-            Question::Members => etcd(EtcdOp::MemberList),
-            Question::Read => etcd(EtcdOp::LinearizableRead),
-            Question::Version => client("/version"),
-            Question::Live => client("/livez"),
-            Question::Ready => client("/health?exclude=NOSPACE&exclude=CORRUPT"),
-            Question::Keys => etcd(EtcdOp::CountKeys { revision: 0 }),
-            Question::OldKeys => client("/v2/keys/"),
-            Question::Quota => client("/metrics"),
-            Question::PeerVersion => peer("/version"),
-            Question::PeerMembers => peer("/members"),
-            Question::Metrics => {
+            EndpointQuestion::Status => etcd(EtcdOp::Status),
+            EndpointQuestion::Members => etcd(EtcdOp::MemberList),
+            EndpointQuestion::Read => etcd(EtcdOp::LinearizableRead),
+            EndpointQuestion::Version => client("/version"),
+            EndpointQuestion::Live => client("/livez"),
+            EndpointQuestion::Ready => client("/health?exclude=NOSPACE&exclude=CORRUPT"),
+            EndpointQuestion::Keys => etcd(EtcdOp::CountKeys { revision: 0 }),
+            EndpointQuestion::OldKeys => client("/v2/keys/"),
+            EndpointQuestion::Quota => client("/metrics"),
+            EndpointQuestion::PeerVersion => peer("/version"),
+            EndpointQuestion::PeerMembers => peer("/members"),
+            EndpointQuestion::Metrics => {
                 let request = HttpRequest::get(&self.metrics_url(endpoint)?, "/metrics");
                 Some(To::Http(HttpRequest { method: "HEAD".to_owned(), ..request }))
             }
-            Question::Service => {
+            EndpointQuestion::Service => {
                 Some(To::Host { host: self.host(endpoint)?.name.clone(), op: op::InspectService.into(), tag: None })
             }
         }

@@ -3,7 +3,7 @@
 use super::Survey;
 use crate::cluster::member::Id;
 use crate::cluster::version::Version;
-use crate::look::answers::{EndpointAnswers, Question};
+use crate::look::answers::{EndpointAnswers, EndpointQuestion};
 use crate::look::{Depth, rows};
 use crate::op::Fault;
 
@@ -45,7 +45,7 @@ impl Survey<'_> {
     }
 
     /// Whether the answer to a question is no longer waited for.
-    fn is_needless(&self, endpoint: usize, question: Question, proved: bool) -> bool {
+    fn is_needless(&self, endpoint: usize, question: EndpointQuestion, proved: bool) -> bool {
         let place = &self.answers.endpoints[endpoint];
         // The member has answered at another endpoint.
         let elsewhere = |has_answer: fn(&EndpointAnswers) -> bool| {
@@ -60,22 +60,24 @@ impl Survey<'_> {
             self.depth == Depth::Brief && proved && self.member(endpoint).is_none() && self.outnumbers_others();
         let spare = (!place.configured && place.expected.is_none() || stranger) && !self.known.is_empty();
         match question {
-            Question::Status if spare && self.hosts_are_known() => true,
-            Question::Members | Question::Read if spare => true,
-            Question::Read => {
+            EndpointQuestion::Status if spare && self.hosts_are_known() => true,
+            EndpointQuestion::Members | EndpointQuestion::Read if spare => true,
+            EndpointQuestion::Read => {
                 let enough = proved && self.depth == Depth::Brief;
                 enough && !matches!(place.status_error(), Some(error) if error.fault == Fault::Auth)
                     || place.status_error().is_some_and(|error| error.fault != Fault::Auth)
             }
-            Question::Status => elsewhere(|_| true) || rows::is_mute(place) || rows::is_not_ready(place),
-            Question::Members => {
+            EndpointQuestion::Status => elsewhere(|_| true) || rows::is_mute(place) || rows::is_not_ready(place),
+            EndpointQuestion::Members => {
                 let has_list = |other: &EndpointAnswers| other.member_list().is_some();
                 // The lists of healthy members are waited for: they answer soon, and all lists are compared.
                 elsewhere(has_list) || place.status_error().is_some() && self.answers.endpoints.iter().any(has_list)
             }
-            Question::Live | Question::Ready => rows::is_mute(place),
+            EndpointQuestion::Live | EndpointQuestion::Ready => rows::is_mute(place),
             // Newer versions have no old API.
-            Question::OldKeys => place.status_ok().and_then(|status| status.version) >= Some(Version::new(3, 6, 0)),
+            EndpointQuestion::OldKeys => {
+                place.status_ok().and_then(|status| status.version) >= Some(Version::new(3, 6, 0))
+            }
             _ => false,
         }
     }

@@ -7,7 +7,7 @@ use crate::cluster::model::needed;
 use crate::cluster::version::Version;
 use crate::config::quota::DEFAULT;
 use crate::look::Depth;
-use crate::look::answers::{EndpointAnswers, Question};
+use crate::look::answers::{EndpointAnswers, EndpointQuestion};
 use crate::look::separate::have_same_ids;
 use crate::op::etcd::StatusAnswer;
 use crate::op::{CallError, Fault};
@@ -32,18 +32,18 @@ impl Survey<'_> {
         };
         match error.fault {
             Fault::Silent | Fault::Timeout => {
-                if self.asked_twice.insert((endpoint, Question::Status)) {
-                    self.ask(endpoint, Question::Status, self.bound);
+                if self.asked_twice.insert((endpoint, EndpointQuestion::Status)) {
+                    self.ask(endpoint, EndpointQuestion::Status, self.bound);
                 }
-                self.ask(endpoint, Question::PeerVersion, self.bound);
-                self.ask(endpoint, Question::PeerMembers, self.bound);
+                self.ask(endpoint, EndpointQuestion::PeerVersion, self.bound);
+                self.ask(endpoint, EndpointQuestion::PeerMembers, self.bound);
                 // A login needs the quorum. Without one, etcd may not answer clients that must log in, but it answers this request.
-                self.ask(endpoint, Question::Live, self.short_timeout());
+                self.ask(endpoint, EndpointQuestion::Live, self.short_timeout());
             }
             Fault::Auth => {
-                self.ask(endpoint, Question::Version, self.bound);
-                self.ask(endpoint, Question::Live, self.bound);
-                self.ask(endpoint, Question::PeerMembers, self.bound);
+                self.ask(endpoint, EndpointQuestion::Version, self.bound);
+                self.ask(endpoint, EndpointQuestion::Live, self.bound);
+                self.ask(endpoint, EndpointQuestion::PeerMembers, self.bound);
                 return;
             }
             _ => {}
@@ -58,7 +58,7 @@ impl Survey<'_> {
             status.db_quota.is_none() && (is_full || status.db_size >= DEFAULT / 2)
         };
         if self.answers.endpoints[endpoint].status_ok().is_some_and(decides) {
-            self.ask(endpoint, Question::Quota, self.short_timeout());
+            self.ask(endpoint, EndpointQuestion::Quota, self.short_timeout());
         }
     }
 
@@ -71,21 +71,21 @@ impl Survey<'_> {
         let unhealthy = !has_leader || status.errors.as_ref().is_some_and(|errors| !errors.is_empty());
         let places = &self.answers.endpoints;
         let mut outstanding = self.outstanding.iter();
-        let is_first = outstanding.all(|(_, question)| *question != Question::Quota)
+        let is_first = outstanding.all(|(_, question)| *question != EndpointQuestion::Quota)
             && places.iter().all(|place| place.quota.is_none());
         let asks_quota = status.db_quota.is_none()
             && (unhealthy || status.db_size > ASK_EACH_QUOTA_ABOVE || is_first && status.db_size > ASK_QUOTA_ABOVE);
         let is_small = status.db_size_in_use.unwrap_or(status.db_size) <= COUNTED_EVERYWHERE;
         let answering = places.iter().filter(|place| place.status_ok().is_some());
         if is_small || answering.count() == 1 {
-            self.ask(endpoint, Question::Keys, self.short_timeout());
+            self.ask(endpoint, EndpointQuestion::Keys, self.short_timeout());
         }
         if has_old_api && self.asks_old_keys {
             self.ask_old_keys(endpoint);
         }
         self.repeat_late_questions(endpoint);
         if asks_quota {
-            self.ask(endpoint, Question::Quota, self.short_timeout());
+            self.ask(endpoint, EndpointQuestion::Quota, self.short_timeout());
         }
         if !has_leader {
             self.await_leader(endpoint);
@@ -108,7 +108,7 @@ impl Survey<'_> {
         let places = places.filter(|place| place.configured || place.expected.is_some());
         let may_vote = places.filter(|place| !dead(place)).count();
         if may_vote >= needed(voters.max(1)) {
-            self.ask_later(endpoint, Question::Status);
+            self.ask_later(endpoint, EndpointQuestion::Status);
         }
     }
 
@@ -121,8 +121,10 @@ impl Survey<'_> {
             return;
         }
         for place in twins.into_iter().chain([endpoint]) {
-            if self.answers.endpoints[place].started.is_none() && self.asked_twice.insert((place, Question::Quota)) {
-                self.ask(place, Question::Quota, self.short_timeout());
+            if self.answers.endpoints[place].started.is_none()
+                && self.asked_twice.insert((place, EndpointQuestion::Quota))
+            {
+                self.ask(place, EndpointQuestion::Quota, self.short_timeout());
             }
         }
     }
@@ -132,7 +134,7 @@ impl Survey<'_> {
         let place = &self.answers.endpoints[endpoint];
         let read = place.read.as_ref().and_then(|read| read.as_ref().err());
         let members = place.members.as_ref().and_then(|members| members.as_ref().err());
-        let late = [(Question::Read, read), (Question::Members, members)];
+        let late = [(EndpointQuestion::Read, read), (EndpointQuestion::Members, members)];
         let late = late.map(|(question, error)| error.is_some_and(is_timeout).then_some(question));
         for question in late.into_iter().flatten() {
             if self.asked_twice.insert((endpoint, question)) {
@@ -151,10 +153,10 @@ impl Survey<'_> {
         if self.outstanding.is_empty() {
             self.asked = self.transport.now();
             for endpoint in 0..self.answers.endpoints.len() {
-                if self.asked_twice.insert((endpoint, Question::Status)) {
+                if self.asked_twice.insert((endpoint, EndpointQuestion::Status)) {
                     let place = &mut self.answers.endpoints[endpoint];
                     (place.status, place.members, place.read) = (None, None, None);
-                    for question in [Question::Status, Question::Members, Question::Read] {
+                    for question in [EndpointQuestion::Status, EndpointQuestion::Members, EndpointQuestion::Read] {
                         self.ask(endpoint, question, self.bound);
                     }
                 }
@@ -166,7 +168,7 @@ impl Survey<'_> {
     /// Asks for keys of the v2 API. The first endpoint is asked before its version is known: to wait for that would double the time.
     pub(super) fn ask_old_keys(&mut self, endpoint: usize) {
         self.asks_old_keys = false;
-        self.ask(endpoint, Question::OldKeys, self.short_timeout());
+        self.ask(endpoint, EndpointQuestion::OldKeys, self.short_timeout());
     }
 
     /// Asks another endpoint if this one did not answer.
@@ -211,7 +213,7 @@ impl Survey<'_> {
     fn ask_service_now(&mut self, endpoint: usize) {
         let Some(host) = self.host(endpoint) else { return };
         if self.transport.reaches_hosts() && self.services_asked.insert(host.name.clone()) {
-            self.ask(endpoint, Question::Service, self.bound);
+            self.ask(endpoint, EndpointQuestion::Service, self.bound);
         }
     }
 
@@ -244,7 +246,7 @@ impl Survey<'_> {
         let place = &self.answers.endpoints[endpoint];
         // The read had to wait for a leader, so by now the status names it.
         if matches!(place.read, Some(Ok(_))) && place.status_ok().is_some_and(|status| status.leader.is_none()) {
-            self.ask(endpoint, Question::Status, self.short_timeout());
+            self.ask(endpoint, EndpointQuestion::Status, self.short_timeout());
             return;
         }
         let error = place.read.as_ref().and_then(|read| read.as_ref().err());
@@ -252,7 +254,7 @@ impl Survey<'_> {
             && error.is_some_and(|error| error.fault == Fault::Auth)
             && !self.quorum_proved()
         {
-            self.ask(endpoint, Question::Live, self.bound);
+            self.ask(endpoint, EndpointQuestion::Live, self.bound);
             return;
         }
         let timed_out = error.is_some_and(is_timeout);
@@ -260,9 +262,9 @@ impl Survey<'_> {
         if self.depth == Depth::Brief || !timed_out || !knows_leader || self.quorum_proved() {
             return;
         }
-        if self.asked_twice.insert((endpoint, Question::Read)) {
-            self.ask(endpoint, Question::Read, self.bound);
-            self.ask(endpoint, Question::Status, self.short_timeout());
+        if self.asked_twice.insert((endpoint, EndpointQuestion::Read)) {
+            self.ask(endpoint, EndpointQuestion::Read, self.bound);
+            self.ask(endpoint, EndpointQuestion::Status, self.short_timeout());
         }
     }
 }

@@ -127,8 +127,8 @@ fn hints(health: &Health) -> String {
 
 #[test]
 fn the_table_of_verdicts() {
-    use Verdict::{Degraded, Healthy, NoQuorum, Unknown};
-    let cases: Vec<(&str, bool, Vec<MemberSeen>, Verdict)> = vec![
+    use ClusterVerdict::{Degraded, Healthy, NoQuorum, Unknown};
+    let cases: Vec<(&str, bool, Vec<MemberSeen>, ClusterVerdict)> = vec![
         ("all well", true, vec![row(1), row(2), row(3)], Healthy),
         ("one down", true, vec![row(1), row(2), refused(3)], Degraded),
         ("the bastion is cut off from two", true, vec![row(1), silent(2), silent(3)], Degraded),
@@ -153,7 +153,7 @@ fn quorum_counts_voters_only() {
     learner.role = Some(Role::Learner);
     let health = judge(&evidence(true, vec![row(1), row(2), row(3), learner]));
     let expected = Quorum { voters: 3, healthy: 3, needed: 2, tolerates: 1 };
-    assert_eq!((health.verdict, health.quorum), (Verdict::Healthy, expected));
+    assert_eq!((health.verdict, health.quorum), (ClusterVerdict::Healthy, expected));
     let health = judge(&evidence(true, vec![row(1), row(2), refused(3)]));
     assert_eq!(health.quorum.tolerates, 0);
 }
@@ -162,7 +162,7 @@ fn quorum_counts_voters_only() {
 fn a_mute_member_means_no_quorum_and_not_unknown() {
     let mut evidence = evidence(false, vec![silent(1), refused(2), refused(3)]);
     evidence.mute = vec!["http://10.0.0.1:2379".to_owned()];
-    assert_eq!(judge(&evidence).verdict, Verdict::NoQuorum);
+    assert_eq!(judge(&evidence).verdict, ClusterVerdict::NoQuorum);
 }
 
 /// Where the peer port cannot be asked, because it has changed, the unit shows that they wait for each other.
@@ -174,7 +174,7 @@ fn silent_members_whose_units_never_became_ready_have_no_quorum() {
         evidence.services.insert(host.to_owned(), Ok(starting));
     }
     let health = judge(&evidence);
-    assert_eq!(health.verdict, Verdict::NoQuorum);
+    assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
     assert_contains(&health.problems[0].hint, "etcdops logs h1 h2 h3");
 }
@@ -235,14 +235,14 @@ fn a_member_without_its_data_is_not_started_even_if_it_is_set_to_join() {
 fn units_proved_stopped_on_a_majority_prove_that_quorum_is_lost() {
     let mut evidence = evidence(false, vec![refused(1), refused(2), silent(3)]);
     evidence.services.insert("h1".to_owned(), Ok(service("inactive", &[])));
-    assert_eq!(judge(&evidence).verdict, Verdict::Unknown);
+    assert_eq!(judge(&evidence).verdict, ClusterVerdict::Unknown);
     evidence.services.insert("h2".to_owned(), Ok(service("failed", &[])));
-    assert_eq!(judge(&evidence).verdict, Verdict::NoQuorum);
+    assert_eq!(judge(&evidence).verdict, ClusterVerdict::NoQuorum);
     // The last one still follows the leader that it had: the units know better.
     evidence.observed.members[2] = MemberSeen { leader: Some(Id(1)), ..row(3) };
-    assert_eq!(judge(&evidence).verdict, Verdict::NoQuorum);
+    assert_eq!(judge(&evidence).verdict, ClusterVerdict::NoQuorum);
     evidence.services.remove("h2");
-    assert_eq!(judge(&evidence).verdict, Verdict::Degraded);
+    assert_eq!(judge(&evidence).verdict, ClusterVerdict::Degraded);
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn lag_degrades_and_warnings_do_not() {
     let mut behind = row(2);
     behind.raft_applied_index = Some(1000);
     let health = judge(&evidence(true, vec![row(1), behind, row(3)]));
-    assert_eq!(health.verdict, Verdict::Degraded);
+    assert_eq!(health.verdict, ClusterVerdict::Degraded);
     assert_contains(&hints(&health), "9000 raft entries behind");
 
     let mut other = row(2);
@@ -270,7 +270,7 @@ fn lag_degrades_and_warnings_do_not() {
     let mut evidence = evidence(true, vec![row(1), other, row(3), row(4)]);
     evidence.v2_data = Some(true);
     let health = judge(&evidence);
-    assert_eq!(health.verdict, Verdict::Healthy);
+    assert_eq!(health.verdict, ClusterVerdict::Healthy);
     for part in
         ["different versions: 3.4.23, 3.5.35", "ends in 11 days", "assuming etcd's default", "4 voters", "v2 store"]
     {
@@ -326,7 +326,7 @@ fn members_that_run_and_do_not_find_each_other_are_not_given_up() {
     let cut = evidence(false, vec![leaderless(1), leaderless(2), refused(3)]);
     for (evidence, part) in [(restarted, "etcdops certs renew h1 h2 h3"), (cut, "etcdops logs h1 h2")] {
         let health = judge(&evidence);
-        assert_eq!(health.verdict, Verdict::NoQuorum);
+        assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
         assert!(health.problems[0].hint.contains(part), "{}", hints(&health));
     }
 }
@@ -395,6 +395,6 @@ fn without_rights_only_what_was_learned_is_said() {
     evidence.observed.member_list_known = false;
     evidence.read_denied = true;
     let health = judge(&evidence);
-    assert_eq!(health.verdict, Verdict::Unknown);
+    assert_eq!(health.verdict, ClusterVerdict::Unknown);
     assert!(health.problems[0].hint.contains("--user"), "{}", hints(&health));
 }

@@ -74,7 +74,7 @@ const MADE: [(&str, &str, &str); 2] =
     [("peer-auto-tls", "peer-cert-file", "fixtures/peer"), ("auto-tls", "cert-file", "fixtures/client")];
 
 /// The certificate files that etcd is given, and those that it has made.
-pub fn of(seen: &ServiceSeen) -> Vec<Named> {
+pub fn of(seen: &ServiceSeen) -> Vec<NamedFile> {
     let settings = &seen.config.settings;
     let mut found = named(settings);
     for (flag, instead, folder) in MADE {
@@ -89,7 +89,7 @@ pub fn of(seen: &ServiceSeen) -> Vec<Named> {
 }
 
 /// A setting, and the file that it names.
-pub type Named = (&'static str, String);
+pub type NamedFile = (&'static str, String);
 
 /// The file with the private key of the certificate in this setting.
 fn key_of(setting: &str, path: &str, settings: &BTreeMap<String, Setting>) -> Option<String> {
@@ -103,7 +103,7 @@ fn key_of(setting: &str, path: &str, settings: &BTreeMap<String, Setting>) -> Op
 }
 
 /// The files that settings name. A relative path cannot be resolved: it begins at etcd's own working directory.
-fn named(settings: &BTreeMap<String, Setting>) -> Vec<Named> {
+fn named(settings: &BTreeMap<String, Setting>) -> Vec<NamedFile> {
     let named = SETTINGS.iter().filter_map(|(flag, key)| {
         let set = settings.get(*flag).or_else(|| settings.get(*key))?;
         Some((*flag, set.value.clone()))
@@ -111,7 +111,7 @@ fn named(settings: &BTreeMap<String, Setting>) -> Vec<Named> {
     named.filter(|(_, path)| path.starts_with('/')).collect()
 }
 
-pub fn values(named: &[Named]) -> Values {
+pub fn values(named: &[NamedFile]) -> Values {
     let mut files: Vec<&str> = named.iter().map(|(_, path)| path.as_str()).collect();
     files.sort_unstable();
     files.dedup();
@@ -119,12 +119,12 @@ pub fn values(named: &[Named]) -> Values {
 }
 
 /// `None`: the host reports no time.
-pub fn read(named: &[Named], settings: &BTreeMap<String, Setting>, frame: &Frame) -> Option<CertificatesSeen> {
+pub fn read(named: &[NamedFile], settings: &BTreeMap<String, Setting>, frame: &Frame) -> Option<CertificatesSeen> {
     let now = Timestamp::from_second(frame.number("now")?).ok()?;
     let certificates = titled(frame, "certificates");
     let (gone, closed) = (frame.all("gone"), frame.all("closed"));
     // etcd makes its own certificate only when it starts.
-    let not_made = |(setting, path): &&Named| setting.ends_with("auto-tls") && gone.contains(path);
+    let not_made = |(setting, path): &&NamedFile| setting.ends_with("auto-tls") && gone.contains(path);
     let files = named.iter().filter(|one| !not_made(one)).map(|(setting, path)| {
         let text = certificates.iter().find(|(name, _)| name == path).map(|(_, text)| text.as_str());
         let found = match text {

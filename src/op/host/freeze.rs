@@ -29,6 +29,6 @@ impl Op for Freeze {
     }
 }
 
-pub(super) fn commands(host: &Host) -> Result<&crate::cluster::host::Freeze, String> {
+pub(super) fn commands(host: &Host) -> Result<&crate::cluster::host::FreezeCommands, String> {
     host.freeze.as_ref().ok_or_else(|| "the inventory gives no `freeze` commands for this host".to_owned())
 }

@@ -31,13 +31,13 @@ impl Marker {
     /// The JSON text of the marker file: the format, the version of etcdops, then the marker's own fields.
     pub fn stored(&self) -> Result<String, String> {
         #[derive(Serialize)]
-        struct Stored<'a> {
+        struct MarkerFile<'a> {
             schema: String,
             etcdops: &'static str,
             #[serde(flatten)]
             marker: &'a Marker,
         }
-        let stored = Stored {
+        let stored = MarkerFile {
             schema: format!("etcdops/marker/v{MARKER_FORMAT}"),
             etcdops: env!("CARGO_PKG_VERSION"),
             marker: self,

@@ -1,4 +1,4 @@
-use super::{Around, ExpressionCache, NO_LIBRARY};
+use super::{ExpressionCache, NO_LIBRARY, ValueSources};
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{Observed, Remembered};
@@ -17,7 +17,7 @@ fn spare_hosts_are_left_out_also_if_no_member_answers() {
         ..crate::cluster::inventory::ClusterEntry::empty("c").config
     };
     let names = |config: &ClusterConfig| -> Vec<String> {
-        let around = Around {
+        let around = ValueSources {
             config,
             observed: &Observed::default(),
             library: Ok(&NO_LIBRARY),
@@ -54,7 +54,7 @@ fn every_value_has_the_fields_and_types_of_the_table() {
     let model = Model { cluster_id: None, members: vec![member], ..Model::default() };
     let run = crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1);
     let observed = Observed::default();
-    let around = Around {
+    let around = ValueSources {
         config: &config,
         observed: &observed,
         library: Ok(&NO_LIBRARY),

@@ -5,7 +5,7 @@ use futures_util::future::{Either, LocalBoxFuture, ready, select};
 use serde_json::json;
 
 use super::Attempt;
-use super::holding::{Conditions, Refusal};
+use super::holding::{Conditions, Objection};
 use crate::action::explain::missing_data_dir;
 use crate::action::registry::action_kind;
 use crate::action::{Named, Probe, ReleaseWhen, Risk};
@@ -14,13 +14,13 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::condition::next_start::{self, NEXT_START};
 use crate::condition::registry::is_acceptable;
-use crate::config::next_start::Outcome;
+use crate::config::next_start::StartOutcome;
 use crate::event::{CallEnd, EventKind};
 use crate::op::{Look, Observation, Observations};
 use crate::plan::types::{HoldRole, PlannedCall};
 use crate::run::driver::{Driver, Halt};
 use crate::run::guard;
-use crate::run::lock::Lost;
+use crate::run::lock::LockLost;
 use crate::run::state::CallState;
 use crate::service::ServiceSeen;
 
@@ -41,7 +41,7 @@ pub(super) struct Guards<'d> {
 pub(super) struct EarlyGuards<'d> {
     guards: Guards<'d>,
     seen: Observations,
-    lost: LocalBoxFuture<'d, Option<Lost>>,
+    lost: LocalBoxFuture<'d, Option<LockLost>>,
 }
 
 impl<'d> Attempt<'d, '_, '_> {
@@ -62,7 +62,7 @@ impl<'d> Attempt<'d, '_, '_> {
         let driver: &'d Driver<'_, '_> = self.driver;
         // The lock is read only before the first change. Later, copying the journal to the hosts proves it.
         let first = !driver.recorder.with_state(|state| state.changes_began);
-        let lost: LocalBoxFuture<'d, Option<Lost>> =
+        let lost: LocalBoxFuture<'d, Option<LockLost>> =
             if first { Box::pin(driver.lost_before(&self.step.path)) } else { Box::pin(ready(None)) };
         let (mut seen, lost) = match select(Box::pin(driver.see_or_recall(&looks)), lost).await {
             Either::Left((seen, lost)) => (seen, lost),
@@ -74,7 +74,7 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// Waits until all guards hold. `Some`: one still does not after [`PATIENCE`].
-    pub(super) async fn guards(&mut self, mut early: Option<EarlyGuards<'d>>) -> Result<Option<Refusal>, Halt> {
+    pub(super) async fn guards(&mut self, mut early: Option<EarlyGuards<'d>>) -> Result<Option<Objection>, Halt> {
         let until = self.driver.deadline(PATIENCE);
         loop {
             let ((refusal, _), lost) = if let Some(EarlyGuards { guards, seen, lost }) = early.take() {
@@ -85,8 +85,8 @@ impl<'d> Attempt<'d, '_, '_> {
             };
             match lost {
                 None => {}
-                Some(Lost::Other(why)) => return Ok(Some(why.into())),
-                Some(Lost::Adopted(why) | Lost::Gone(why)) => return Err(Halt::Taken(why)),
+                Some(LockLost::Other(why)) => return Ok(Some(why.into())),
+                Some(LockLost::Adopted(why) | LockLost::Gone(why)) => return Err(Halt::Taken(why)),
             }
             let Some(refusal) = refusal else {
                 return Ok(None);
@@ -121,7 +121,7 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// Refuses to start an etcd that had data and has none: its host may have come back without its disk since the plan was made.
-    pub(super) async fn check_data(&self, seen: &Observations) -> Result<Option<Refusal>, Halt> {
+    pub(super) async fn check_data(&self, seen: &Observations) -> Result<Option<Objection>, Halt> {
         let is_empty = self.service_to_start(seen).is_some_and(|service| missing_data_dir(service, false).is_some());
         if !is_empty || !self.had_data() {
             return Ok(None);
@@ -166,17 +166,17 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// Refuses to start etcd with settings that forbid it: they may have changed since the plan was made.
-    pub(super) fn check_settings(&self, seen: &Observations) -> Option<Refusal> {
+    pub(super) fn check_settings(&self, seen: &Observations) -> Option<Objection> {
         let service = self.service_to_start(seen)?;
         // This action sets the override that forces a new cluster itself.
         let own = self.call.action.name == "etcd.force_new_cluster";
         let around = next_start::around(seen.peek(&Look::Cluster), &self.place());
         let trouble = next_start::refused(service, &around, own)?;
         let accepted = self.driver.plan.accepted.iter().any(|name| name == NEXT_START);
-        if accepted && trouble.outcome != Outcome::Forces {
+        if accepted && trouble.outcome != StartOutcome::Forces {
             return None;
         }
-        Some(Refusal {
+        Some(Objection {
             saw: trouble.to_string(),
             hint: Some(format!(
                 "on {}: {}; then: etcdops resume {}",
@@ -196,7 +196,7 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// The first guard that does not hold.
-    fn refusal(&self, guards: &Guards<'_>, seen: &Observations) -> Option<Refusal> {
+    fn refusal(&self, guards: &Guards<'_>, seen: &Observations) -> Option<Objection> {
         let own = guards.own.judge(&self.site(), seen, None);
         let begun = self.step.model_after.as_ref().filter(|_| self.so_far().attempts > 0);
         let is_between =
@@ -206,7 +206,7 @@ impl<'d> Attempt<'d, '_, '_> {
             Ok(observed) => guard::differs(model, observed, down).or_else(|| self.costs_quorum(model, observed)),
             Err(error) => Some(error.to_string()),
         });
-        differs.map(Refusal::from).or(own.err())
+        differs.map(Objection::from).or(own.err())
     }
 
     /// Why the call would cost the quorum, although the operator has agreed to no outage.
@@ -309,7 +309,7 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 }
 
-pub(super) fn not_begun(refusal: Refusal) -> CallEnd {
+pub(super) fn not_begun(refusal: Objection) -> CallEnd {
     CallEnd::Failed {
         why: format!("not begun: {}", refusal.saw),
         hint: refusal.hint.or_else(|| Some("etcdops health".to_owned())),

@@ -21,21 +21,21 @@ const BETWEEN_POLLS: Duration = Duration::from_millis(20);
 const EXPECTED_WITHIN: Span = Span(Duration::from_secs(60));
 
 /// What each condition saw, or why the first does not hold.
-type Verdicts = Result<Vec<String>, Refusal>;
+type Verdicts = Result<Vec<String>, Objection>;
 
 /// Why a call is not made, or does not count as done: what was seen, and what to do about it.
-pub(super) struct Refusal {
+pub(super) struct Objection {
     pub(super) saw: String,
     pub(super) hint: Option<String>,
 }
 
-impl From<String> for Refusal {
+impl From<String> for Objection {
     fn from(saw: String) -> Self {
         Self { saw, hint: None }
     }
 }
 
-impl From<Unmet> for Refusal {
+impl From<Unmet> for Objection {
     fn from(unmet: Unmet) -> Self {
         match unmet {
             Unmet::No { saw, hint } => Self { saw, hint },
@@ -72,7 +72,7 @@ impl Attempt<'_, '_, '_> {
                 self.driver.observe_or_recall(judge).await
             };
             match verdict {
-                Err(Refusal { saw: why, .. }) => {
+                Err(Objection { saw: why, .. }) => {
                     in_a_row = 0;
                     match self.check_progress(&mut patience, &conditions, &seen, earlier.as_ref()).await {
                         Ok(progress) => self.waiting(&format!("{why}{progress}")),
@@ -131,6 +131,6 @@ impl Conditions {
     /// Judges every one, also after a refusal, so that all of them ask in the same round.
     pub(super) fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdicts {
         let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(site, seen, earlier)).collect();
-        verdicts.into_iter().map(|verdict| verdict.map_err(Refusal::from)).collect()
+        verdicts.into_iter().map(|verdict| verdict.map_err(Objection::from)).collect()
     }
 }

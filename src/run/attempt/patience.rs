@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::holding::{Conditions, Refusal};
+use super::holding::{Conditions, Objection};
 use super::{Attempt, later};
 use crate::base::duration::Span;
-use crate::condition::Progress;
+use crate::condition::WaitProgress;
 use crate::op::Observations;
 
 /// A crashed etcd counts as ended only after this time, in which systemd may restart it.
@@ -36,7 +36,7 @@ pub(super) struct Patience {
 }
 
 /// The unmet conditions: the index of each, and its progress if it reports any.
-type Reports = Vec<(usize, Option<Progress>)>;
+type UnmetConditions = Vec<(usize, Option<WaitProgress>)>;
 
 impl Patience {
     pub(super) fn new(within: Span, now: Timestamp) -> Self {
@@ -51,7 +51,7 @@ impl Patience {
     }
 
     /// The reason to end the wait without the expected state. `None`: the wait continues.
-    fn give_up(&mut self, now: Timestamp, reports: &Reports) -> Option<Refusal> {
+    fn give_up(&mut self, now: Timestamp, reports: &UnmetConditions) -> Option<Objection> {
         self.measure(now, reports);
         let mut known = reports.iter().filter_map(|(_, progress)| progress.as_ref());
         let ended = known.clone().find_map(|one| one.ended.as_ref());
@@ -60,7 +60,7 @@ impl Patience {
             && now >= later(since, GRACE)
         {
             let saw = format!("the expected state cannot be reached: {why}");
-            return Some(Refusal { saw, hint: Some(first.clone()) });
+            return Some(Objection { saw, hint: Some(first.clone()) });
         }
         let within = self.within;
         // If a condition reports no progress, the whole time limit applies.
@@ -78,10 +78,10 @@ impl Patience {
         } else {
             return None;
         };
-        Some(Refusal { saw, hint: Some("etcdops health".to_owned()) })
+        Some(Objection { saw, hint: Some("etcdops health".to_owned()) })
     }
 
-    fn measure(&mut self, now: Timestamp, reports: &Reports) {
+    fn measure(&mut self, now: Timestamp, reports: &UnmetConditions) {
         for (condition, progress) in reports {
             let measures = progress.iter().flat_map(|progress| &progress.measures);
             for (place, measure) in measures.enumerate() {
@@ -103,7 +103,7 @@ impl Attempt<'_, '_, '_> {
         conditions: &Conditions,
         seen: &Observations,
         earlier: Option<&Observations>,
-    ) -> Result<String, Refusal> {
+    ) -> Result<String, Objection> {
         let now = self.driver.transport.now();
         let site = self.site();
         // Most waits end in the first seconds, and need no additional looks.
@@ -113,7 +113,7 @@ impl Attempt<'_, '_, '_> {
             patience.watched = (self.driver.observe(watch).await.1, now);
         }
         let unmet = conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&site, seen, earlier).is_err());
-        let reports: Reports =
+        let reports: UnmetConditions =
             unmet.map(|(place, one)| (place, one.progress(&site, seen, &patience.watched.0))).collect();
         let says: Vec<String> =
             reports.iter().filter_map(|(_, one)| Some(format!("; {}", one.as_ref()?.says.as_ref()?))).collect();

@@ -5,7 +5,7 @@ use crate::event::{EventKind, Outcome, RunOutcome};
 use crate::plan::types::{PlannedCall, PlannedStep};
 use crate::run::attempt;
 use crate::run::journal::JournalError;
-use crate::run::lock::Lost;
+use crate::run::lock::LockLost;
 use crate::run::next::owed_give_backs;
 use crate::run::state::CallState;
 
@@ -129,7 +129,7 @@ impl Driver<'_, '_> {
 
     /// Gives holds back as far as possible although the journal cannot be written, and reports each.
     async fn give_back_unrecorded(&self) -> String {
-        if let Some(Lost::Adopted(why)) = self.lost().await {
+        if let Some(LockLost::Adopted(why)) = self.lost().await {
             return format!("; {why}: nothing was given back");
         }
         let state = self.recorder.state();

@@ -9,7 +9,7 @@ use super::Driver;
 use crate::look::{self, together::together};
 use crate::op::host::HostOp;
 use crate::op::{Call, Look, Observation, Observations, To};
-use crate::run::lock::Lost;
+use crate::run::lock::LockLost;
 
 /// An observation of a unit is reused for this time. A look takes half as long, so a new one would hardly be fresher.
 const FRESH: SignedDuration = SignedDuration::from_millis(200);
@@ -20,7 +20,7 @@ pub(super) struct Recent {
     /// By host: when the look began, and its observation.
     units: Mutex<BTreeMap<String, (Timestamp, Observation)>>,
     /// The state of the lock, and the path of the step for which it was checked: calls of one step start together and check it once.
-    lost: tokio::sync::Mutex<Option<(String, Option<Lost>)>>,
+    lost: tokio::sync::Mutex<Option<(String, Option<LockLost>)>>,
 }
 
 impl Recent {
@@ -103,7 +103,7 @@ impl Driver<'_, '_> {
     }
 
     /// As `lost`, but asked only once for all calls of a step.
-    pub(in crate::run) async fn lost_before(&self, step: &str) -> Option<Lost> {
+    pub(in crate::run) async fn lost_before(&self, step: &str) -> Option<LockLost> {
         let mut known = self.recent.lost.lock().await;
         if let Some((_, lost)) = known.as_ref().filter(|(of, _)| of == step) {
             return lost.clone();

@@ -1,7 +1,7 @@
 //! Reads a damaged database as far as possible. Every page is checked separately, and the range between readable ones is reported as a gap.
 
 use super::super::source::ReadAt;
-use super::page::{Kind, LeafElement, Page};
+use super::page::{LeafElement, Page, PageKind};
 use super::walk::{Bounds, Visited, bucket, page_count};
 use super::{Bucket, DEEPEST, Database, Meta, meta};
 
@@ -78,7 +78,7 @@ impl<'a, S: ReadAt + ?Sized> DamagedDatabase<'a, S> {
         for id in 2..self.pages.meta.high_water {
             if !visited.has(id)
                 && let Ok(page) = self.pages.page(id, &mut buffer)
-                && page.kind == Kind::Leaf
+                && page.kind == PageKind::Leaf
             {
                 let end = id + page_count(&page, self.pages.meta.page_size);
                 let leaves = page.leaves().enumerate();
@@ -177,7 +177,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
             // This cannot fail: the pages were just found to be unvisited.
             let _marked = reading.visited.mark(id);
         }
-        if page.kind == Kind::Leaf {
+        if page.kind == PageKind::Leaf {
             reading.leaf_depth = Some(depth);
             return reading.leaf((&page, depth), bounds, buckets);
         }

@@ -17,7 +17,7 @@ use super::source::ReadAt;
 #[cfg(not(etcdops_reader))]
 pub use damaged::{DamagedDatabase, Gap, Item};
 pub use meta::Meta;
-use page::{Kind, Page};
+use page::{Page, PageKind};
 pub use walk::Visited;
 #[cfg(not(etcdops_reader))]
 pub use writer::Writer;
@@ -74,7 +74,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         let mut buffer = Vec::new();
         for _ in 0..DEEPEST {
             let page = self.page(id, &mut buffer)?;
-            if page.kind == Kind::Leaf {
+            if page.kind == PageKind::Leaf {
                 return find(&page, key);
             }
             for (number, branch) in page.branches().enumerate() {
@@ -103,7 +103,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
                 return Ok(Some(key));
             }
             let page = self.page(id, &mut buffer)?;
-            if page.kind == Kind::Leaf {
+            if page.kind == PageKind::Leaf {
                 return last(&page);
             }
             let branch = page.branches().last().transpose()?;

@@ -10,7 +10,7 @@ pub(super) const LEAF: u16 = 0x02;
 pub(super) const IS_BUCKET: u32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum PageKind {
     Branch,
     Leaf,
 }
@@ -18,7 +18,7 @@ pub(super) enum Kind {
 /// A page with its overflow pages.
 pub(super) struct Page<'b> {
     pub(super) id: u64,
-    pub(super) kind: Kind,
+    pub(super) kind: PageKind,
     count: usize,
     bytes: &'b [u8],
 }
@@ -93,15 +93,15 @@ impl<'b> Page<'b> {
         }
         let page = Self::elements(id, bytes)?;
         match page.kind {
-            Kind::Leaf => Ok(page),
-            Kind::Branch => Err(Damage::page(id, "holds a bucket that is not a leaf")),
+            PageKind::Leaf => Ok(page),
+            PageKind::Branch => Err(Damage::page(id, "holds a bucket that is not a leaf")),
         }
     }
 
     fn elements(id: u64, bytes: &'b [u8]) -> Result<Self, Damage> {
         let kind = match u16_at(bytes, 8) {
-            BRANCH => Kind::Branch,
-            LEAF => Kind::Leaf,
+            BRANCH => PageKind::Branch,
+            LEAF => PageKind::Leaf,
             other => {
                 return Err(Damage::page(id, format!("is neither branch nor leaf (flags {other:#x})")));
             }
@@ -110,7 +110,7 @@ impl<'b> Page<'b> {
         if HEAD + count * ELEMENT > bytes.len() {
             return Err(Damage::page(id, format!("cannot hold {count} elements")));
         }
-        if kind == Kind::Branch && count == 0 {
+        if kind == PageKind::Branch && count == 0 {
             return Err(Damage::page(id, "a branch without children"));
         }
         Ok(Self { id, kind, count, bytes })

@@ -4,7 +4,7 @@ use std::mem;
 
 use super::super::damage::Damage;
 use super::super::source::ReadAt;
-use super::page::{Kind, LeafElement, Page};
+use super::page::{LeafElement, Page, PageKind};
 use super::{Bucket, DEEPEST, Database, u64_at};
 
 /// The pages that were visited, one bit each.
@@ -124,7 +124,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         for id in id..id + page_count(&page, self.meta.page_size).max(1) {
             walk.visited.mark(id)?;
         }
-        if page.kind == Kind::Leaf {
+        if page.kind == PageKind::Leaf {
             return walk.leaf(&page, bounds);
         }
         let mut children = page.branches().peekable();

@@ -21,14 +21,14 @@ pub struct Writer {
     next: u64,
     /// Names with the root pages of their trees.
     buckets: Vec<(Vec<u8>, u64)>,
-    leaf: Node,
+    leaf: PageDraft,
     /// The first key and the page of each leaf that was written.
     leaves: Vec<(Vec<u8>, u64)>,
 }
 
 /// Elements that become one page.
 #[derive(Default)]
-struct Node {
+struct PageDraft {
     /// Flags, length of the key, length of the value or the child's page.
     elements: Vec<(u32, usize, u64)>,
     bytes: Vec<u8>,
@@ -43,7 +43,7 @@ impl Writer {
             file: BufWriter::with_capacity(1 << 20, file),
             next: FIRST_TREE_PAGE,
             buckets: Vec::new(),
-            leaf: Node::default(),
+            leaf: PageDraft::default(),
             leaves: Vec::new(),
         })
     }
@@ -117,7 +117,7 @@ impl Writer {
 
     /// Writes the branches above these pages.
     fn branches(&mut self, level: &[(Vec<u8>, u64)]) -> io::Result<Vec<(Vec<u8>, u64)>> {
-        let mut nodes = vec![Node::default()];
+        let mut nodes = vec![PageDraft::default()];
         for (place, (key, page)) in level.iter().enumerate() {
             let mut node = nodes.pop().unwrap_or_default();
             // etcd cannot handle a branch with a single child, so the last child stays with those before it.
@@ -137,7 +137,7 @@ impl Writer {
     }
 
     /// Writes a page with its overflow pages, and returns its number.
-    fn write(&mut self, kind: u16, node: &Node) -> io::Result<u64> {
+    fn write(&mut self, kind: u16, node: &PageDraft) -> io::Result<u64> {
         let id = self.next;
         let length = node.length();
         let pages = length.div_ceil(PAGE).max(1);
@@ -167,7 +167,7 @@ impl Writer {
     }
 }
 
-impl Node {
+impl PageDraft {
     fn length(&self) -> usize {
         HEAD + self.elements.len() * ELEMENT + self.bytes.len()
     }

@@ -26,8 +26,8 @@ pub use difference::{KeyDifference, difference};
 pub use rewrite::rewrite;
 pub use selection::{Selection, namespace_of};
 pub use sorter::{Mark, Sorted, Sorter};
-pub use stored::Stored;
-pub use values::Values;
+pub use stored::DatabasePart;
+pub use values::KeyValues;
 pub use weight::{Weight, Weights, weigh};
 
 /// A key with its history.

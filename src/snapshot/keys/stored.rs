@@ -9,9 +9,9 @@ use crate::snapshot::data_dir::DATABASE;
 use crate::snapshot::source::{FileSource, ReadAt, SourcePart};
 
 /// The part of a file that is a database.
-pub type Stored = SourcePart<FileSource>;
+pub type DatabasePart = SourcePart<FileSource>;
 
-impl Stored {
+impl DatabasePart {
     /// Opens a backup. If it is an archive, the database in it is used.
     pub fn open(path: &Path) -> Result<Self, Damage> {
         let missing = || Damage::file("it has no database: it holds data of the v2 API alone");

@@ -28,7 +28,7 @@ fn database(entries: &[(&str, Option<&str>)]) -> FileSource {
 
 fn listed(source: &FileSource) -> Vec<String> {
     let mut keys = Keys::read(source, &Selection::default()).unwrap();
-    let values = Values::open(source).unwrap();
+    let values = KeyValues::open(source).unwrap();
     let mut found = Vec::new();
     while let Some((key, latest)) = keys.next_present().unwrap() {
         let value = values.at(latest.revision, &key).unwrap();

@@ -5,12 +5,12 @@ use crate::snapshot::damage::Damage;
 use crate::snapshot::key_value::{KeyValue, Revision};
 use crate::snapshot::source::ReadAt;
 
-pub struct Values<'a, S: ?Sized> {
+pub struct KeyValues<'a, S: ?Sized> {
     database: Database<'a, S>,
     bucket: Bucket,
 }
 
-impl<'a, S: ReadAt + ?Sized> Values<'a, S> {
+impl<'a, S: ReadAt + ?Sized> KeyValues<'a, S> {
     pub fn open(source: &'a S) -> Result<Self, Damage> {
         let database = Database::open(source)?;
         let (bucket, _) = super::bucket(&database)?;

@@ -1,7 +1,7 @@
 //! Decides the comparisons of transactions, as far as the state of a key is known.
 
 use super::request::Compare;
-use super::state::{Doubt, KeyState};
+use super::state::{KeyState, UncertainEffect};
 
 /// Whether a comparison is true. Several are as true as the least one of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +37,7 @@ pub(super) fn compared(state: &KeyState, compare: &Compare) -> Holds {
         2 if state.modified.is_none() => by_revision(state, compare.result, read),
         _ => Holds::of(by_state(state, compare)),
     };
-    if state.doubt != Doubt::Condition {
+    if state.doubt != UncertainEffect::Condition {
         return found;
     }
     // Whatever came of the uncertain request, the key has left this revision.

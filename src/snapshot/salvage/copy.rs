@@ -7,7 +7,7 @@ use super::super::key_value::{KeyValue, Revision};
 use super::super::source::FileSource;
 use super::super::summary::big_endian;
 use super::holes::{ends_in_hole, has_hole};
-use super::spans::{Span, merge};
+use super::spans::{RevisionRange, merge};
 
 /// The bucket with the keys of clients.
 pub(super) const KEYS: &[u8] = b"key";
@@ -144,14 +144,14 @@ pub(super) struct SmallBucket {
 
 /// How far the databases have applied the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Applied {
+pub(super) struct AppliedIndex {
     /// The last entry; `None`: not known.
     pub(super) index: Option<u64>,
     /// The store's revision after it. `None`: the end of the database is lost.
     pub(super) revision: Option<u64>,
 }
 
-impl Applied {
+impl AppliedIndex {
     /// By the most advanced copy whose end was read and that the log continues. If there is none, by the most advanced of all. `begins`: the first
     /// entry of the log.
     pub(super) fn of(copies: &[Copy<'_>], begins: u64) -> Self {
@@ -178,11 +178,11 @@ pub(super) struct Copy<'a> {
     pub(super) visited: Visited,
     /// All readable revisions, in order.
     pub(super) revisions: Vec<Revision>,
-    pub(super) gaps: Vec<Span>,
+    pub(super) gaps: Vec<RevisionRange>,
     /// The gaps below a lost branch.
-    pub(super) branches: Vec<Span>,
+    pub(super) branches: Vec<RevisionRange>,
     /// Its gaps, and everything after its last entry.
-    pub(super) unknown: Vec<Span>,
+    pub(super) unknown: Vec<RevisionRange>,
     /// The list of its buckets is complete.
     pub(super) listed: bool,
     /// The number of damaged pages, of all buckets.
@@ -204,8 +204,8 @@ impl<'a> Copy<'a> {
             visited: database.nothing_visited(),
             database,
             revisions: Vec::new(),
-            gaps: vec![Span::ALL],
-            branches: vec![Span::ALL],
+            gaps: vec![RevisionRange::ALL],
+            branches: vec![RevisionRange::ALL],
             unknown: Vec::new(),
             listed: false,
             damaged: 0,
@@ -253,10 +253,10 @@ impl<'a> Copy<'a> {
             let end = copy
                 .revisions
                 .last()
-                .map_or(Span::ALL.from, |last| Revision { sub: last.sub.saturating_add(1), ..*last });
-            let spans = || gaps.iter().map(|gap| (gap.branch, Span::of(gap).open_from(end)));
+                .map_or(RevisionRange::ALL.from, |last| Revision { sub: last.sub.saturating_add(1), ..*last });
+            let spans = || gaps.iter().map(|gap| (gap.branch, RevisionRange::of(gap).open_from(end)));
             // The earlier tree lacks the entries of the last transaction.
-            let added = (age > 0).then_some(Span::after(end));
+            let added = (age > 0).then_some(RevisionRange::after(end));
             copy.gaps = merge(spans().map(|(_, span)| span).chain(added).collect());
             copy.branches = merge(spans().filter(|(branch, _)| *branch).map(|(_, span)| span).collect());
             copy.visited = visited;
@@ -267,7 +267,7 @@ impl<'a> Copy<'a> {
             // The keys are newer than this index.
             copy.applied = 0;
         }
-        let after_last = copy.revisions.last().map(|last| Span::after(*last));
+        let after_last = copy.revisions.last().map(|last| RevisionRange::after(*last));
         copy.unknown = merge(copy.gaps.iter().copied().chain(after_last).collect());
         copy
     }

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use super::super::key_value::KeyValue;
 use super::super::source::FileSource;
 use super::super::wal::Entries;
-use super::copy::{AllEntries, Applied, Copy, Latest, digest};
+use super::copy::{AllEntries, AppliedIndex, Copy, Latest, digest};
 use super::replay::{Base, KeyLookup, Replay};
 use super::request::Delete;
-use super::spans::{Span, merge};
-use super::state::{Doubt, KeyState};
+use super::spans::{RevisionRange, merge};
+use super::state::{KeyState, UncertainEffect};
 
 /// A key that the log adds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(super) struct FromLog {
 
 impl FromLog {
     /// The lost revisions that the log does not have either.
-    pub(super) fn still_lost(&self, lost: Vec<Span>) -> Vec<Span> {
+    pub(super) fn still_lost(&self, lost: Vec<RevisionRange>) -> Vec<RevisionRange> {
         match self.covered_from {
             Some(covered) => merge(lost.into_iter().map(|span| span.up_to(covered)).collect()),
             None => lost,
@@ -58,19 +58,25 @@ impl FromLog {
 struct CertainStates<'a> {
     copies: &'a [Copy<'a>],
     found: &'a AllEntries,
-    lost: Vec<Span>,
+    lost: Vec<RevisionRange>,
     /// The revision at which the states are wanted. A more advanced copy may have later ones.
     revision: Option<u64>,
 }
 
 impl<'a> CertainStates<'a> {
-    fn at(databases: Applied, has_gap: bool, copies: &'a [Copy<'a>], lost: &[Span], found: &'a AllEntries) -> Self {
+    fn at(
+        databases: AppliedIndex,
+        has_gap: bool,
+        copies: &'a [Copy<'a>],
+        lost: &[RevisionRange],
+        found: &'a AllEntries,
+    ) -> Self {
         let mut lost = lost.to_vec();
         if let Some(revision) = databases.revision {
             lost = lost.into_iter().map(|span| span.up_to(revision)).collect();
         }
         if has_gap {
-            lost.push(Span::after(found.top.0));
+            lost.push(RevisionRange::after(found.top.0));
         }
         Self { copies, found, lost: merge(lost), revision: databases.revision }
     }
@@ -119,7 +125,7 @@ impl<'a> CertainStates<'a> {
     }
 
     fn is_last(&self, latest: &Latest) -> bool {
-        let before = |span: &Span| span.below.is_some_and(|below| below <= latest.revision);
+        let before = |span: &RevisionRange| span.below.is_some_and(|below| below <= latest.revision);
         self.lost.iter().all(before)
     }
 }
@@ -128,11 +134,11 @@ impl<'a> CertainStates<'a> {
 pub(super) fn from_log(
     entries: &Entries<'_, FileSource>,
     copies: &[Copy<'_>],
-    lost: &[Span],
+    lost: &[RevisionRange],
     found: &mut AllEntries,
 ) -> FromLog {
     let begins = entries.begins().unwrap_or_default();
-    let mut databases = Applied::of(copies, begins);
+    let mut databases = AppliedIndex::of(copies, begins);
     let has_gap = databases.index.is_none_or(|index| index + 1 < begins);
     databases.revision = databases.revision.filter(|_| !has_gap);
     let certain = CertainStates::at(databases, has_gap, copies, lost, found);
@@ -171,7 +177,7 @@ pub(super) fn from_log(
                 continue;
             }
         }
-        if state.doubt != Doubt::None {
+        if state.doubt != UncertainEffect::None {
             result.uncertain.push(key.clone());
         }
     }
@@ -214,7 +220,12 @@ fn without_request(replay: &Replay<'_>, certain: &CertainStates<'_>) -> (Vec<Vec
 }
 
 /// Replays a log that seems to be complete as such, unless it does not lead to the revision of the databases. `top`: their highest one.
-fn replayed<'k>(entries: &Entries<'_, FileSource>, databases: Applied, top: u64, known: KeyLookup<'k>) -> Replay<'k> {
+fn replayed<'k>(
+    entries: &Entries<'_, FileSource>,
+    databases: AppliedIndex,
+    top: u64,
+    known: KeyLookup<'k>,
+) -> Replay<'k> {
     let run = |whole: bool| {
         let base = match databases.index {
             Some(applied) => Base { applied, revision: databases.revision, known },

@@ -28,7 +28,7 @@ use super::wal::Entries;
 use copy::{AllEntries, Copy};
 use log::from_log;
 use report::{MAX_LISTED, USER_CHANGES};
-use spans::{Span, intersect, merge, subtract};
+use spans::{RevisionRange, intersect, merge, subtract};
 use unreferenced::add_unreferenced;
 
 pub use report::Salvaged;
@@ -75,7 +75,7 @@ pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
     let replayed = replayed.unwrap_or_default();
     lost = replayed.still_lost(lost);
     if is_cut || replayed.has_gap {
-        lost.push(Span::after(found.top.0));
+        lost.push(RevisionRange::after(found.top.0));
         lost = merge(lost);
     }
     keys.extend(replayed.open.iter().cloned());
@@ -94,7 +94,7 @@ pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
         pages: copies.iter().map(|copy| copy.damaged).sum(),
         missing: counted.max(keys.len() as u64),
         estimated,
-        revisions: lost.iter().take(MAX_LISTED).map(Span::ends).collect(),
+        revisions: lost.iter().take(MAX_LISTED).map(RevisionRange::ends).collect(),
         keys: names(&keys),
         uncertain: replayed.uncertain.len() as u64,
         uncertain_keys: names(&replayed.uncertain),
@@ -107,7 +107,7 @@ pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
 }
 
 /// The revisions that all copies lack. The most advanced copies determine the end.
-fn lost(copies: &[Copy<'_>]) -> Vec<Span> {
+fn lost(copies: &[Copy<'_>]) -> Vec<RevisionRange> {
     let end = copies.iter().filter_map(|copy| copy.revisions.last()).max();
     let applied = copies.iter().map(|copy| copy.applied).max();
     // One with the last readable revision may lack what a more advanced one has lost.
@@ -115,19 +115,20 @@ fn lost(copies: &[Copy<'_>]) -> Vec<Span> {
         |copy: &Copy<'_>| copy.revisions.last() == end && (copy.applied == 0 || Some(copy.applied) == applied);
     let unknown = copies.iter().map(|copy| if is_last(copy) { &copy.gaps } else { &copy.unknown });
     let shared = unknown.cloned().reduce(|one, other| intersect(&one, &other));
-    merge(shared.unwrap_or_else(|| vec![Span::ALL]))
+    merge(shared.unwrap_or_else(|| vec![RevisionRange::ALL]))
 }
 
 /// Removes entries that another copy has dropped in a compaction, because they are outdated. Returns their keys if the latest change may be lost.
-fn drop_deleted(copies: &[Copy<'_>], lost: &[Span], found: &mut AllEntries) -> Vec<Vec<u8>> {
+fn drop_deleted(copies: &[Copy<'_>], lost: &[RevisionRange], found: &mut AllEntries) -> Vec<Vec<u8>> {
     let mut open = Vec::new();
     if copies.len() > 1 {
         found.latest.retain(|key, latest| {
             let droppers = copies.iter().filter(|copy| copy.has_dropped(latest.revision));
             // The later change that made it outdated was compacted as well.
             let Some(compacted) = droppers.map(|copy| copy.compacted).max() else { return true };
-            let may_have_it =
-                |span: &Span| span.from.main <= compacted && span.below.is_none_or(|below| below > latest.revision);
+            let may_have_it = |span: &RevisionRange| {
+                span.from.main <= compacted && span.below.is_none_or(|below| below > latest.revision)
+            };
             if !latest.deleted && lost.iter().any(may_have_it) {
                 open.push(key.to_vec());
             }
@@ -139,7 +140,7 @@ fn drop_deleted(copies: &[Copy<'_>], lost: &[Span], found: &mut AllEntries) -> V
 
 /// The number of keys in the lost revisions up to the highest known one, `top`; `true`: this is an estimate. A compaction has deleted most older
 /// revisions, so the number of the remaining ones is estimated from those around a gap.
-fn count(copies: &[Copy<'_>], lost: &[Span], top: u64) -> (u64, bool) {
+fn count(copies: &[Copy<'_>], lost: &[RevisionRange], top: u64) -> (u64, bool) {
     const AROUND: usize = 200;
     let Some(copy) = copies.iter().max_by_key(|copy| copy.revisions.len()) else {
         return (0, false);

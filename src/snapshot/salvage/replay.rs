@@ -7,8 +7,8 @@ use prost::Message;
 
 use super::super::proto::fields;
 use super::compare::{Holds, compared};
-use super::request::{Compare, Delete, Put, Request, Step, Txn};
-use super::state::{Doubt, KeyState};
+use super::request::{Compare, Delete, Put, RaftRequest, Txn, TxnStep};
+use super::state::{KeyState, UncertainEffect};
 
 /// Returns the state of a key in the databases, if that is certain.
 pub(super) type KeyLookup<'k> = &'k dyn Fn(&[u8]) -> Option<KeyState>;
@@ -50,7 +50,7 @@ pub(super) struct Replay<'k> {
     /// The raised alarms, by kind. etcd refuses writes while one is raised.
     alarms: [bool; 3],
     /// About the request that is being replayed.
-    doubt: Doubt,
+    doubt: UncertainEffect,
     /// The replay has passed the last entry that the databases have applied.
     is_past: bool,
     /// The databases had another revision there than a complete log leads to.
@@ -73,7 +73,7 @@ impl<'k> Replay<'k> {
             changes: 0,
             user_changes: 0,
             alarms: [false; 3],
-            doubt: Doubt::None,
+            doubt: UncertainEffect::None,
             is_past: false,
             contradicted: false,
         }
@@ -96,13 +96,14 @@ impl<'k> Replay<'k> {
         if !is_applied {
             self.pass_databases();
         }
-        let Ok(request) = Request::decode(message) else { return };
+        let Ok(request) = RaftRequest::decode(message) else { return };
         if request.old.is_some() {
             return;
         }
         self.user_changes += u64::from(!is_applied && changes_users(message));
         let user = request.header.map(|header| header.user).unwrap_or_default();
-        self.doubt = if user.is_empty() || user == b"root" { Doubt::None } else { Doubt::Permission };
+        self.doubt =
+            if user.is_empty() || user == b"root" { UncertainEffect::None } else { UncertainEffect::Permission };
         if let Some(alarm) = request.alarm {
             let kind = usize::try_from(alarm.kind).unwrap_or_default();
             if let Some(raised) = self.alarms.get_mut(kind).filter(|_| alarm.action > 0) {
@@ -127,7 +128,7 @@ impl<'k> Replay<'k> {
         if let Some(revoke) = request.revoke {
             changed = self.revoke(index, revoke.id);
         }
-        self.changes += u64::from(is_applied && changed == Some(true) && self.doubt == Doubt::None);
+        self.changes += u64::from(is_applied && changed == Some(true) && self.doubt == UncertainEffect::None);
         self.revision = match (self.revision, changed) {
             (Some(revision), Some(changed)) => Some(revision + u64::from(changed)),
             _ => None,
@@ -198,7 +199,7 @@ impl<'k> Replay<'k> {
 
     /// The bound for `KeyState::earlier` after a change.
     fn earlier(&self, before: &KeyState) -> Option<u64> {
-        let is_certain = before.doubt != Doubt::Condition || self.doubt == Doubt::Condition;
+        let is_certain = before.doubt != UncertainEffect::Condition || self.doubt == UncertainEffect::Condition;
         before.last().filter(|_| is_certain)
     }
 
@@ -219,7 +220,8 @@ impl<'k> Replay<'k> {
             changed = changed.filter(|changed| *changed);
         }
         if !delete.end.is_empty() {
-            let list = if self.doubt == Doubt::Condition { &mut self.possible_deletes } else { &mut self.deletes };
+            let list =
+                if self.doubt == UncertainEffect::Condition { &mut self.possible_deletes } else { &mut self.deletes };
             list.push((index, delete));
         }
         changed
@@ -260,7 +262,7 @@ impl<'k> Replay<'k> {
                 None
             }
             Holds::Probably => {
-                let outer = std::mem::replace(&mut self.doubt, Doubt::Condition);
+                let outer = std::mem::replace(&mut self.doubt, UncertainEffect::Condition);
                 self.learn(index, &txn.compare);
                 self.mark_unknown(index, txn.failure);
                 self.steps(index, txn.success, revision);
@@ -270,13 +272,13 @@ impl<'k> Replay<'k> {
         }
     }
 
-    fn steps(&mut self, index: u64, steps: Vec<Step>, revision: Option<u64>) -> Option<bool> {
+    fn steps(&mut self, index: u64, steps: Vec<TxnStep>, revision: Option<u64>) -> Option<bool> {
         let mut changed = Some(false);
         for step in steps {
             let done = match step {
-                Step { put: Some(put), .. } => Some(self.put(index, put, revision)),
-                Step { delete: Some(delete), .. } => self.delete(index, delete),
-                Step { txn: Some(txn), .. } => self.txn(index, txn, revision),
+                TxnStep { put: Some(put), .. } => Some(self.put(index, put, revision)),
+                TxnStep { delete: Some(delete), .. } => self.delete(index, delete),
+                TxnStep { txn: Some(txn), .. } => self.txn(index, txn, revision),
                 _ => Some(false),
             };
             changed = either(changed, done);
@@ -300,8 +302,8 @@ impl<'k> Replay<'k> {
             }
             if state != before {
                 state.exists = Some(true);
-                if self.doubt == Doubt::Condition {
-                    state.doubt = Doubt::Condition;
+                if self.doubt == UncertainEffect::Condition {
+                    state.doubt = UncertainEffect::Condition;
                 }
                 self.keys.insert(compare.key.clone(), state);
             }
@@ -309,7 +311,7 @@ impl<'k> Replay<'k> {
     }
 
     /// Marks the state of all keys as unknown that these requests may change.
-    fn mark_unknown(&mut self, index: u64, steps: Vec<Step>) {
+    fn mark_unknown(&mut self, index: u64, steps: Vec<TxnStep>) {
         for step in steps {
             if let Some(txn) = step.txn {
                 self.mark_unknown(index, [txn.success, txn.failure].concat());

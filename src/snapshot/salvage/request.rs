@@ -2,7 +2,7 @@
 
 /// A request to a member. At most one field is set.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Request {
+pub(super) struct RaftRequest {
     /// A request of the v2 API.
     #[prost(bytes = "vec", optional, tag = "2")]
     pub(super) old: Option<Vec<u8>>,
@@ -17,13 +17,13 @@ pub(super) struct Request {
     #[prost(message, optional, tag = "9")]
     pub(super) revoke: Option<Revoke>,
     #[prost(message, optional, tag = "10")]
-    pub(super) alarm: Option<Alarm>,
+    pub(super) alarm: Option<AlarmRequest>,
     #[prost(message, optional, tag = "100")]
-    pub(super) header: Option<Header>,
+    pub(super) header: Option<RequestHeader>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Header {
+pub(super) struct RequestHeader {
     /// Empty if no user was logged in.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) user: Vec<u8>,
@@ -67,14 +67,14 @@ pub(super) struct Txn {
     #[prost(message, repeated, tag = "1")]
     pub(super) compare: Vec<Compare>,
     #[prost(message, repeated, tag = "2")]
-    pub(super) success: Vec<Step>,
+    pub(super) success: Vec<TxnStep>,
     #[prost(message, repeated, tag = "3")]
-    pub(super) failure: Vec<Step>,
+    pub(super) failure: Vec<TxnStep>,
 }
 
 /// One request of a transaction. If it only reads, no field is set.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Step {
+pub(super) struct TxnStep {
     #[prost(message, optional, tag = "2")]
     pub(super) put: Option<Put>,
     #[prost(message, optional, tag = "3")]
@@ -122,7 +122,7 @@ pub(super) struct Revoke {
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(super) struct Alarm {
+pub(super) struct AlarmRequest {
     /// 1: raised, 2: disarmed.
     #[prost(int32, tag = "1")]
     pub(super) action: i32,

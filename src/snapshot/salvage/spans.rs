@@ -5,12 +5,12 @@ use super::super::key_value::Revision;
 
 /// A range of revisions. `below` is excluded; `None`: the end is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Span {
+pub(super) struct RevisionRange {
     pub(super) from: Revision,
     pub(super) below: Option<Revision>,
 }
 
-impl Span {
+impl RevisionRange {
     /// The first write of a store has the revision 2.
     pub(super) const ALL: Self = Self { from: Revision::first_of(2), below: None };
 
@@ -80,10 +80,10 @@ fn bound(key: &[u8]) -> Revision {
 }
 
 /// Sorts the ranges, and merges those that overlap or touch.
-pub(super) fn merge(mut spans: Vec<Span>) -> Vec<Span> {
+pub(super) fn merge(mut spans: Vec<RevisionRange>) -> Vec<RevisionRange> {
     spans.retain(|span| !span.is_empty());
     spans.sort_by_key(|span| span.from);
-    let mut found: Vec<Span> = Vec::new();
+    let mut found: Vec<RevisionRange> = Vec::new();
     for span in spans {
         match found.last_mut() {
             Some(last) if last.below.is_none_or(|below| span.from <= below) => {
@@ -96,7 +96,7 @@ pub(super) fn merge(mut spans: Vec<Span>) -> Vec<Span> {
 }
 
 /// The revisions that are in both.
-pub(super) fn intersect(one: &[Span], other: &[Span]) -> Vec<Span> {
+pub(super) fn intersect(one: &[RevisionRange], other: &[RevisionRange]) -> Vec<RevisionRange> {
     let mut found = Vec::new();
     for span in one {
         for with in other {
@@ -104,22 +104,22 @@ pub(super) fn intersect(one: &[Span], other: &[Span]) -> Vec<Span> {
                 (Some(one), Some(other)) => Some(one.min(other)),
                 (one, other) => one.or(other),
             };
-            found.push(Span { from: span.from.max(with.from), below });
+            found.push(RevisionRange { from: span.from.max(with.from), below });
         }
     }
     merge(found)
 }
 
 /// Removes the known ranges of revisions, which are in order, first and last.
-pub(super) fn subtract(spans: &[Span], known: &[(Revision, Revision)]) -> Vec<Span> {
+pub(super) fn subtract(spans: &[RevisionRange], known: &[(Revision, Revision)]) -> Vec<RevisionRange> {
     let mut found = Vec::new();
     for span in spans {
         let mut from = span.from;
         for (first, last) in known.iter().filter(|(first, _)| span.has(*first)) {
-            found.push(Span { from, below: Some(*first) });
+            found.push(RevisionRange { from, below: Some(*first) });
             from = from.max(Revision::first_of(last.main + 1));
         }
-        found.push(Span { from, below: span.below });
+        found.push(RevisionRange { from, below: span.below });
     }
     merge(found)
 }
@@ -132,8 +132,8 @@ mod tests {
         Revision { main, sub: 0 }
     }
 
-    fn span(from: u64, below: u64) -> Span {
-        Span { from: at(from), below: (below > 0).then(|| at(below)) }
+    fn span(from: u64, below: u64) -> RevisionRange {
+        RevisionRange { from: at(from), below: (below > 0).then(|| at(below)) }
     }
 
     #[test]
@@ -157,7 +157,7 @@ mod tests {
             why: String::new(),
             branch: false,
         };
-        let one = Span::of(&gap);
+        let one = RevisionRange::of(&gap);
         assert_eq!((one.length(), one.ends()), (Some(1), (7, Some(7))));
         assert!(one.has(at(7)) && !one.has(at(8)));
         assert_eq!((span(5, 10).length(), span(5, 10).ends()), (Some(5), (5, Some(9))));

@@ -2,7 +2,7 @@
 
 /// Why the effect of a request is uncertain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Doubt {
+pub(super) enum UncertainEffect {
     #[default]
     None,
     /// etcd refuses requests of users without the permission, and the log has them nevertheless.
@@ -27,7 +27,7 @@ pub(super) struct KeyState {
     pub(super) lease: Option<i64>,
     /// The index of the request that changed it last; 0: no request of the log.
     pub(super) index: u64,
-    pub(super) doubt: Doubt,
+    pub(super) doubt: UncertainEffect,
 }
 
 impl KeyState {
@@ -46,7 +46,7 @@ impl KeyState {
     /// A revision after which there was certainly a change.
     pub(super) fn changed_after(&self) -> u64 {
         match self.modified {
-            _ if self.doubt == Doubt::Condition => self.earlier.unwrap_or_default().saturating_sub(1),
+            _ if self.doubt == UncertainEffect::Condition => self.earlier.unwrap_or_default().saturating_sub(1),
             Some(modified) if modified > 0 => modified - 1,
             _ => self.after,
         }

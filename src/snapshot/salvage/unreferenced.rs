@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use super::super::key_value::Revision;
 use super::copy::{AllEntries, Copy, EntryPosition, KeyEntry};
-use super::spans::Span;
+use super::spans::RevisionRange;
 
 /// An entry of such a leaf.
 struct LeafEntry {
@@ -25,7 +25,7 @@ pub(super) struct Unreferenced {
 }
 
 /// Adds the entries of unreferenced leaves that are in the lost spans.
-pub(super) fn add_unreferenced(copies: &[Copy<'_>], lost: &[Span], found: &mut AllEntries) -> Unreferenced {
+pub(super) fn add_unreferenced(copies: &[Copy<'_>], lost: &[RevisionRange], found: &mut AllEntries) -> Unreferenced {
     let mut result = Unreferenced::default();
     let inside = |revision: Revision| lost.iter().any(|span| span.has(revision));
     for (number, copy) in copies.iter().enumerate() {

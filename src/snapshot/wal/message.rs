@@ -1,6 +1,6 @@
 //! The messages in a log (etcd's `walpb`, `raftpb`, `etcdserverpb`), with the fields that are needed here.
 
-use super::super::proto::{Field, fields, numbers};
+use super::super::proto::{FieldValue, fields, numbers};
 
 /// The length of the record and of its padding, from the first bytes of a frame.
 pub(super) fn frame_size(head: [u8; 8]) -> (u64, u64) {
@@ -22,9 +22,9 @@ impl<'b> LogRecord<'b> {
         let mut found = Self::default();
         for field in fields(message) {
             match field? {
-                (1, Field::Number(kind)) => found.kind = kind,
-                (2, Field::Number(crc)) => found.crc = u32::try_from(crc).ok()?,
-                (3, Field::Bytes(data)) => found.data = data,
+                (1, FieldValue::Number(kind)) => found.kind = kind,
+                (2, FieldValue::Number(crc)) => found.crc = u32::try_from(crc).ok()?,
+                (3, FieldValue::Bytes(data)) => found.data = data,
                 (1..=3, _) => return None,
                 _ => {}
             }
@@ -82,10 +82,10 @@ impl<'b> LogEntry<'b> {
         let mut found = Self::default();
         for field in fields(message) {
             match field? {
-                (1, Field::Number(kind)) => found.kind = kind,
-                (2, Field::Number(term)) => found.term = term,
-                (3, Field::Number(index)) => found.index = index,
-                (4, Field::Bytes(data)) => found.data = data,
+                (1, FieldValue::Number(kind)) => found.kind = kind,
+                (2, FieldValue::Number(term)) => found.term = term,
+                (3, FieldValue::Number(index)) => found.index = index,
+                (4, FieldValue::Bytes(data)) => found.data = data,
                 (1..=4, _) => return None,
                 _ => {}
             }
@@ -114,9 +114,9 @@ impl MemberChange {
         let mut found = Self { index, ..Self::default() };
         for field in fields(message) {
             match field? {
-                (2, Field::Number(kind)) => found.kind = kind,
-                (3, Field::Number(member)) => found.member = member,
-                (4, Field::Bytes(context)) => found.context = String::from_utf8_lossy(context).into_owned(),
+                (2, FieldValue::Number(kind)) => found.kind = kind,
+                (3, FieldValue::Number(member)) => found.member = member,
+                (4, FieldValue::Bytes(context)) => found.context = String::from_utf8_lossy(context).into_owned(),
                 (2..=4, _) => return None,
                 _ => {}
             }
@@ -137,8 +137,8 @@ impl<'b> OldRequest<'b> {
         let mut found = Self::default();
         for field in fields(message) {
             match field? {
-                (2, Field::Bytes(method)) => found.method = method,
-                (3, Field::Bytes(path)) => found.path = path,
+                (2, FieldValue::Bytes(method)) => found.method = method,
+                (3, FieldValue::Bytes(path)) => found.path = path,
                 (2 | 3, _) => return None,
                 _ => {}
             }
@@ -151,7 +151,7 @@ impl<'b> OldRequest<'b> {
         let mut found = None;
         for field in fields(message) {
             match field.ok_or("not a request")? {
-                (2, Field::Bytes(old)) => found = Some(Self::read(old).ok_or("not a request")?),
+                (2, FieldValue::Bytes(old)) => found = Some(Self::read(old).ok_or("not a request")?),
                 (2, _) => return Err("not a request".to_owned()),
                 _ => {}
             }

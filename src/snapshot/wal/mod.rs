@@ -20,7 +20,7 @@ pub(super) mod tests;
 pub use entries::Entries;
 pub use message::{HardState, MemberChange};
 pub use name::{SegmentName, SnapName, needed};
-pub use reader::{Broken, Flow, SegmentReader};
-pub use replay::{Log, Position, Unapplied};
+pub use reader::{Broken, Demand, SegmentReader};
+pub use replay::{Position, ReplayedLog, Unapplied};
 #[cfg(not(etcdops_reader))]
 pub use snap::{Snap, read_snap};

@@ -5,7 +5,7 @@ use std::fmt;
 use super::super::crc;
 use super::message::{LogRecord, frame_size, kind};
 use super::name::SegmentName;
-use super::replay::Log;
+use super::replay::ReplayedLog;
 
 /// A log that etcd would not start with.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl std::error::Error for Broken {}
 
 /// Whether more bytes of the segment are wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flow {
+pub enum Demand {
     More,
     /// The last record was read, or the end is torn.
     Ended,
@@ -42,7 +42,7 @@ const MAX_RECORD: u64 = 256 << 20;
 /// Reads segments in order. It keeps one record and the bytes that were fed last in memory.
 #[derive(Debug, Default)]
 pub struct SegmentReader {
-    log: Log,
+    log: ReplayedLog,
     crc: u32,
     segment: String,
     size: u64,
@@ -57,7 +57,10 @@ impl SegmentReader {
     /// A reader for a member whose database has applied the log up to `applied`. Entries up to `covered` may be missing, because the raft snapshot
     /// that etcd starts from has them.
     pub fn new(covered: u64, applied: u64) -> Self {
-        Self { log: Log { covered, applied: applied.max(covered), ..Log::default() }, ..Self::default() }
+        Self {
+            log: ReplayedLog { covered, applied: applied.max(covered), ..ReplayedLog::default() },
+            ..Self::default()
+        }
     }
 
     /// Begins a segment of `size` bytes. `last`: it is the last segment, so its end may be torn.
@@ -74,9 +77,9 @@ impl SegmentReader {
     }
 
     /// Processes the next bytes of the segment.
-    pub fn feed(&mut self, bytes: &[u8]) -> Result<Flow, Broken> {
+    pub fn feed(&mut self, bytes: &[u8]) -> Result<Demand, Broken> {
         if self.ended {
-            return Ok(Flow::Ended);
+            return Ok(Demand::Ended);
         }
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.extend_from_slice(bytes);
@@ -86,11 +89,11 @@ impl SegmentReader {
             self.at += length as u64;
         }
         if self.ended {
-            return Ok(Flow::Ended);
+            return Ok(Demand::Ended);
         }
         buffer.drain(..done);
         self.buffer = buffer;
-        Ok(Flow::More)
+        Ok(Demand::More)
     }
 
     /// Ends the segment after all its bytes were fed.
@@ -102,7 +105,7 @@ impl SegmentReader {
     }
 
     /// The result, after the last segment.
-    pub fn finish(mut self) -> Log {
+    pub fn finish(mut self) -> ReplayedLog {
         self.log.count_unapplied();
         self.log
     }

@@ -24,7 +24,7 @@ pub struct Unapplied {
 /// The result of a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(not(etcdops_reader), derive(serde::Deserialize), serde(default))]
-pub struct Log {
+pub struct ReplayedLog {
     /// Member ID and cluster ID.
     pub identity: Option<(u64, u64)>,
     pub state: HardState,
@@ -54,7 +54,7 @@ pub struct Log {
     pub requests: Vec<u64>,
 }
 
-impl Log {
+impl ReplayedLog {
     /// Counts the requests that a database lacks.
     pub(super) fn count_unapplied(&mut self) {
         let committed = self.requests.partition_point(|index| *index <= self.state.commit);

@@ -15,7 +15,7 @@ pub(super) struct SnapFile {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct RaftSnapshot {
+pub(super) struct SnapMessage {
     #[prost(bytes = "vec", tag = "1")]
     pub(super) data: Vec<u8>,
     #[prost(message, optional, tag = "2")]
@@ -66,7 +66,7 @@ pub fn read_snap(bytes: &[u8]) -> Result<Snap, String> {
     if found != file.crc {
         return Err(format!("its checksum is {found:08x}, and it says {:08x}", file.crc));
     }
-    let snapshot = RaftSnapshot::decode(file.data.as_slice()).map_err(odd)?;
+    let snapshot = SnapMessage::decode(file.data.as_slice()).map_err(odd)?;
     let metadata = snapshot.metadata.unwrap_or_default();
     Ok(Snap {
         at: Position { term: metadata.term, index: metadata.index },
@@ -78,12 +78,12 @@ pub fn read_snap(bytes: &[u8]) -> Result<Snap, String> {
 /// The v2 store is a tree in JSON; users' keys are under `/1`.
 fn holds_v2_keys(store: &[u8]) -> bool {
     #[derive(serde::Deserialize)]
-    struct Store {
+    struct V2Store {
         #[serde(rename = "Root")]
-        root: Node,
+        root: V2Node,
     }
     #[derive(Default, serde::Deserialize)]
-    struct Node {
+    struct V2Node {
         #[serde(rename = "Children", default)]
         children: Option<std::collections::BTreeMap<String, Branch>>,
     }
@@ -93,7 +93,7 @@ fn holds_v2_keys(store: &[u8]) -> bool {
         #[serde(rename = "Children", default)]
         children: Option<std::collections::BTreeMap<String, serde::de::IgnoredAny>>,
     }
-    let Ok(store) = serde_json::from_slice::<Store>(store) else {
+    let Ok(store) = serde_json::from_slice::<V2Store>(store) else {
         return false;
     };
     let top = store.root.children.unwrap_or_default();

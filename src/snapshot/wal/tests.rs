@@ -6,28 +6,28 @@ use proptest::prelude::*;
 use prost::Message;
 
 use self::written::{NewRequest, OldRequest, Writer};
-use super::snap::{ConfState, RaftSnapshot, RaftSnapshotMetadata, SnapFile};
+use super::snap::{ConfState, RaftSnapshotMetadata, SnapFile, SnapMessage};
 use super::*;
-use crate::snapshot::voters::{Applied, Voters};
+use crate::snapshot::voters::{AppliedMembers, Voters};
 
 /// The voters, from the log alone.
-fn voters(log: &Log, from: u64, commit: u64) -> Option<Voters> {
-    Voters::after(log, &Voters::default(), from, commit, Applied::default())
+fn voters(log: &ReplayedLog, from: u64, commit: u64) -> Option<Voters> {
+    Voters::after(log, &Voters::default(), from, commit, AppliedMembers::default())
 }
 
-fn read(segments: &[Vec<u8>], piece: usize) -> Result<Log, Broken> {
+fn read(segments: &[Vec<u8>], piece: usize) -> Result<ReplayedLog, Broken> {
     read_from(0, segments, piece)
 }
 
 /// The first segment's name contains the number of its first entry.
-fn read_from(index: u64, segments: &[Vec<u8>], piece: usize) -> Result<Log, Broken> {
+fn read_from(index: u64, segments: &[Vec<u8>], piece: usize) -> Result<ReplayedLog, Broken> {
     let mut reader = SegmentReader::default();
     for (seq, bytes) in segments.iter().enumerate() {
         let name = SegmentName { seq: seq as u64, index };
         reader.open(name, bytes.len() as u64, seq + 1 == segments.len());
         let mut ended = false;
         for part in bytes.chunks(piece) {
-            if reader.feed(part)? == Flow::Ended {
+            if reader.feed(part)? == Demand::Ended {
                 ended = true;
                 break;
             }
@@ -177,7 +177,7 @@ fn a_raft_snapshot_replaces_entries() {
     let log = read(&[writer.with_tail(0)], 100).unwrap();
     assert_eq!(log.last, Some(Position { term: 4, index: 900 }));
     assert_eq!(log.snapshot, log.last);
-    let later = Log { first: Some(901), ..log };
+    let later = ReplayedLog { first: Some(901), ..log };
     assert_eq!(voters(&later, 0, 9), None);
 }
 
@@ -283,7 +283,7 @@ fn raft_snapshot(store: &str) -> Vec<u8> {
         index: 100,
         term: 7,
     };
-    let snapshot = RaftSnapshot { data: store.into(), metadata: Some(metadata) };
+    let snapshot = SnapMessage { data: store.into(), metadata: Some(metadata) };
     let data = snapshot.encode_to_vec();
     SnapFile { crc: crc32c::crc32c(&data), data }.encode_to_vec()
 }

@@ -5,10 +5,11 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use crate::transport::lock;
-use crate::transport::silence::{Patience, Silence};
+use crate::transport::silence::{Silence, SilenceLimits};
 
 /// TCP sends two packets within the first time; the second is long enough for an answer from anywhere.
-const PATIENCE: Patience = Patience { short: Duration::from_millis(1500), shortest: Duration::from_millis(300) };
+const PATIENCE: SilenceLimits =
+    SilenceLimits { short: Duration::from_millis(1500), shortest: Duration::from_millis(300) };
 
 /// By `name:port`.
 #[derive(Default)]

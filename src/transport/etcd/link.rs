@@ -64,7 +64,7 @@ impl Link {
             .origin(origin)
             .http2_keep_alive_interval(PING_EVERY)
             .keep_alive_timeout(PING_PATIENCE)
-            .connect_with_connector_lazy(Connector {
+            .connect_with_connector_lazy(GrpcConnector {
                 dialer,
                 target: target.clone(),
                 notes: notes.clone(),
@@ -157,7 +157,7 @@ impl Service<GrpcRequest> for Router {
 const SAME_ATTEMPT: Duration = Duration::from_millis(20);
 
 /// Gives tonic our connections.
-struct Connector {
+struct GrpcConnector {
     dialer: Arc<Dialer>,
     target: Address,
     notes: SharedNotes,
@@ -165,7 +165,7 @@ struct Connector {
     failed: Arc<std::sync::Mutex<Option<(Instant, DialError)>>>,
 }
 
-impl Service<http::Uri> for Connector {
+impl Service<http::Uri> for GrpcConnector {
     type Response = TokioIo<BufWriter<Stream>>;
     type Error = DialError;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, DialError>> + Send>>;

@@ -17,14 +17,14 @@ const WHAT: &str = "take a snapshot";
 
 /// The digests of a stream: of all bytes, and of all but the last 32, which are the digest of the others.
 #[derive(Default)]
-struct Digests {
+struct StreamDigests {
     blake3: blake3::Hasher,
     body: Sha256,
     held_back: Vec<u8>,
     bytes: u64,
 }
 
-impl Digests {
+impl StreamDigests {
     fn take(&mut self, blob: &[u8]) {
         self.bytes += blob.len() as u64;
         self.blake3.update(blob);
@@ -59,7 +59,7 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn Watch) -> Result<
     let mut client = link.client.clone();
     let (_, _, revision) = header(client.status().await.map_err(failed)?.header());
     let mut blobs = client.snapshot().await.map_err(failed)?;
-    let mut digests = Digests::default();
+    let mut digests = StreamDigests::default();
     while let Some(blob) = blobs.message().await.map_err(failed)? {
         file.write_all(blob.blob()).map_err(on_disk)?;
         digests.take(blob.blob());
@@ -83,7 +83,7 @@ mod tests {
     fn digests(content: &[u8], trailer: &[u8], step: usize) -> Result<(String, String), String> {
         let mut all = content.to_vec();
         all.extend_from_slice(trailer);
-        let mut digests = Digests::default();
+        let mut digests = StreamDigests::default();
         for blob in all.chunks(step) {
             digests.take(blob);
         }

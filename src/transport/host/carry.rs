@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, mpsc};
 
-use super::Request;
+use super::HostCall;
 use super::shell::Feed;
 use super::wire::{Flow, Portion};
 use crate::base::hash::Sha256Writer;
@@ -21,8 +21,8 @@ const STALLED: Duration = Duration::from_secs(120);
 
 /// Copies `file` of one host next to `path` on the other. It gets that name once its digest has been checked there.
 pub(super) async fn copy(
-    (from, file): (&Request<'_>, &str),
-    (to, path): (&Request<'_>, &str),
+    (from, file): (&HostCall<'_>, &str),
+    (to, path): (&HostCall<'_>, &str),
     sha256: &str,
 ) -> Result<(), CallError> {
     let read = Script::new(&[read_copy::FUNCTIONS], "op_stream").with("path", file);
@@ -33,8 +33,8 @@ pub(super) async fn copy(
 
 /// Passes on what one script writes to another one that reads it. Returns the digest and the number of the bytes.
 pub(super) async fn stream(
-    (from, read): (&Request<'_>, &Script),
-    (to, receive): (&Request<'_>, &Script),
+    (from, read): (&HostCall<'_>, &Script),
+    (to, receive): (&HostCall<'_>, &Script),
 ) -> Result<(String, u64), CallError> {
     let (out, portions) = mpsc::channel(AHEAD);
     let (hand_on, handed) = mpsc::channel(AHEAD);
@@ -54,7 +54,7 @@ pub(super) async fn stream(
 
 /// Passes the bytes on. Returns their digest and number; if there are none, that is an error.
 async fn relay(
-    request: &Request<'_>,
+    request: &HostCall<'_>,
     mut portions: mpsc::Receiver<Portion>,
     to: mpsc::Sender<Vec<u8>>,
 ) -> Result<(String, u64), CallError> {
@@ -74,7 +74,7 @@ async fn relay(
     Ok((sha256, done))
 }
 
-async fn unless_stalled<T>(request: &Request<'_>, step: impl Future<Output = T>) -> Result<T, CallError> {
+async fn unless_stalled<T>(request: &HostCall<'_>, step: impl Future<Output = T>) -> Result<T, CallError> {
     let stalled = || {
         let why = format!("nothing has moved for {} s", STALLED.as_secs());
         request.error(Fault::Timeout, why)

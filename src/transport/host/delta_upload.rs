@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crc::{CRC_32_CKSUM, Crc, Table};
 use tokio::sync::Mutex;
 
-use super::Request;
+use super::HostCall;
 use super::script::ALIKE;
 use super::shell::Feed;
 use crate::op::CallError;
@@ -131,7 +131,7 @@ fn join_close_parts(parts: Vec<Range<u64>>, gap: u64) -> Vec<Range<u64>> {
     })
 }
 
-impl Request<'_> {
+impl HostCall<'_> {
     /// Sends only what differs from `like`, a file on the host. Returns whether the file is now next to its destination; if not, all of
     /// it must be sent.
     pub(super) async fn send_what_differs(

@@ -74,13 +74,13 @@ struct HostState {
     /// Counts the changes on this host.
     changes: AtomicU64,
     /// The versions of etcd's programs, and the files that they were read from.
-    programs: PlainMutex<programs::Programs>,
+    programs: PlainMutex<programs::ProgramVersions>,
     /// The results for data directories, valid while their files are unchanged.
     judged: PlainMutex<copy::Judgements>,
 }
 
 /// One call to one host.
-struct Request<'a> {
+struct HostCall<'a> {
     state: &'a HostState,
     cluster: &'a ClusterConfig,
     sudo_password: Option<&'a Secret<String>>,
@@ -93,7 +93,7 @@ struct Request<'a> {
     watch: &'a dyn Watch,
 }
 
-impl<'a> Request<'a> {
+impl<'a> HostCall<'a> {
     /// A query on this or another host, within the same time limit.
     fn query(&self, state: &'a HostState, what: impl Into<String>) -> Self {
         Self { state, what: what.into(), change: false, ..*self }
@@ -129,7 +129,7 @@ impl Hosts {
         let what = op.what();
         let state = self.state_of(host, &what)?;
         let queued = AtomicU64::new(0);
-        let request = Request {
+        let request = HostCall {
             state: &state,
             cluster: &self.cluster,
             sudo_password: self.sudo_password.as_ref(),
@@ -151,7 +151,7 @@ impl Hosts {
             }
             HostOp::ReadCopy(_) => {
                 // A host that does not answer must not delay the others for as long as reading may take.
-                let first = Request {
+                let first = HostCall {
                     deadline: Instant::now() + bound.min(FIRST_CONTACT),
                     what: request.what.clone(),
                     ..request
@@ -169,7 +169,7 @@ impl Hosts {
             }
             HostOp::SendData(send) => {
                 let other = self.state_of(&send.to, &request.what)?;
-                let there = Request { state: &other, what: request.what.clone(), ..request };
+                let there = HostCall { state: &other, what: request.what.clone(), ..request };
                 old_data::send(send, &request, &there).await
             }
             HostOp::DeleteData(op::DeleteData { kept_on, kept, sha256, size, .. }) => {
@@ -257,7 +257,7 @@ impl Hosts {
         let ssh = match &host.shell {
             Shell::Local => None,
             Shell::Ssh { destination, user, port, config } => {
-                let target = ssh::Target {
+                let target = ssh::SshTarget {
                     destination: destination.clone(),
                     user: user.clone(),
                     port: *port,

@@ -1,12 +1,12 @@
 //! Copies of data that runs have left on a host, and what each contains.
 
-use super::Request;
+use super::HostCall;
 use crate::op::CallError;
 use crate::op::host::{HostAnswer, HostOp};
 use crate::service::ServiceSeen;
 
 /// Lists the copies, and reads the content of each data directory among them.
-pub(super) async fn with_content(request: &Request<'_>, op: &HostOp) -> Result<HostAnswer, CallError> {
+pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<HostAnswer, CallError> {
     let answer = request.perform(op, None).await?;
     let HostAnswer::OldCopies(mut seen) = answer else {
         return Ok(answer);

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::carry::stream;
 use super::shell::Feed;
-use super::{Request, Values};
+use super::{HostCall, Values};
 use crate::op::host::HostAnswer;
 use crate::op::{self, CallError, Fault};
 
@@ -13,7 +13,7 @@ const CLEARING: Duration = Duration::from_secs(10);
 
 /// Packs the data on one host and stores it on the other. The archive gets its name when its digest is that of the bytes that were
 /// sent.
-pub(super) async fn send(data: &op::SendData, from: &Request<'_>, to: &Request<'_>) -> Result<HostAnswer, CallError> {
+pub(super) async fn send(data: &op::SendData, from: &HostCall<'_>, to: &HostCall<'_>) -> Result<HostAnswer, CallError> {
     let pack = data.pack(&from.state.host);
     // These are queries: until the archive has its name, nothing has changed anywhere.
     let reading = from.query(from.state, "pack what is sent");
@@ -22,7 +22,7 @@ pub(super) async fn send(data: &op::SendData, from: &Request<'_>, to: &Request<'
         Ok(sent) => sent,
         Err(error) => {
             // An incomplete archive only takes up space. If this fails, the next attempt removes it.
-            let clearing = Request { deadline: Instant::now() + CLEARING, ..to.query(to.state, "clear what arrived") };
+            let clearing = HostCall { deadline: Instant::now() + CLEARING, ..to.query(to.state, "clear what arrived") };
             let script = clearing.scripts().step(&data.receive("let_go"), Feed::Bytes(Vec::new()));
             let _ = clearing.exchange(script).await;
             return Err(error);
@@ -34,7 +34,7 @@ pub(super) async fn send(data: &op::SendData, from: &Request<'_>, to: &Request<'
 }
 
 /// Checks, right before the deletion, that the archive exists and is what was sent.
-pub(super) async fn is_whole(there: &Request<'_>, kept: &str, sha256: &str, size: u64) -> Result<(), CallError> {
+pub(super) async fn is_whole(there: &HostCall<'_>, kept: &str, sha256: &str, size: u64) -> Result<(), CallError> {
     let look = op::Stat { path: kept.to_owned() };
     let frame = there.run(there.scripts().direct(&look.into(), &Values::new())).await?;
     let whole = frame.text("kind").as_deref() == Some("file")

@@ -7,13 +7,13 @@ const LEAST_PROGRAM: u64 = 1 << 20;
 
 /// The versions that etcd's programs have reported: starting them takes longer than the rest of an inspection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Programs {
+pub(super) struct ProgramVersions {
     /// `SIZE DEVICE:INODE:MODIFIED:CHANGED PATH` of each program, one per line. Empty: the programs must be started.
     pub(super) files: String,
     pub(super) versions: String,
 }
 
-impl Programs {
+impl ProgramVersions {
     /// Valid while the files are unchanged. Nothing is kept if a file may be a script, which could report another version the next
     /// time.
     pub(super) fn read(frame: &Frame) -> Self {

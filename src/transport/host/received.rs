@@ -3,7 +3,7 @@
 use super::copy::Listing;
 use super::frame::Frame;
 use super::inspect;
-use super::programs::Programs;
+use super::programs::ProgramVersions;
 use crate::base::id::RunId;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::op;
@@ -38,6 +38,6 @@ pub fn read_all(output: &[u8]) {
         let _ = certificates::read(&certificates::of(&seen), &seen.config.settings, &frame);
         let _ = inspect::read_config(&host, &frame);
     }
-    let _ = Programs::read(&frame);
+    let _ = ProgramVersions::read(&frame);
     let _ = Listing::read(&frame);
 }

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::SemaphorePermit;
 
 use super::frame::Frame;
-use super::programs::Programs;
+use super::programs::ProgramVersions;
 use super::shell::{Feed, Payload, Scripts};
 use super::wire::{Exchange, ExchangeError, Flow, Sudo};
-use super::{Request, Values, inspect, lease, local, ssh, sudo};
+use super::{HostCall, Values, inspect, lease, local, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
 use crate::config::ConfigSeen;
@@ -41,7 +41,7 @@ pub(super) fn is_bookkeeping(op: &HostOp) -> bool {
     matches!(op, HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_))
 }
 
-impl Request<'_> {
+impl HostCall<'_> {
     pub(super) fn scripts(&self) -> Scripts<'_> {
         Scripts { host: &self.state.host, cluster: &self.cluster.name }
     }
@@ -203,7 +203,7 @@ impl Request<'_> {
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
             let frame = self.look(&inspect).await?;
-            *lock(&self.state.programs) = Programs::read(&frame);
+            *lock(&self.state.programs) = ProgramVersions::read(&frame);
             let seen = inspect::read(host, &frame);
             // A folder that the script could not guess is inspected in a second round.
             let missed: Vec<String> = inspect::folders_not_seen(&seen, &frame, &dirs);

@@ -38,14 +38,14 @@ const IDLE: u32 = 60;
 
 /// What ssh connects to.
 #[derive(Clone, Debug)]
-pub(super) struct Target {
+pub(super) struct SshTarget {
     pub(super) destination: String,
     pub(super) user: Option<String>,
     pub(super) port: Option<u16>,
     pub(super) config: Option<PathBuf>,
 }
 
-impl Target {
+impl SshTarget {
     /// Refuses values that ssh would read as an option.
     fn checked(&self) -> Result<(), String> {
         let destination = &self.destination;
@@ -84,7 +84,7 @@ pub(super) struct EtcdPort {
 /// The ssh connection to one host. It is made on first use, and again if it was lost.
 pub(super) struct Connection {
     place: String,
-    target: Target,
+    target: SshTarget,
     control: Arc<ControlFolder>,
     etcd: Option<EtcdPort>,
     cached: Mutex<CachedSession>,
@@ -95,7 +95,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(place: &str, target: Target, control: Arc<ControlFolder>, etcd: Option<EtcdPort>) -> Self {
+    pub(super) fn new(place: &str, target: SshTarget, control: Arc<ControlFolder>, etcd: Option<EtcdPort>) -> Self {
         Self {
             place: place.to_owned(),
             target,
@@ -314,7 +314,7 @@ mod tests {
     #[tokio::test]
     async fn a_name_that_is_an_option_is_refused() {
         let target =
-            Target { destination: "-oProxyCommand=touch /tmp/x".to_owned(), user: None, port: None, config: None };
+            SshTarget { destination: "-oProxyCommand=touch /tmp/x".to_owned(), user: None, port: None, config: None };
         let connection = Connection::new("x", target, Arc::new(ControlFolder::default()), None);
         let error = connection.open("look", "true", Duration::from_secs(5)).await.err().unwrap();
         assert_eq!((error.fault, error.maybe_done), (Fault::Unsupported, false));

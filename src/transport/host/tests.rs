@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use super::Hosts;
 use crate::base::duration::Span;
-use crate::cluster::host::{Become, ClusterConfig, Freeze, Host, Service, ServiceKind, Shell};
+use crate::cluster::host::{Become, ClusterConfig, FreezeCommands, Host, Service, ServiceKind, Shell};
 use crate::op::host::{
     Command, DetachedState, FileState, HostAnswer, HostOp, Marker, Restore, RunOutput, StatSeen, Tag,
 };
@@ -46,7 +46,7 @@ fn cluster(folder: &Path) -> Arc<ClusterConfig> {
             env_file: None,
             process_dir: Some(folder.to_owned()),
         },
-        freeze: Some(Freeze {
+        freeze: Some(FreezeCommands {
             on: format!("touch {}/frozen", folder.display()),
             off: format!("rm {}/frozen", folder.display()),
             check: Some(format!("test -e {}/frozen", folder.display())),

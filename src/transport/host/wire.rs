@@ -90,7 +90,7 @@ pub(super) enum ExchangeError {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum WireStage {
     Quiet,
     /// sudo has asked for the password this many times.
     Asked(usize),
@@ -144,7 +144,7 @@ impl Exchange<'_> {
 
     /// Sends the script and reads the reply. Also returns the streams if the shell waits for another script.
     pub(super) async fn run(&self, mut pipes: Pipes) -> (Result<Frame, ExchangeError>, Option<Pipes>) {
-        let (stages, stage) = watch::channel(Stage::Quiet);
+        let (stages, stage) = watch::channel(WireStage::Quiet);
         let mut said = Vec::new();
         let (mut stdin, first) = (Some(pipes.stdin), pipes.first.take());
         let result = {
@@ -205,7 +205,7 @@ impl Exchange<'_> {
         &self,
         open: &mut Option<Box<Input>>,
         first: Option<&str>,
-        mut stage: watch::Receiver<Stage>,
+        mut stage: watch::Receiver<WireStage>,
     ) -> Result<(), ExchangeError> {
         let Some(stdin) = open.as_mut() else {
             return Ok(());
@@ -215,7 +215,7 @@ impl Exchange<'_> {
             if stdin.write_all(head.as_bytes()).await.is_err() || stdin.flush().await.is_err() {
                 return Ok(());
             }
-            if stage.wait_for(|stage| *stage == Stage::Begun).await.is_err() {
+            if stage.wait_for(|stage| *stage == WireStage::Begun).await.is_err() {
                 return Ok(());
             }
         } else if let Sudo::Password(password) = self.sudo {
@@ -262,7 +262,7 @@ impl Exchange<'_> {
         &self,
         stderr: &mut (dyn AsyncRead + Send + Unpin),
         said: &mut Vec<u8>,
-        stages: &watch::Sender<Stage>,
+        stages: &watch::Sender<WireStage>,
     ) {
         let prompt = self.prompt();
         let mut buffer = vec![0; 4096];
@@ -274,9 +274,9 @@ impl Exchange<'_> {
             said.extend_from_slice(&buffer[..room]);
             let asked = String::from_utf8_lossy(said).matches(&prompt).count();
             stages.send_if_modified(|stage| {
-                let news = *stage != Stage::Begun && asked > 0 && *stage != Stage::Asked(asked);
+                let news = *stage != WireStage::Begun && asked > 0 && *stage != WireStage::Asked(asked);
                 if news {
-                    *stage = Stage::Asked(asked);
+                    *stage = WireStage::Asked(asked);
                 }
                 news
             });
@@ -287,7 +287,7 @@ impl Exchange<'_> {
     async fn read_answer(
         &self,
         stdout: &mut (dyn AsyncRead + Send + Unpin),
-        stages: &watch::Sender<Stage>,
+        stages: &watch::Sender<WireStage>,
     ) -> Result<(Frame, bool), ExchangeError> {
         let hello = format!("\nhello {}\n", self.nonce);
         let ready = format!("\nready {}\n", self.nonce);
@@ -305,7 +305,7 @@ impl Exchange<'_> {
             }
             if !begun && (start.is_some() || memmem::find(&output, hello.as_bytes()).is_some()) {
                 begun = true;
-                stages.send_replace(Stage::Begun);
+                stages.send_replace(WireStage::Begun);
             }
             if let (Flow::Out(to), Some(start)) = (self.flow, start) {
                 stream.draw_off(&mut output, start, to).await?;
@@ -348,18 +348,18 @@ impl Exchange<'_> {
 async fn send_password(
     stdin: &mut Input,
     password: &Secret<String>,
-    stage: &mut watch::Receiver<Stage>,
+    stage: &mut watch::Receiver<WireStage>,
 ) -> Result<(), ExchangeError> {
     let mut answered = 0;
     loop {
         let now = *stage.borrow_and_update();
         match now {
-            Stage::Begun => return Ok(()),
+            WireStage::Begun => return Ok(()),
             // Never sent twice: each wrong attempt counts against the account.
-            Stage::Asked(times) if times > answered && answered > 0 => {
+            WireStage::Asked(times) if times > answered && answered > 0 => {
                 return Err(ExchangeError::Sudo("sudo does not accept the password".to_owned()));
             }
-            Stage::Asked(times) if times > answered => {
+            WireStage::Asked(times) if times > answered => {
                 answered = times;
                 let _ = stdin.write_all(format!("{}\n", password.expose()).as_bytes()).await;
                 let _ = stdin.flush().await;

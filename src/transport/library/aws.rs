@@ -45,12 +45,12 @@ pub(super) struct Access {
 }
 
 /// The environment from which the AWS tools take their settings.
-pub(super) struct Environment<'a> {
+pub(super) struct AwsEnvironment<'a> {
     pub(super) variable: &'a (dyn Fn(&str) -> Option<String> + Sync),
     pub(super) home: Option<PathBuf>,
 }
 
-impl Environment<'_> {
+impl AwsEnvironment<'_> {
     fn variable(&self, name: &str) -> Option<String> {
         (self.variable)(name).filter(|value| !value.is_empty())
     }
@@ -65,7 +65,7 @@ impl Environment<'_> {
 
 /// The settings for a bucket. Those in the inventory win; a profile that it names wins over credentials in variables, as `--profile`
 /// does.
-pub(super) async fn access(place: &OffSite, environment: &Environment<'_>) -> Result<Access, String> {
+pub(super) async fn access(place: &OffSite, environment: &AwsEnvironment<'_>) -> Result<Access, String> {
     let variable = |name: &str| environment.variable(name);
     let named = place.profile.clone().or_else(|| variable("AWS_PROFILE"));
     let profile = named.clone().unwrap_or_else(|| "default".to_owned());
@@ -198,7 +198,7 @@ mod tests {
             let found = variables.iter().find(|(own, _)| *own == name);
             found.map(|(_, value)| (*value).to_owned())
         };
-        let environment = Environment { variable: &variable, home: Some(home.path().to_owned()) };
+        let environment = AwsEnvironment { variable: &variable, home: Some(home.path().to_owned()) };
         let access = access(&place, &environment).await?;
         let key = access.key.clone().unwrap();
         Ok((key.id, key.secret.expose().clone(), access))

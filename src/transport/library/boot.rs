@@ -10,19 +10,19 @@ pub(super) mod tools;
 
 use std::path::Path;
 
-use client::{Hashed, Served};
+use client::{Hashed, ServedContent};
 use tools::Tools;
 
 use super::{Library, unreadable};
 use crate::op::{CallError, Fault, Watch};
 use crate::snapshot::hash_kv::hash_kv;
-use crate::snapshot::keys::Stored;
+use crate::snapshot::keys::DatabasePart;
 use crate::snapshot::{Form, Proof, StoredBackup, file};
 
 const WHAT: &str = "boot a backup";
 
 /// Why a boot proves nothing for the backup.
-pub(super) enum Halt {
+pub(super) enum BootFailure {
     /// It does not serve what the manifest says, or etcd itself says that the data is corrupt: recorded against the backup.
     Damage(String),
     /// Something else is in the way.
@@ -31,7 +31,7 @@ pub(super) enum Halt {
     NotTried(String),
 }
 
-impl Halt {
+impl BootFailure {
     fn failed(why: impl Into<String>) -> Self {
         let why = why.into();
         let fault = if says_full(&why) { Fault::DiskFull } else { Fault::Refused };
@@ -57,40 +57,45 @@ fn says_full(words: &str) -> bool {
 }
 
 impl Library {
-    pub(super) async fn boot(&self, kept: &StoredBackup, watch: &dyn Watch) -> Result<Proof, Halt> {
-        let tools = tools::find(kept, self.tools.as_deref()).await.map_err(Halt::NotTried)?;
+    pub(super) async fn boot(&self, kept: &StoredBackup, watch: &dyn Watch) -> Result<Proof, BootFailure> {
+        let tools = tools::find(kept, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
         // etcd's programs can open the file by its path as long as `plain` exists.
-        let plain = self.plain(kept).map_err(Halt::Failed)?;
+        let plain = self.plain(kept).map_err(BootFailure::Failed)?;
         let kept = &StoredBackup::new(kept.manifest.clone(), plain.path().display().to_string());
-        let draft = self.draft(&format!("boot-{}", kept.manifest.name), WHAT).map_err(Halt::Failed)?;
+        let draft = self.draft(&format!("boot-{}", kept.manifest.name), WHAT).map_err(BootFailure::Failed)?;
         watch.line("restores it into a throw-away folder");
         process::restore(kept, draft.folder(), &tools).await?;
         watch.line("starts etcd from it");
-        let mut etcd = process::Started::from(draft.folder(), &tools)?;
+        let mut etcd = process::BootedEtcd::from(draft.folder(), &tools)?;
         let served = etcd.serves().await?;
         compare(kept, &tools, served, draft.folder()).await
     }
 }
 
 /// Compares what etcd serves with the manifest, and with our own hash of the file.
-async fn compare(kept: &StoredBackup, tools: &Tools, served: Served, folder: &Path) -> Result<Proof, Halt> {
+async fn compare(
+    kept: &StoredBackup,
+    tools: &Tools,
+    served: ServedContent,
+    folder: &Path,
+) -> Result<Proof, BootFailure> {
     let content = &kept.manifest.content;
     let revision = content.store_revision();
     // The log may have more than the database next to it, and leases may end in the meantime.
     if served.revision < revision || (served.revision == revision && served.keys != content.keys) {
-        return Err(Halt::Damage(format!(
+        return Err(BootFailure::Damage(format!(
             "etcd {} started from it serves revision {} with {} keys, not {revision} with {}",
             tools.version, served.revision, served.keys, content.keys
         )));
     }
     let theirs = client::hashed(folder, revision)
         .await
-        .map_err(|why| Halt::failed(format!("etcd {} was asked for its hash: {why}", tools.version)))?;
+        .map_err(|why| BootFailure::failed(format!("etcd {} was asked for its hash: {why}", tools.version)))?;
     if let Some(theirs) = theirs
-        && let Some(ours) = own_hash(kept, revision, theirs).await.map_err(Halt::Failed)?
+        && let Some(ours) = own_hash(kept, revision, theirs).await.map_err(BootFailure::Failed)?
         && ours != theirs.hash
     {
-        return Err(Halt::Damage(format!(
+        return Err(BootFailure::Damage(format!(
             "etcd {} started from it has the hash {:x} at revision {revision}, the file {ours:x}",
             tools.version, theirs.hash
         )));
@@ -98,7 +103,7 @@ async fn compare(kept: &StoredBackup, tools: &Tools, served: Served, folder: &Pa
     let version = tools.version;
     let v2_keys = if tools.v2_data { client::v2_keys(folder).await } else { None };
     if v2_keys == Some(0) {
-        return Err(Halt::NotTried(format!(
+        return Err(BootFailure::NotTried(format!(
             "etcd {version} started from it has no key of the v2 API, although its log mentions some: they may all have been deleted"
         )));
     }
@@ -112,7 +117,7 @@ async fn own_hash(kept: &StoredBackup, revision: u64, theirs: Hashed) -> Result<
     let empty = kept.manifest.content.revision == 0;
     let reading = tokio::task::spawn_blocking(move || {
         let folder = if form == Form::V2Backup { file::V2_FOLDER } else { "" };
-        match Stored::within(Path::new(&path), folder)? {
+        match DatabasePart::within(Path::new(&path), folder)? {
             Some(database) if !(empty && form == Form::V2Backup) => hash_kv(&database, revision, theirs.compacted),
             // It has only data of the v2 API.
             _ => Ok(None),

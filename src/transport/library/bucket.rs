@@ -18,7 +18,7 @@ use reqwest::redirect::Policy;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use self::errors::explain;
-use super::aws::{Access, Environment, access};
+use super::aws::{Access, AwsEnvironment, access};
 use super::shelf::{LONGEST, MANIFEST, is_name, parse};
 use super::take::to_json;
 use crate::base::hash::Sha256Writer;
@@ -42,7 +42,7 @@ const RETRY_BOUND: Duration = Duration::from_secs(20);
 const RETRIES: usize = 3;
 
 /// The copies of one cluster in one bucket.
-pub(super) struct Bucket {
+pub(super) struct ObjectBucket {
     store: Arc<AmazonS3>,
     /// `PREFIX/CLUSTER`.
     folder: String,
@@ -59,17 +59,18 @@ pub(super) struct FolderListing {
     pub(super) unfinished: Vec<ObjectMeta>,
 }
 
-impl Bucket {
+impl ObjectBucket {
     /// Does not connect yet. `cluster` is the name of its folder in the library.
     pub(super) async fn open(place: &OffSite, cluster: &str) -> Result<Self, CallError> {
         let shown = format!("{}/{cluster}", place.to);
         let failed = |fault, why: String| CallError::new(fault, "use the copies", &place.to, why);
-        let environment = Environment { variable: &|name| std::env::var(name).ok(), home: etcetera::home_dir().ok() };
+        let environment =
+            AwsEnvironment { variable: &|name| std::env::var(name).ok(), home: etcetera::home_dir().ok() };
         let access = access(place, &environment).await.map_err(|why| failed(Fault::Auth, why))?;
         let client = client(place, &access).map_err(|why| failed(Fault::Tls, why))?;
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(place.bucket())
-            .with_http_connector(Connector(client))
+            .with_http_connector(StoreConnector(client))
             .with_retry(RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_BOUND, ..RetryConfig::default() });
         if let Some(region) = &access.region {
             builder = builder.with_region(region);
@@ -323,9 +324,9 @@ impl Bucket {
 
 /// Gives the store our own HTTP client.
 #[derive(Debug)]
-struct Connector(reqwest::Client);
+struct StoreConnector(reqwest::Client);
 
-impl HttpConnector for Connector {
+impl HttpConnector for StoreConnector {
     fn connect(&self, _options: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(self.0.clone()))
     }

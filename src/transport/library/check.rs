@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::boot::Halt;
+use super::boot::BootFailure;
 use super::shelf::MANIFEST;
 use super::take::{digest, read, to_json};
 use super::{Library, Plain, on_disk, shelf};
@@ -33,9 +33,9 @@ impl Library {
         } else if boot && checked.damage.is_none() {
             match self.boot(&kept, watch).await {
                 Ok(found) => proof = Some(found),
-                Err(Halt::NotTried(why)) => proof = Some(Proof::NotTried(why)),
-                Err(Halt::Damage(why)) => checked.damage = Some(why),
-                Err(Halt::Failed(error)) => return Err(error),
+                Err(BootFailure::NotTried(why)) => proof = Some(Proof::NotTried(why)),
+                Err(BootFailure::Damage(why)) => checked.damage = Some(why),
+                Err(BootFailure::Failed(error)) => return Err(error),
             }
         }
         let mut manifest = kept.manifest;
@@ -89,21 +89,21 @@ impl Library {
     }
 
     /// Checks the file of an encrypted backup against its digest, and then its content, if there is a private key for it.
-    async fn checked(&self, kept: &StoredBackup) -> Result<Checked, CallError> {
+    async fn checked(&self, kept: &StoredBackup) -> Result<CheckResult, CallError> {
         let path = Path::new(&kept.path);
         let Some(encrypted) = &kept.manifest.encrypted else {
             return checked(&kept.manifest, path).await;
         };
-        let damaged = |why: String| Checked::new(Compared::Blake3, Some(why));
+        let damaged = |why: String| CheckResult::new(Compared::Blake3, Some(why));
         if let Some(why) = changed(path, encrypted).await? {
             return Ok(damaged(why));
         }
         match tokio::task::block_in_place(|| self.plain(kept)) {
             Ok(plain) => {
                 let found = checked(&kept.manifest, plain.path()).await?;
-                Ok(Checked { plain: Some(plain), ..found })
+                Ok(CheckResult { plain: Some(plain), ..found })
             }
-            Err(error) if error.fault == Fault::Auth => Ok(Checked::new(Compared::Blake3, None)),
+            Err(error) if error.fault == Fault::Auth => Ok(CheckResult::new(Compared::Blake3, None)),
             Err(error) if error.fault == Fault::Garbage => Ok(damaged(error.message)),
             Err(error) => Err(error),
         }
@@ -137,7 +137,7 @@ pub(super) fn damaged_error(what: String, path: String, why: String) -> CallErro
 }
 
 /// The result of a check.
-struct Checked {
+struct CheckResult {
     compared: Compared,
     blake3: Option<String>,
     /// Of a data directory that was read.
@@ -147,7 +147,7 @@ struct Checked {
     plain: Option<Plain>,
 }
 
-impl Checked {
+impl CheckResult {
     fn new(compared: Compared, damage: Option<String>) -> Self {
         Self { compared, blake3: None, log_end: None, damage, plain: None }
     }
@@ -155,14 +155,14 @@ impl Checked {
 
 /// If our reader has read the same bytes before, their digest is enough. If it differs or is not known, every page is read, which also
 /// shows where the damage is.
-async fn checked(manifest: &Manifest, path: &Path) -> Result<Checked, CallError> {
+async fn checked(manifest: &Manifest, path: &Path) -> Result<CheckResult, CallError> {
     // Older versions did not record where the log of a data directory ends.
     let is_described = !manifest.form.is_archive() || manifest.content.log_end.is_some();
     let known = manifest.blake3.as_ref().filter(|_| manifest.reader == Some(READER) && is_described);
     if let Some(known) = known
         && digest(path).await?.is_ok_and(|found| found == *known)
     {
-        return Ok(Checked::new(Compared::Blake3, None));
+        return Ok(CheckResult::new(Compared::Blake3, None));
     }
     let (wanted, compared) = match manifest.blake3 {
         Some(_) => (WantedDigests::Blake3, Compared::Blake3),
@@ -170,10 +170,10 @@ async fn checked(manifest: &Manifest, path: &Path) -> Result<Checked, CallError>
     };
     Ok(match read(path, manifest.form, wanted).await? {
         Ok(found) => {
-            let checked = Checked::new(compared, difference(manifest, &found));
-            Checked { blake3: Some(found.blake3), log_end: found.content.log_end, ..checked }
+            let checked = CheckResult::new(compared, difference(manifest, &found));
+            CheckResult { blake3: Some(found.blake3), log_end: found.content.log_end, ..checked }
         }
-        Err(damage) => Checked::new(compared, Some(damage.to_string())),
+        Err(damage) => CheckResult::new(compared, Some(damage.to_string())),
     })
 }
 

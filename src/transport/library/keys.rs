@@ -20,7 +20,7 @@ use crate::base::files::safe_name;
 use crate::base::id::RunId;
 use crate::op::keys::{KeySeen, KeysRestored};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
-use crate::snapshot::keys::Stored;
+use crate::snapshot::keys::DatabasePart;
 use crate::transport::etcd::Etcd;
 
 /// The names of the folders begin with this.
@@ -68,27 +68,27 @@ impl Library {
     fn source(&self, backup: &str, what: &str) -> Result<BackupDatabase, CallError> {
         let kept = self.kept(backup, what)?;
         let plain = self.plain(&kept)?;
-        let stored = Stored::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
+        let stored = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
         Ok(BackupDatabase { stored, _plain: plain })
     }
 }
 
 /// The database of a backup. It can be read as long as this value exists.
 struct BackupDatabase {
-    stored: Stored,
+    stored: DatabasePart,
     _plain: super::Plain,
 }
 
 /// The member that gets the requests.
 #[derive(Clone, Copy)]
-struct Member<'a> {
+struct AskedMember<'a> {
     etcd: &'a Etcd,
     endpoint: &'a str,
     bound: Duration,
     watch: &'a dyn Watch,
 }
 
-impl Member<'_> {
+impl AskedMember<'_> {
     async fn ask(self, op: &EtcdOp) -> Result<EtcdAnswer, CallError> {
         self.etcd.perform(self.endpoint, op, self.bound, self.watch).await
     }

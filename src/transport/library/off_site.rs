@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 
-use super::bucket::{Bucket, FolderListing};
+use super::bucket::{FolderListing, ObjectBucket};
 use super::take::digest;
 use super::{Library, disk_error, on_disk, publish, shelf, stored_sha256, unreadable};
 use crate::base::draft::FolderDraft;
@@ -16,7 +16,7 @@ use crate::base::files::{create_private_dir, write_private};
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
 use crate::op::{CallError, Fault, Watch};
-use crate::snapshot::off_site::{Copies, Failed, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo, due};
+use crate::snapshot::off_site::{Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo, due};
 use crate::snapshot::{Manifest, StoredBackup};
 
 /// The record of copies, in the folder of the cluster.
@@ -28,14 +28,14 @@ const ABANDONED: SignedDuration = SignedDuration::from_hours(48);
 
 impl Library {
     /// The copies at each place. All places are asked in parallel.
-    pub(super) async fn copies(&self, bound: Duration) -> Vec<Copies> {
+    pub(super) async fn copies(&self, bound: Duration) -> Vec<OffSiteCopies> {
         let asked = self.off_site.iter().map(|place| async move {
             let answer = async { self.bucket(place).await?.list().await };
             let found = match tokio::time::timeout(bound, answer).await {
                 Ok(answer) => answer.map(|content| content.shelf).map_err(|error| error.message),
                 Err(_) => Err(format!("no answer within {} s", bound.as_secs())),
             };
-            Copies { to: place.to.clone(), found }
+            OffSiteCopies { to: place.to.clone(), found }
         });
         join_all(asked).await
     }
@@ -111,7 +111,12 @@ impl Library {
     }
 
     /// Sends an encrypted backup unchanged. One from before backups were encrypted is encrypted first, next to the others.
-    async fn upload(&self, bucket: &Bucket, kept: &StoredBackup, watch: &dyn Watch) -> Result<Manifest, CallError> {
+    async fn upload(
+        &self,
+        bucket: &ObjectBucket,
+        kept: &StoredBackup,
+        watch: &dyn Watch,
+    ) -> Result<Manifest, CallError> {
         let what = format!("copy backup {}", kept.manifest.name);
         let path = Path::new(&kept.path);
         if kept.manifest.encrypted.is_some() {
@@ -191,10 +196,10 @@ impl Library {
         Ok(bucket.access_from().to_owned())
     }
 
-    async fn bucket(&self, place: &OffSite) -> Result<Bucket, CallError> {
+    async fn bucket(&self, place: &OffSite) -> Result<ObjectBucket, CallError> {
         // The folder has the same name as in the library, so that a copy of it can be used as one.
         let own = self.folder.file_name().unwrap_or_default();
-        Bucket::open(place, &own.to_string_lossy()).await
+        ObjectBucket::open(place, &own.to_string_lossy()).await
     }
 
     /// Takes the lock: two processes would encrypt a backup twice, and mix the results.

@@ -3,7 +3,7 @@
 use super::derived::Derived;
 use super::{Library, SNAPSHOT, disk_error, refused, shelf, unnamed_file, unreadable};
 use crate::op::{CallError, Watch};
-use crate::snapshot::keys::{Stored, rewrite};
+use crate::snapshot::keys::{DatabasePart, rewrite};
 use crate::snapshot::{Extracted, StoredBackup, WantedDigests, inspect};
 
 impl Library {
@@ -18,7 +18,7 @@ impl Library {
         let draft = self.begin(name, &what)?;
         let plain = self.plain(&kept)?;
         watch.line("writes its keys into a new database");
-        let source = Stored::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
+        let source = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
         let folder = draft.folder();
         let to = unnamed_file::create(folder).map_err(|error| disk_error(&what, folder, &error))?;
         let file = rewrite(&source, to).map_err(|damage| refused(&what, damage))?;

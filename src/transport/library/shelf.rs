@@ -111,7 +111,7 @@ fn read(folder: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
 /// The manifest in the folder `name`, here or elsewhere. `place`: its path, for errors.
 pub(super) fn parse(text: &[u8], name: &str, place: &str) -> Result<Manifest, String> {
     let wrong = |error: serde_json::Error| format!("{place}: {error}");
-    let header: Header = serde_json::from_slice(text).map_err(wrong)?;
+    let header: ManifestHeader = serde_json::from_slice(text).map_err(wrong)?;
     format::known(Some(&header.schema), manifest::FORMAT, header.made_by.as_deref())
         .map_err(|why| format!("{place}: {why}"))?;
     let manifest: Manifest = serde_json::from_slice(text).map_err(wrong)?;
@@ -123,7 +123,7 @@ pub(super) fn parse(text: &[u8], name: &str, place: &str) -> Result<Manifest, St
 
 /// The fields that the manifests of every format have.
 #[derive(serde::Deserialize)]
-struct Header {
+struct ManifestHeader {
     schema: String,
     #[serde(default)]
     made_by: Option<String>,

@@ -27,7 +27,7 @@ const MOST_DOTS: usize = 9;
 pub fn render(plan: &Plan, view: &View<'_>, asked: bool) -> String {
     let steps = plan.steps.iter().enumerate();
     let open: Vec<(usize, &PlannedStep)> = steps.filter(|(_, step)| !view.done.contains(&step.path)).collect();
-    let mut lines = Lines { view, lines: vec![title(plan, view)] };
+    let mut lines = PlanLines { view, lines: vec![title(plan, view)] };
     lines.steps(plan, &open);
     lines.losses(plan, &open, asked);
     let voters = plan.baseline.model.voter_count();
@@ -55,12 +55,12 @@ pub fn is_worth_showing(note: &str) -> bool {
     !note.ends_with(LEFT_OUT) && !note.contains(NO_FREEZE)
 }
 
-struct Lines<'a> {
+struct PlanLines<'a> {
     view: &'a View<'a>,
     lines: Vec<String>,
 }
 
-impl Lines<'_> {
+impl PlanLines<'_> {
     /// A paragraph next to its label, which the lines after it share.
     fn add(&mut self, label: &str, body: &str) {
         self.toned(Tone::Faint, label, body);
@@ -145,13 +145,13 @@ impl Lines<'_> {
 }
 
 /// Steps that follow each other on the same hosts.
-struct Group<'p> {
+struct StepGroup<'p> {
     /// Hosts at the same time; several if the same is done on one after another.
     places: Vec<Vec<&'p str>>,
     words: Vec<String>,
 }
 
-impl Group<'_> {
+impl StepGroup<'_> {
     fn text(&self) -> String {
         let words = self.words.join(", ");
         let places: Vec<String> = self.places.iter().map(|hosts| hosts.join(", ")).collect();
@@ -162,11 +162,11 @@ impl Group<'_> {
     }
 }
 
-fn groups<'p>(plan: &'p Plan, open: &[(usize, &'p PlannedStep)]) -> Vec<Group<'p>> {
+fn groups<'p>(plan: &'p Plan, open: &[(usize, &'p PlannedStep)]) -> Vec<StepGroup<'p>> {
     let changes = open.iter().filter(|(_, step)| step.risk > Risk::Look);
     let changes = changes.filter_map(|(_, step)| Some((*step, step.calls.first()?)));
     let (major, minor): (Vec<_>, Vec<_>) = changes.partition(|(_, call)| !is_minor(call));
-    let mut groups: Vec<Group<'p>> = Vec::new();
+    let mut groups: Vec<StepGroup<'p>> = Vec::new();
     for (step, call) in if major.is_empty() { minor } else { major } {
         let hosts: Vec<&str> = step.calls.iter().filter_map(|call| place(plan, call)).collect();
         let words = brief(step, call);
@@ -176,10 +176,10 @@ fn groups<'p>(plan: &'p Plan, open: &[(usize, &'p PlannedStep)]) -> Vec<Group<'p
                     group.words.push(words);
                 }
             }
-            _ => groups.push(Group { places: vec![hosts], words: vec![words] }),
+            _ => groups.push(StepGroup { places: vec![hosts], words: vec![words] }),
         }
     }
-    let mut merged: Vec<Group<'p>> = Vec::new();
+    let mut merged: Vec<StepGroup<'p>> = Vec::new();
     for group in groups {
         match merged.last_mut() {
             Some(before) if before.words == group.words => before.places.extend(group.places),

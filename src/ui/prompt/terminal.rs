@@ -41,7 +41,7 @@ impl Terminal {
         let (Ok(open), Ok(mut interrupts)) = (OpenQuestion::new(self), signal(SignalKind::interrupt())) else {
             return Typed::End;
         };
-        let writer = Writer { closed: Arc::clone(&open.closed), dumb: self.dumb };
+        let writer = QuestionWriter { closed: Arc::clone(&open.closed), dumb: self.dumb };
         let (answer, answered) = oneshot::channel();
         let (Ok(input), before) = (self.file.try_clone(), Arc::clone(&open.before)) else {
             return Typed::End;
@@ -112,12 +112,12 @@ impl SavedModes {
 
 /// Draws the question on stderr, until it is closed.
 #[derive(Debug)]
-struct Writer {
+struct QuestionWriter {
     closed: Arc<AtomicBool>,
     dumb: bool,
 }
 
-impl Write for Writer {
+impl Write for QuestionWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.closed.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::TimedOut.into());
@@ -136,7 +136,7 @@ impl Write for Writer {
     }
 }
 
-impl AsRawFd for Writer {
+impl AsRawFd for QuestionWriter {
     fn as_raw_fd(&self) -> RawFd {
         io::stderr().as_raw_fd()
     }

@@ -2,8 +2,8 @@
 
 use minijinja::HtmlEscape;
 
-use super::rows::Call;
-use super::{Outcome, ReportPart};
+use super::rows::CallRow;
+use super::{ReportPart, RunSummary};
 use crate::base::duration::in_seconds;
 use crate::base::printable::harmless;
 
@@ -14,7 +14,7 @@ fn escaped(text: &str) -> String {
     HtmlEscape(&harmless(text)).to_string()
 }
 
-pub(super) fn page(title: &str, outcome: &Outcome, parts: &[ReportPart]) -> String {
+pub(super) fn page(title: &str, outcome: &RunSummary, parts: &[ReportPart]) -> String {
     let title = escaped(title);
     let class = if outcome.is_good { "good" } else { "bad" };
     let mut out = format!(
@@ -63,7 +63,7 @@ fn written(part: &ReportPart) -> String {
     }
 }
 
-fn step(call: &Call) -> String {
+fn step(call: &CallRow) -> String {
     let class = if call.is_good() { "good" } else { "bad" };
     let output = call.output();
     let output =

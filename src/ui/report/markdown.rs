@@ -1,7 +1,7 @@
 //! The report as Markdown, for a ticket or a repository.
 
-use super::rows::Call;
-use super::{Outcome, ReportPart};
+use super::rows::CallRow;
+use super::{ReportPart, RunSummary};
 use crate::base::duration::in_seconds;
 use crate::base::printable::harmless;
 
@@ -19,7 +19,7 @@ fn escaped(text: &str) -> String {
     out
 }
 
-pub(super) fn page(title: &str, outcome: &Outcome, parts: &[ReportPart]) -> String {
+pub(super) fn page(title: &str, outcome: &RunSummary, parts: &[ReportPart]) -> String {
     let mut out = format!("# {}: {}\n", escaped(title), escaped(outcome.words));
     for part in parts {
         out.push('\n');
@@ -54,7 +54,7 @@ fn table(out: &mut String, head: &[&str], rows: &[Vec<String>]) {
     }
 }
 
-fn row(call: &Call) -> Vec<String> {
+fn row(call: &CallRow) -> Vec<String> {
     let host = call.unnamed_host().map_or_else(String::new, |host| format!(" ({host})"));
     vec![
         call.number.to_string(),

@@ -9,7 +9,7 @@ use crate::event::{CallEnd, EventKind};
 use crate::run::store::Stored;
 use crate::ui::step_words::{in_one_line, message};
 
-pub(super) struct Call {
+pub(super) struct CallRow {
     /// The step's place in the plan, from 1.
     pub(super) number: usize,
     pub(super) what: String,
@@ -23,7 +23,7 @@ pub(super) struct Call {
     pub(super) bar: (f64, f64),
 }
 
-impl Call {
+impl CallRow {
     pub(super) fn outcome(&self) -> &'static str {
         match &self.end {
             Some(CallEnd::Done { already: true, .. }) => "already done",
@@ -58,13 +58,13 @@ impl Call {
 }
 
 /// All calls that were started or found done, in the order of their start.
-pub(super) fn calls(stored: &Stored) -> Vec<Call> {
+pub(super) fn calls(stored: &Stored) -> Vec<CallRow> {
     let plan = &stored.plan;
     let (Some(first), Some(last)) = (stored.events.first(), stored.events.last()) else {
         return Vec::new();
     };
     let places: BTreeMap<&str, usize> = plan.steps.iter().zip(1..).map(|(step, at)| (step.path.as_str(), at)).collect();
-    let mut found: Vec<Call> = Vec::new();
+    let mut found: Vec<CallRow> = Vec::new();
     for event in &stored.events {
         let (EventKind::CallStarted { step, host, .. } | EventKind::CallEnded { step, host, .. }) = &event.kind else {
             continue;
@@ -74,7 +74,7 @@ pub(super) fn calls(stored: &Stored) -> Vec<Call> {
         };
         let known = found.iter().position(|call| call.number == number && call.host == *host);
         let place = known.unwrap_or_else(|| {
-            found.push(Call {
+            found.push(CallRow {
                 number,
                 what: plan.in_names(&in_one_line(plan, &plan.steps[number - 1])),
                 host: host.clone(),

@@ -1,7 +1,7 @@
 //! Hosts on which etcd began again without its data, and the old data that may return.
 
 use super::*;
-use crate::condition::old_copies::OldCopies;
+use crate::condition::old_copies::OldCopiesUsable;
 
 /// A disk that was not mounted: etcd founded the cluster again there, with nothing in it.
 #[test]
@@ -32,7 +32,7 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
         let blank = |running| read(CopySeen { sound_database: true, running, ..copy(3, 3, (1, 3), 1) });
         let full = || read(CopySeen { revision: 36, ..copy(3, 40, (1, 40), 1) });
         let judged = |on: &[u64], third: Observation| {
-            let condition = OldCopies { on: names(on), among: names(&[1, 2, 3]), ..OldCopies::default() };
+            let condition = OldCopiesUsable { on: names(on), among: names(&[1, 2, 3]), ..OldCopiesUsable::default() };
             condition.judged(site, &[aside(1), aside(2), third])
         };
         assert!(judged(&[1, 2], full()).is_ok(), "a host that is not named has the third copy");
@@ -41,7 +41,8 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
         refused(judged(&[1], full()), "not enough of them");
 
         let with_new_data = |running| {
-            let condition = OldCopies { on: names(&[1, 2, 3]), among: names(&[1, 2, 3, 4]), ..OldCopies::default() };
+            let condition =
+                OldCopiesUsable { on: names(&[1, 2, 3]), among: names(&[1, 2, 3, 4]), ..OldCopiesUsable::default() };
             condition.judged(site, &[aside(1), aside(2), aside(3), blank(running)])
         };
         assert!(with_new_data(false).is_ok(), "etcd is stopped on the fourth host");
@@ -69,7 +70,7 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
         let judged =
             |beside: [Vec<SetAsideData>; 3], of_cluster: Option<&str>, last: Option<&str>, in_use: CopySeen| {
                 let aside = |beside| read(CopySeen { unit: true, beside, ..CopySeen::default() });
-                let condition = OldCopies {
+                let condition = OldCopiesUsable {
                     on: names(&[1, 2, 3]),
                     among: names(&[1, 2, 3, 4]),
                     of_cluster: of_cluster.map(str::to_owned),

@@ -1,7 +1,7 @@
 //! One cause is one line with one hint.
 
 use super::*;
-use crate::look::losses::{Finding, Lost};
+use crate::look::losses::{Lost, UnexplainedLoss};
 use crate::look::record::LastKnown;
 use crate::snapshot::manifest::tests::sample;
 use crate::snapshot::{Shelf, StoredBackup};
@@ -48,7 +48,7 @@ fn a_start_that_systemd_ends_too_often_waits_for_the_other_members() {
         cluster.hosts.push(host);
     }
     let health = judge_in(&cluster, &evidence);
-    assert_eq!(health.verdict, Verdict::NoQuorum, "{}", hints(&health));
+    assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{}", hints(&health));
     assert_contains(&health.problems[0].text, "look for each other at http://10.0.0.1:2380");
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
 }
@@ -112,7 +112,7 @@ fn a_version_whose_store_misleads_3_6_is_reported_with_a_remedy() {
         evidence.observed.members[1].version = version.parse().ok();
         let mut health = judge(&evidence);
         health.problems.retain(|problem| problem.severity == Severity::Notice);
-        assert_eq!(health.verdict, Verdict::Healthy);
+        assert_eq!(health.verdict, ClusterVerdict::Healthy);
         hints(&health)
     };
     let both = with("3.5.16");
@@ -198,7 +198,7 @@ fn one_cause_that_hits_all_members_is_one_line_with_one_hint() {
         ),
     ] {
         let health = judge(&ended(line));
-        assert_eq!(health.verdict, Verdict::NoQuorum);
+        assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
         assert_eq!(health.problems.len(), 1, "{}", hints(&health));
         assert!(health.problems[0].text.contains(cause), "{}", hints(&health));
         assert_eq!(health.problems[0].hint, hint);
@@ -275,7 +275,7 @@ fn a_learner_that_was_not_promoted_is_a_notice() {
     learner.member.as_mut().unwrap().learner = true;
     learner.role = Some(Role::Learner);
     let health = judge(&evidence(true, vec![row(1), row(2), row(3), learner]));
-    assert_eq!(health.verdict, Verdict::Healthy);
+    assert_eq!(health.verdict, ClusterVerdict::Healthy);
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
     assert_eq!(health.problems[0].severity, Severity::Notice);
     assert_eq!(health.problems[0].hint, "etcdops promote-member e4");
@@ -288,7 +288,11 @@ fn of_lost_data_the_backup_from_before_is_named() {
     emptied.lost = Some(LastKnown {
         revision: Some(900),
         keys: Some(800),
-        findings: vec![Finding { lost: Lost::Keys, found: "2026-11-20T11:00:00Z".to_owned(), away: Vec::new() }],
+        findings: vec![UnexplainedLoss {
+            lost: Lost::Keys,
+            found: "2026-11-20T11:00:00Z".to_owned(),
+            away: Vec::new(),
+        }],
         ..LastKnown::default()
     });
     let hint = |backups: Vec<StoredBackup>| {
@@ -315,7 +319,7 @@ fn a_client_url_at_which_a_member_does_not_answer_is_reported_with_the_right_one
     };
     let said = |members: Vec<MemberSeen>| {
         let health = judge(&evidence(true, members));
-        assert_eq!(health.verdict, Verdict::Healthy);
+        assert_eq!(health.verdict, ClusterVerdict::Healthy);
         let found = health.problems.into_iter().find(|problem| problem.text.contains("advertises"));
         found.map(|problem| format!("{}\n{}", problem.text, problem.hint))
     };
@@ -356,7 +360,7 @@ fn a_client_url_at_which_a_member_does_not_answer_is_reported_with_the_right_one
 fn a_removed_member_is_a_warning_and_a_forced_start_is_critical() {
     let after = |members: Vec<MemberSeen>| {
         let names = vec!["e4".to_owned()];
-        let finding = Finding { lost: Lost::Members { names }, found: String::new(), away: Vec::new() };
+        let finding = UnexplainedLoss { lost: Lost::Members { names }, found: String::new(), away: Vec::new() };
         let record = LastKnown { members: (1..=4).filter_map(|at| row(at).member).collect(), ..LastKnown::default() };
         let mut seen = evidence(true, members);
         seen.lost = Some(LastKnown { findings: vec![finding], ..record });

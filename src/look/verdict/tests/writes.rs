@@ -26,7 +26,7 @@ fn a_full_database_is_said_first_and_its_hint_can_be_pasted() {
     let mut full = sized(QUOTA, QUOTA / 4);
     full.alarms = vec![alarm("NOSPACE", Some(2))];
     let health = judge(&full);
-    assert_eq!(health.verdict, Verdict::Degraded);
+    assert_eq!(health.verdict, ClusterVerdict::Degraded);
     assert_eq!(health.state(), "refuses all writes: database full");
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
     assert_eq!(health.problems[0].severity, Severity::Critical);
@@ -41,7 +41,7 @@ fn an_alarm_counts_for_the_cluster_regardless_of_its_member() {
             let mut alarmed = sized(20_480, 16_384);
             alarmed.alarms = vec![alarm(kind, by)];
             let health = judge(&alarmed);
-            assert_eq!(health.verdict, Verdict::Degraded, "{kind} {by:?}");
+            assert_eq!(health.verdict, ClusterVerdict::Degraded, "{kind} {by:?}");
             assert_eq!(health.writes.refusal(), Some(reason));
             assert!(!hints(&health).contains("replace-member"), "{}", hints(&health));
         }
@@ -61,7 +61,7 @@ fn an_alarm_that_is_left_over_is_only_taken_back() {
 #[test]
 fn a_database_that_is_nearly_full_is_one_warning_with_numbers() {
     let health = judge(&sized(QUOTA * 9 / 10, QUOTA * 89 / 100));
-    assert_eq!((health.verdict, health.problems.len()), (Verdict::Healthy, 1));
+    assert_eq!((health.verdict, health.problems.len()), (ClusterVerdict::Healthy, 1));
     let said = hints(&health);
     for part in [
         "e1, e2, e3",
@@ -80,7 +80,7 @@ fn a_database_that_is_nearly_full_is_one_warning_with_numbers() {
 fn a_database_at_its_quota_refuses_the_next_write_also_before_there_is_an_alarm() {
     let health = judge(&sized(QUOTA, 20_480));
     assert_eq!(health.writes.refusal(), Some("database full"));
-    assert_eq!(health.verdict, Verdict::Degraded);
+    assert_eq!(health.verdict, ClusterVerdict::Degraded);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn a_version_that_reports_no_alarms_leaves_it_open() {
         (seen.alarms, seen.db_quota, seen.version) = (None, None, "3.3.25".parse().ok());
     }
     let health = judge(&silent);
-    assert_eq!(health.verdict, Verdict::Healthy);
+    assert_eq!(health.verdict, ClusterVerdict::Healthy);
     assert_eq!(health.writes.accepted, None);
     assert_eq!(health.problems[0].severity, Severity::Notice, "{}", hints(&health));
     let hint = &health.problems[0].hint;

@@ -3,7 +3,7 @@
 use prost::Message;
 
 use super::super::DamagedCopy;
-use super::super::request::{Compare, Delete, Put, Request, Step, Txn};
+use super::super::request::{Compare, Delete, Put, RaftRequest, Txn, TxnStep};
 use super::super::tests::{agree, database, salvaged_with_logs, source, values};
 use crate::snapshot::wal::tests::written::Writer;
 
@@ -19,7 +19,7 @@ enum Began {
 }
 
 /// Entry 1 is the member and entry 2 the first leader's.
-fn log(began: Began, requests: &[Request]) -> Vec<u8> {
+fn log(began: Began, requests: &[RaftRequest]) -> Vec<u8> {
     let mut writer = Writer::begin(0);
     let first = if let Began::Before(first) = began {
         first
@@ -48,16 +48,16 @@ fn put(key: &str, value: &str) -> Put {
     Put { key: key.into(), value: value.into(), ..Put::default() }
 }
 
-fn written(key: &str, value: &str) -> Request {
-    Request { put: Some(put(key, value)), ..Request::default() }
+fn written(key: &str, value: &str) -> RaftRequest {
+    RaftRequest { put: Some(put(key, value)), ..RaftRequest::default() }
 }
 
 /// Only if the last change of the key came at this revision.
-fn updated(key: &str, read: i64, value: &str) -> Request {
+fn updated(key: &str, read: i64, value: &str) -> RaftRequest {
     let compare = Compare { target: 2, key: key.into(), modified: read, ..Compare::default() };
-    let step = Step { put: Some(put(key, value)), ..Step::default() };
+    let step = TxnStep { put: Some(put(key, value)), ..TxnStep::default() };
     let txn = Txn { compare: vec![compare], success: vec![step], failure: Vec::new() };
-    Request { txn: Some(txn), ..Request::default() }
+    RaftRequest { txn: Some(txn), ..RaftRequest::default() }
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn what_only_the_log_of_a_restored_member_has_is_applied_at_its_revision() {
 fn a_deletion_at_the_end_of_the_log_keeps_the_revision() {
     let whole = database(&values(3), 2);
     let delete = Delete { key: "key-00002".into(), end: Vec::new() };
-    let requests = [Request { delete: Some(delete), ..Request::default() }];
+    let requests = [RaftRequest { delete: Some(delete), ..RaftRequest::default() }];
     let (found, revision, salvaged) = salvaged_with_logs(&copy(Some(&whole), &log(Began::Restored, &requests)));
     assert_eq!((found.len(), revision), (2, 5));
     assert!(salvaged.is_complete(), "{salvaged:?}");
@@ -86,7 +86,7 @@ fn a_deletion_at_the_end_of_the_log_keeps_the_revision() {
 fn what_a_restored_member_had_before_its_log_is_reported_if_it_is_lost() {
     let known = values(700);
     let whole = database(&known, 4);
-    let requests: Vec<Request> = known.iter().skip(698).map(|(key, value)| written(key, value)).collect();
+    let requests: Vec<RaftRequest> = known.iter().skip(698).map(|(key, value)| written(key, value)).collect();
     let log = log(Began::Restored, &requests);
     for page in [20, whole.len() / PAGE / 2] {
         let mut broken = whole.clone();
@@ -104,7 +104,7 @@ fn what_a_restored_member_had_before_its_log_is_reported_if_it_is_lost() {
 #[test]
 fn the_log_of_a_member_that_began_empty_replaces_a_lost_database() {
     let known = values(30);
-    let requests: Vec<Request> = known.iter().map(|(key, value)| written(key, value)).collect();
+    let requests: Vec<RaftRequest> = known.iter().map(|(key, value)| written(key, value)).collect();
     let (found, revision, salvaged) = salvaged_with_logs(&copy(None, &log(Began::Empty, &requests)));
     assert_eq!((found.len(), revision, salvaged.short().as_str()), (30, 31, "no key missing"));
     assert_eq!(found["key-00031"].1, 31);

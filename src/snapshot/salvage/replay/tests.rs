@@ -5,20 +5,20 @@ fn put(key: &str, value: &str) -> Put {
 }
 
 /// As Kubernetes writes: only if the key is still as it was read.
-fn guarded(key: &str, read: i64, value: &str) -> Request {
+fn guarded(key: &str, read: i64, value: &str) -> RaftRequest {
     let compare = Compare { target: 2, key: key.into(), modified: read, ..Compare::default() };
-    let step = Step { put: Some(put(key, value)), ..Step::default() };
-    Request {
+    let step = TxnStep { put: Some(put(key, value)), ..TxnStep::default() };
+    RaftRequest {
         txn: Some(Txn { compare: vec![compare], success: vec![step], failure: Vec::new() }),
-        ..Request::default()
+        ..RaftRequest::default()
     }
 }
 
-fn replayed<'k>(whole: bool, applied: u64, known: KeyLookup<'k>, requests: &[Request]) -> Replay<'k> {
+fn replayed<'k>(whole: bool, applied: u64, known: KeyLookup<'k>, requests: &[RaftRequest]) -> Replay<'k> {
     replayed_on(whole, Base { applied, revision: None, known }, requests)
 }
 
-fn replayed_on<'k>(whole: bool, base: Base<'k>, requests: &[Request]) -> Replay<'k> {
+fn replayed_on<'k>(whole: bool, base: Base<'k>, requests: &[RaftRequest]) -> Replay<'k> {
     let mut replay = Replay::new(whole, base);
     for (index, request) in (1..).zip(requests) {
         replay.apply(index, &request.encode_to_vec());
@@ -38,11 +38,11 @@ fn a_complete_log_determines_every_result() {
         guarded("a", 0, "refused"),
         guarded("a", 2, "2"), // 3
         guarded("a", 2, "refused"),
-        Request {
+        RaftRequest {
             put: Some(put("b", "1")), // 4
-            ..Request::default()
+            ..RaftRequest::default()
         },
-        Request { delete: Some(Delete { key: "b".into(), end: Vec::new() }), ..Request::default() },
+        RaftRequest { delete: Some(Delete { key: "b".into(), end: Vec::new() }), ..RaftRequest::default() },
         guarded("b", 4, "refused"),
         guarded("b", 0, "2"), // 6
     ];
@@ -64,18 +64,22 @@ fn an_incomplete_log_marks_what_is_not_certain() {
     ];
     let replay = replayed(false, 0, &|_| None, &requests);
     assert_eq!(value(&replay, "changed"), Some("2".into()));
-    assert_eq!(replay.keys[&b"changed"[..]].doubt, Doubt::Condition, "the first request may have been refused");
+    assert_eq!(
+        replay.keys[&b"changed"[..]].doubt,
+        UncertainEffect::Condition,
+        "the first request may have been refused"
+    );
     assert_eq!(replay.keys[&b"created"[..]].exists, None);
 }
 
 /// The second put has the last revision, which no client names here.
 #[test]
 fn a_comparison_with_an_earlier_revision_is_not_taken_for_certain() {
-    let write = |value| Request { put: Some(put("a", value)), ..Request::default() };
+    let write = |value| RaftRequest { put: Some(put("a", value)), ..RaftRequest::default() };
     let replay = replayed(false, 0, &|_| None, &[write("1"), write("2"), guarded("a", 6, "3")]);
-    assert_eq!(replay.keys[&b"a"[..]].doubt, Doubt::Condition);
+    assert_eq!(replay.keys[&b"a"[..]].doubt, UncertainEffect::Condition);
     let replay = replayed(false, 0, &|_| None, &[guarded("a", 6, "1"), write("2")]);
-    assert_eq!((value(&replay, "a"), replay.keys[&b"a"[..]].doubt), (Some("2".into()), Doubt::None));
+    assert_eq!((value(&replay, "a"), replay.keys[&b"a"[..]].doubt), (Some("2".into()), UncertainEffect::None));
 }
 
 /// A restored cluster: its database was at revision 6 when the log began.
@@ -89,7 +93,7 @@ fn the_log_continues_with_the_revision_of_the_database() {
         guarded("new", 7, "2"), // 8
         guarded("new", 7, "refused"),
         guarded("old", 5, "1"), // 9
-        Request { delete: Some(Delete { key: "a".into(), end: vec![0] }), ..Request::default() },
+        RaftRequest { delete: Some(Delete { key: "a".into(), end: vec![0] }), ..RaftRequest::default() },
         guarded("old", 9, "refused"),
         guarded("old", 0, "2"),
     ];
@@ -100,16 +104,19 @@ fn the_log_continues_with_the_revision_of_the_database() {
     assert_eq!((value(&replay, "new"), value(&replay, "old")), (None, Some("2".into())));
     // The range has a key that only the database knows.
     let replay = replayed_on(false, base, &[requests[4].clone(), guarded("old", 0, "2")]);
-    assert_eq!((value(&replay, "old"), replay.keys[&b"old"[..]].doubt), (Some("2".into()), Doubt::None));
+    assert_eq!((value(&replay, "old"), replay.keys[&b"old"[..]].doubt), (Some("2".into()), UncertainEffect::None));
     assert!(replayed_on(true, base, &requests[..1]).contradicted, "a whole log would come to another revision");
 }
 
 #[test]
 fn writes_of_users_and_changes_of_users_are_marked() {
-    let header = |user: &str| Some(super::super::request::Header { user: user.into() });
-    let write = |user| Request { header: header(user), put: Some(put("a", "1")), ..Request::default() };
+    let header = |user: &str| Some(super::super::request::RequestHeader { user: user.into() });
+    let write = |user| RaftRequest { header: header(user), put: Some(put("a", "1")), ..RaftRequest::default() };
     let doubt = |user| replayed(true, 0, &|_| None, &[write(user)]).keys[&b"a"[..]].doubt;
-    assert_eq!(["", "root", "reader"].map(doubt), [Doubt::None, Doubt::None, Doubt::Permission]);
+    assert_eq!(
+        ["", "root", "reader"].map(doubt),
+        [UncertainEffect::None, UncertainEffect::None, UncertainEffect::Permission]
+    );
     // Field 1100, an empty message: a user is added. Field 1012: a log-in.
     assert!(changes_users(&[0xe2, 0x44, 0]) && !changes_users(&[0xa2, 0x3f, 0]));
 }
@@ -126,9 +133,11 @@ fn a_certain_state_of_the_database_decides() {
 
 #[test]
 fn a_full_database_refuses_writes_until_the_alarm_is_disarmed() {
-    let alarm =
-        |action| Request { alarm: Some(super::super::request::Alarm { action, kind: 1 }), ..Request::default() };
-    let write = |value| Request { put: Some(put("a", value)), ..Request::default() };
+    let alarm = |action| RaftRequest {
+        alarm: Some(super::super::request::AlarmRequest { action, kind: 1 }),
+        ..RaftRequest::default()
+    };
+    let write = |value| RaftRequest { put: Some(put("a", value)), ..RaftRequest::default() };
     let replay = replayed(true, 0, &|_| None, &[write("1"), alarm(1), write("2"), alarm(2)]);
     assert_eq!(value(&replay, "a"), Some("1".into()));
 }

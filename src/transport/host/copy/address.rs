@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::Request;
+use super::HostCall;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::op::CallError;
 use crate::op::copy::CopySeen;
@@ -10,7 +10,7 @@ use crate::op::host::read_copy;
 use crate::op::host::script::Script;
 use crate::service::ServiceSeen;
 
-impl Request<'_> {
+impl HostCall<'_> {
     /// The peer URL at which the others look for this member, if it no longer leads here. The host is asked only if the settings or the
     /// inventory name another URL: behind a router a host does not know the address that others use.
     pub(super) async fn lost_address(

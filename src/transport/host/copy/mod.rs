@@ -11,7 +11,7 @@ mod verdict;
 #[cfg(test)]
 mod tests;
 
-use super::Request;
+use super::HostCall;
 use crate::op::copy::CopySeen;
 use crate::op::host::read_copy;
 use crate::op::host::script::Script;
@@ -27,7 +27,7 @@ pub(super) use on_host::Judgements;
 const LONGEST_SNAP: u64 = 32 << 20;
 
 /// A folder `member` with its files.
-struct Folder<'a> {
+struct MemberFolder<'a> {
     member: &'a str,
     log: &'a str,
     /// etcd may be writing to it.
@@ -37,14 +37,14 @@ struct Folder<'a> {
     snap: Option<Snap>,
 }
 
-impl Folder<'_> {
+impl MemberFolder<'_> {
     /// The last entry in the raft snapshot: the log need not have it any more.
     fn covered(&self) -> u64 {
         self.snap.as_ref().map_or(0, |snap| snap.at.index)
     }
 }
 
-impl Request<'_> {
+impl HostCall<'_> {
     /// Reads the copy on this host, whatever state it is in. Fails only if the host gives no answer.
     pub(super) async fn copy(&self, service: ServiceSeen) -> Result<CopySeen, CallError> {
         if let Some((fault, why)) = service.why_data_unknown() {
@@ -90,10 +90,10 @@ impl Request<'_> {
         copy: &mut CopySeen,
         (member, log): (&'a str, &'a str),
         listing: Listing,
-    ) -> Result<Folder<'a>, CallError> {
+    ) -> Result<MemberFolder<'a>, CallError> {
         let (snap, notes) = self.newest_snap(&format!("{member}/snap"), &listing).await?;
         copy.notes.extend(notes);
-        let folder = Folder { member, log, live: copy.running, listing, snap };
+        let folder = MemberFolder { member, log, live: copy.running, listing, snap };
         let mut names: Vec<_> = folder.listing.segments.keys().copied().collect();
         if let Err(why) = wal::needed(&mut names, folder.covered()) {
             copy.damage.push(why);

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::{Folder, Request};
+use super::{HostCall, MemberFolder};
 use crate::base::quote::join;
 use crate::op::CallError;
 use crate::op::host::read_copy;
@@ -24,11 +24,11 @@ pub(in super::super) struct Judgements {
     known: HashMap<(String, String), (String, Judged)>,
 }
 
-impl Request<'_> {
+impl HostCall<'_> {
     /// `None`: the reader cannot run there.
     pub(super) async fn on_host(
         &self,
-        folder: &Folder<'_>,
+        folder: &MemberFolder<'_>,
         names: &[SegmentName],
     ) -> Result<Option<Judged>, CallError> {
         let listing = &folder.listing;

@@ -1,6 +1,6 @@
 //! Data of this member that was moved aside, by an earlier run or by a person, and from which etcd could start.
 
-use super::Request;
+use super::HostCall;
 use crate::cluster::inventory::address::parse_url;
 use crate::op::CallError;
 use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
@@ -58,7 +58,7 @@ fn all(frame: &Frame) -> Vec<Old> {
     found
 }
 
-impl Request<'_> {
+impl HostCall<'_> {
     /// Adds old data that can be used to `copy`; if that is intact and has served, only data of the same cluster that goes further. If the log has a
     /// separate folder, the data must fit that log, or one that was moved aside, too.
     pub(super) async fn put_aside(

@@ -5,7 +5,7 @@ use super::*;
 use crate::op::copy::MemberRole;
 use crate::snapshot::judge::Judged;
 use crate::snapshot::summary::Summary;
-use crate::snapshot::wal::{HardState, Log, MemberChange};
+use crate::snapshot::wal::{HardState, MemberChange, ReplayedLog};
 
 fn joined(index: u64, member: u64) -> MemberChange {
     MemberChange {
@@ -27,20 +27,21 @@ fn sound() -> Judged {
             whole: true,
             ..Summary::default()
         }),
-        log: Log {
+        log: ReplayedLog {
             identity: Some((1, 7)),
             state: HardState { term: 2, vote: 1, commit: 8 },
             last: Some(Position { term: 2, index: 10 }),
             first: Some(1),
             changes: (1..=3).map(|member| joined(member, member)).collect(),
-            ..Log::default()
+            ..ReplayedLog::default()
         },
         ..Judged::default()
     }
 }
 
 fn seen(judged: &Judged, snap: Option<Snap>) -> CopySeen {
-    let folder = Folder { member: "/d/member", log: "/d/member/wal", live: false, listing: Listing::default(), snap };
+    let folder =
+        MemberFolder { member: "/d/member", log: "/d/member/wal", live: false, listing: Listing::default(), snap };
     let mut copy = CopySeen { there: true, ..CopySeen::default() };
     fill(&mut copy, &folder, judged);
     copy

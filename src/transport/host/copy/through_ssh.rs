@@ -1,11 +1,11 @@
 //! Reads a data directory in parts through ssh, if our reader cannot run on the host: a few pages of the database, and the log.
 
-use super::{Folder, Request};
+use super::{HostCall, MemberFolder};
 use crate::op::CallError;
 use crate::snapshot::judge::Judged;
 use crate::snapshot::ranges::Ranges;
-use crate::snapshot::summary::{self, Depth, Summary};
-use crate::snapshot::wal::{self, Flow, SegmentName};
+use crate::snapshot::summary::{self, ReadingDepth, Summary};
+use crate::snapshot::wal::{self, Demand, SegmentName};
 
 /// The bytes of the database that are read first: of a small one nearly all.
 const FIRST: u64 = 64 << 10;
@@ -23,11 +23,11 @@ const PIECE: u64 = 4 << 20;
 /// If more than this would have to be read of the log, in bytes, only its last segment is read.
 const LONGEST_LOG: u64 = 512 << 20;
 
-impl Request<'_> {
+impl HostCall<'_> {
     /// The result, and a note on parts that were not read.
     pub(super) async fn through_ssh(
         &self,
-        folder: &Folder<'_>,
+        folder: &MemberFolder<'_>,
         names: &[SegmentName],
     ) -> Result<(Judged, Option<String>), CallError> {
         let mut found = Judged::default();
@@ -74,8 +74,8 @@ impl Request<'_> {
             offset += bytes.len() as u64;
             piece = PIECE;
             match reader.feed(&bytes) {
-                Ok(Flow::More) => self.watch.bytes(offset, Some(size)),
-                Ok(Flow::Ended) => return Ok(Ok(())),
+                Ok(Demand::More) => self.watch.bytes(offset, Some(size)),
+                Ok(Demand::Ended) => return Ok(Ok(())),
                 Err(broken) => return Ok(Err(broken)),
             }
         }
@@ -102,7 +102,7 @@ impl Request<'_> {
                 return Ok(Err("it ends before its pages do".to_owned()));
             }
             ranges.add(offset, bytes, size);
-            let found = summary::read(&ranges, Depth::Few);
+            let found = summary::read(&ranges, ReadingDepth::Few);
             let Some((wanted, least)) = ranges.wanted() else {
                 return Ok(found.map_err(|damage| damage.to_string()));
             };

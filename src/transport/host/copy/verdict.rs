@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::Folder;
+use super::MemberFolder;
 use super::listing::Listing;
 use crate::cluster::member::{Id, Member};
 use crate::op::copy::{CopySeen, MemberRole};
 use crate::snapshot::judge::Judged;
 use crate::snapshot::summary::Summary;
-use crate::snapshot::voters::{Applied, Voters};
-use crate::snapshot::wal::Log;
+use crate::snapshot::voters::{AppliedMembers, Voters};
+use crate::snapshot::wal::ReplayedLog;
 
 /// Adds everything that was read to `copy`.
-pub(super) fn fill(copy: &mut CopySeen, folder: &Folder<'_>, judged: &Judged) {
+pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judged) {
     let log = &judged.log;
     copy.damage.extend(judged.log_damage.as_ref().map(|why| format!("log: {why}")));
     if let Some((member, cluster)) = log.identity {
@@ -37,13 +37,13 @@ pub(super) fn fill(copy: &mut CopySeen, folder: &Folder<'_>, judged: &Judged) {
         (Some(summary), _) => database(copy, folder, log, summary),
         (None, Some(why)) => {
             copy.damage.push(format!("database: {why}"));
-            parts(copy, folder, log, Applied::default(), &[]);
+            parts(copy, folder, log, AppliedMembers::default(), &[]);
         }
         (None, None) => copy.damage.push("the database is missing".to_owned()),
     }
 }
 
-fn database(copy: &mut CopySeen, folder: &Folder<'_>, log: &Log, summary: &Summary) {
+fn database(copy: &mut CopySeen, folder: &MemberFolder<'_>, log: &ReplayedLog, summary: &Summary) {
     copy.db_size = summary.size;
     copy.consistent_index = summary.applied_index;
     copy.revision = summary.revision;
@@ -66,7 +66,7 @@ fn database(copy: &mut CopySeen, folder: &Folder<'_>, log: &Log, summary: &Summa
     let present = |id: &u64| members.iter().any(|member| member.id.0 == *id);
     let (wrong, removed): (Vec<u64>, Vec<u64>) = summary.removed.iter().partition(|id| present(id));
     copy.wrongly_removed = wrong.into_iter().map(Id).collect();
-    let applied = Applied { index: summary.applied_index, members: &members, removed: &removed };
+    let applied = AppliedMembers { index: summary.applied_index, members: &members, removed: &removed };
     parts(copy, folder, log, applied, &members);
     if copy.member.is_some_and(|id| removed.contains(&id.0)) {
         copy.part = MemberRole::Removed;
@@ -75,7 +75,7 @@ fn database(copy: &mut CopySeen, folder: &Folder<'_>, log: &Log, summary: &Summa
 }
 
 /// Why log, raft snapshot and database do not match.
-fn between(copy: &CopySeen, folder: &Folder<'_>, applied: u64) -> Option<String> {
+fn between(copy: &CopySeen, folder: &MemberFolder<'_>, applied: u64) -> Option<String> {
     let covered = folder.covered();
     if covered > applied && applied > 0 && !folder.listing.received.contains_key(&covered) {
         return Some(format!(
@@ -94,7 +94,13 @@ fn between(copy: &CopySeen, folder: &Folder<'_>, applied: u64) -> Option<String>
 }
 
 /// Finds the voters, and the role of this member.
-fn parts(copy: &mut CopySeen, folder: &Folder<'_>, log: &Log, applied: Applied<'_>, members: &[Member]) {
+fn parts(
+    copy: &mut CopySeen,
+    folder: &MemberFolder<'_>,
+    log: &ReplayedLog,
+    applied: AppliedMembers<'_>,
+    members: &[Member],
+) {
     let (base, from) = match &folder.snap {
         Some(snap) => (snap.members.clone(), snap.at.index),
         None => (Voters::default(), 0),

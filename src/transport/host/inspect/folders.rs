@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use super::super::frame::Frame;
 use super::v2_log;
 use crate::cluster::host::Host;
-use crate::config::next_start::{Folder, Ground};
+use crate::config::next_start::{Ground, ResolvedFolder};
 use crate::service::{DiskSeen, ServiceSeen, titled};
 
 /// The path without trailing slashes: names next to it are derived from it.
@@ -73,7 +73,7 @@ fn ground(host: &Host, service: &ServiceSeen, frame: &Frame) -> Ground {
         let known = known.as_deref().filter(|_| !service.settings.contains_key(key));
         let path = without_links(set.or(known)?, frame);
         let filled = there.contains(&path) && !empty.contains(&path);
-        Some(Folder { path, filled })
+        Some(ResolvedFolder { path, filled })
     };
     let data = folder("data-dir", &host.data_dir);
     let usual = data.as_ref().map(|data| format!("{}/member/wal", data.path));

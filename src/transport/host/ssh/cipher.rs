@@ -3,23 +3,23 @@
 
 use tokio::sync::OnceCell;
 
-use super::Target;
-use super::effective::Settings;
+use super::SshTarget;
+use super::effective::SshSettings;
 
 const FAST: &str = "aes128-gcm@openssh.com";
 
 /// ssh's default ciphers, the fast one first. `None`: the user has configured ciphers, or nothing would be gained.
-pub(super) async fn preferred(target: &Target) -> Option<String> {
+pub(super) async fn preferred(target: &SshTarget) -> Option<String> {
     static OWN: OnceCell<Option<String>> = OnceCell::const_new();
-    let ciphers = |settings: Option<Settings>| settings?.get("ciphers").map(str::to_owned);
+    let ciphers = |settings: Option<SshSettings>| settings?.get("ciphers").map(str::to_owned);
     let own = OWN.get_or_init(async || {
         let without_configuration = ["-F", "/dev/null", "any"].map(str::to_owned);
         let processor = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
         let helps = processor.split_whitespace().any(|word| word == "aes");
-        if helps { ciphers(Settings::of(&without_configuration).await) } else { None }
+        if helps { ciphers(SshSettings::of(&without_configuration).await) } else { None }
     });
     let own = own.await.as_deref()?;
-    let configured = ciphers(Settings::of(&target.arguments()).await)?;
+    let configured = ciphers(SshSettings::of(&target.arguments()).await)?;
     (configured == own).then(|| reordered(own)).flatten()
 }
 
@@ -33,8 +33,8 @@ mod tests {
     use super::*;
     use crate::base::files::write_private;
 
-    fn target(config: &std::path::Path) -> Target {
-        Target { destination: "somewhere".to_owned(), user: None, port: None, config: Some(config.to_owned()) }
+    fn target(config: &std::path::Path) -> SshTarget {
+        SshTarget { destination: "somewhere".to_owned(), user: None, port: None, config: Some(config.to_owned()) }
     }
 
     #[test]

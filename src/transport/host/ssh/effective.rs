@@ -8,9 +8,9 @@ use crate::transport::process;
 const READING: Duration = Duration::from_secs(1);
 
 /// The settings of `ssh` with these arguments.
-pub(super) struct Settings(String);
+pub(super) struct SshSettings(String);
 
-impl Settings {
+impl SshSettings {
     pub(super) async fn of(arguments: &[String]) -> Option<Self> {
         let mut argv = vec!["ssh", "-G"];
         argv.extend(arguments.iter().map(String::as_str));
@@ -26,7 +26,7 @@ impl Settings {
 }
 
 #[cfg(test)]
-impl From<&str> for Settings {
+impl From<&str> for SshSettings {
     fn from(shown: &str) -> Self {
         Self(shown.to_owned())
     }

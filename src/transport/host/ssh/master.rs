@@ -8,12 +8,12 @@ use std::time::Duration;
 use openssh::Session;
 use tempfile::TempDir;
 
-use super::{ALIVE, IDLE, Target};
+use super::{ALIVE, IDLE, SshTarget};
 use crate::transport::process;
 
 /// Logs in and leaves ssh in the background; the error is the message of ssh. `patience`: the time limit, which ssh counts in whole
 /// seconds.
-pub(super) async fn start(target: &Target, control: &Path, patience: Duration) -> Result<Session, String> {
+pub(super) async fn start(target: &SshTarget, control: &Path, patience: Duration) -> Result<Session, String> {
     let failed = |error: io::Error| format!("ssh cannot be started: {error}");
     // The `openssh` crate expects the socket `master` in this folder, and removes the folder when the session ends.
     let folder = tempfile::Builder::new().prefix("").tempdir_in(control).map_err(failed)?;

@@ -7,8 +7,8 @@ use futures_util::stream::FuturesUnordered;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::Target;
-use super::effective::Settings;
+use super::SshTarget;
+use super::effective::SshSettings;
 
 /// The interval of attempts. TCP alone tries again only after a second, and a lost packet must not make a host look dead.
 const BETWEEN: Duration = Duration::from_millis(150);
@@ -40,14 +40,14 @@ pub(super) async fn is_answered(ssh_port: &SshPort, within: Duration) -> bool {
 }
 
 /// The address to which ssh connects.
-pub(super) async fn ssh_port(target: &Target) -> SshPort {
-    let settings = Settings::of(&target.arguments()).await;
+pub(super) async fn ssh_port(target: &SshTarget) -> SshPort {
+    let settings = SshSettings::of(&target.arguments()).await;
     let ssh_port = settings.as_ref().and_then(destination);
     ssh_port.map_or(SshPort::Indirect, |(name, port)| SshPort::Direct(name, port))
 }
 
 /// `None`: ssh does not connect directly.
-fn destination(settings: &Settings) -> Option<(String, u16)> {
+fn destination(settings: &SshSettings) -> Option<(String, u16)> {
     let through = |key: &str| settings.get(key).is_some_and(|way| way != "none");
     if through("proxyjump") || through("proxycommand") {
         return None;
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn only_direct_destinations_are_probed() {
-        let read = |told: &str| destination(&Settings::from(told));
+        let read = |told: &str| destination(&SshSettings::from(told));
         let told = "user ops\nhostname 10.0.0.7\nport 2222\nproxyusefdpass no\n";
         assert_eq!(read(told), Some(("10.0.0.7".to_owned(), 2222)));
         for way in ["proxyjump bastion", "proxycommand nc %h %p"] {
@@ -77,7 +77,7 @@ mod tests {
     async fn open_and_refused_ports_count_as_answers() {
         let within = Duration::from_secs(10);
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let target = Target {
+        let target = SshTarget {
             destination: "127.0.0.1".to_owned(),
             user: None,
             port: Some(listener.local_addr().unwrap().port()),

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use openssh::Session;
 
 use crate::transport::SUSPICIOUS;
-use crate::transport::silence::{Patience, Silence};
+use crate::transport::silence::{Silence, SilenceLimits};
 
 /// ssh makes a connection in much less than a second, a busy host in a few.
-const PATIENCE: Patience = Patience { short: Duration::from_secs(3), shortest: Duration::from_millis(500) };
+const PATIENCE: SilenceLimits = SilenceLimits { short: Duration::from_secs(3), shortest: Duration::from_millis(500) };
 /// When etcd's port on the host has not answered for this long, the ssh port is probed.
 const PROBE_AFTER: Duration = Duration::from_millis(300);
 /// How long the ssh port is probed, and how long if it has just ignored other probes.
@@ -38,12 +38,12 @@ impl CachedSession {
 #[derive(Default)]
 pub(super) struct Availability {
     silence: Silence,
-    probe: Probe,
+    probe: PortState,
 }
 
 /// Whether the port for ssh answers at all, however long a login takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Probe {
+enum PortState {
     #[default]
     NotYet,
     Answered,
@@ -62,7 +62,7 @@ impl Availability {
     /// Neither etcd's port nor, a moment ago, the ssh port has answered: callers stop waiting. `etcd_silence`: for how long etcd's port on the
     /// host has not answered.
     pub(super) fn is_unreachable(&self, etcd_silence: Duration) -> bool {
-        let unanswered = matches!(self.probe, Probe::Unanswered(at) if at.elapsed() < FRESH);
+        let unanswered = matches!(self.probe, PortState::Unanswered(at) if at.elapsed() < FRESH);
         unanswered && etcd_silence >= SUSPICIOUS
     }
 
@@ -72,14 +72,14 @@ impl Availability {
             return None;
         }
         match self.probe {
-            Probe::NotYet => Some(PROBE),
-            Probe::Unanswered(_) => Some(PROBE_AGAIN),
-            Probe::Answered => None,
+            PortState::NotYet => Some(PROBE),
+            PortState::Unanswered(_) => Some(PROBE_AGAIN),
+            PortState::Answered => None,
         }
     }
 
     pub(super) fn probed(&mut self, answered: bool) {
-        self.probe = if answered { Probe::Answered } else { Probe::Unanswered(Instant::now()) };
+        self.probe = if answered { PortState::Answered } else { PortState::Unanswered(Instant::now()) };
     }
 
     /// For how long the host has not answered.
@@ -124,7 +124,7 @@ mod tests {
         assert!(!availability.is_unreachable(PROBE_AFTER), "etcd's port may still answer");
         assert!(availability.is_unreachable(SUSPICIOUS) && availability.probe_time(SUSPICIOUS).is_none());
         assert!(!availability.is_unreachable(Duration::ZERO), "its etcd has answered");
-        availability.probe = Probe::Unanswered(Instant::now().checked_sub(FRESH).unwrap());
+        availability.probe = PortState::Unanswered(Instant::now().checked_sub(FRESH).unwrap());
         assert!(!availability.is_unreachable(SUSPICIOUS), "it may have come back");
         assert_eq!(availability.probe_time(SUSPICIOUS), Some(PROBE_AGAIN));
         availability.probed(true);

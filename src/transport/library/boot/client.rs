@@ -19,7 +19,7 @@ pub(super) const PEER: &str = "localhost:1";
 
 /// What etcd serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Served {
+pub(super) struct ServedContent {
     pub(super) revision: u64,
     pub(super) keys: u64,
 }
@@ -34,7 +34,7 @@ pub(super) struct Hashed {
 }
 
 /// What etcd serves; `None`: it is not ready yet.
-pub(super) async fn served(folder: &Path) -> Option<Served> {
+pub(super) async fn served(folder: &Path) -> Option<ServedContent> {
     let (_, text) = get((folder, CLIENT), "/metrics", "", ANSWER_BOUND).await?;
     parse(&text)
 }
@@ -74,7 +74,7 @@ async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, Strin
         revision: u64,
     }
     #[derive(Deserialize)]
-    struct Answer {
+    struct GatewayAnswer {
         header: Header,
         #[serde(default)]
         hash: u32,
@@ -90,7 +90,7 @@ async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, Strin
     if status != 200 {
         return Err(text.trim().to_owned());
     }
-    let answer: Answer = serde_json::from_str(&text).map_err(|error| format!("no hash: {error}"))?;
+    let answer: GatewayAnswer = serde_json::from_str(&text).map_err(|error| format!("no hash: {error}"))?;
     Ok(Some(Hashed {
         revision: answer.header.revision,
         hash: answer.hash,
@@ -110,9 +110,9 @@ async fn get((folder, socket): (&Path, &str), path: &str, body: &str, bound: Dur
     Some((answer.status().as_u16(), answer.text().await.ok()?))
 }
 
-fn parse(text: &str) -> Option<Served> {
+fn parse(text: &str) -> Option<ServedContent> {
     let leads = number(text, "etcd_server_has_leader ")?;
-    let served = Served {
+    let served = ServedContent {
         revision: number(text, "etcd_debugging_mvcc_current_revision ")?,
         keys: number(text, "etcd_debugging_mvcc_keys_total ")?,
     };
@@ -142,7 +142,7 @@ mod tests {
                  etcd_debugging_mvcc_keys_total 42\netcd_server_has_leader {leader}\n"
             )
         };
-        let served = Served { revision: 1_234_567, keys: 42 };
+        let served = ServedContent { revision: 1_234_567, keys: 42 };
         assert_eq!(parse(&text(1)), Some(served));
         assert_eq!(parse(&text(0)), None);
         assert_eq!(parse("404 page not found\n"), None);

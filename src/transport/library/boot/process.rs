@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use tokio::process::Child;
 
-use super::Halt;
-use super::client::{self, CLIENT, PEER, Served};
-use super::tools::{Restore, Tools};
+use super::BootFailure;
+use super::client::{self, CLIENT, PEER, ServedContent};
+use super::tools::{RestoreMethod, Tools};
 use crate::snapshot::archive;
 use crate::snapshot::source::FileSource;
 use crate::snapshot::{Form, StoredBackup};
@@ -30,15 +30,15 @@ const START: &str = r#"cd "$0" && exec 3<&0 && { (cat <&3; kill -s KILL 0) >/dev
 exec env -i PATH="$PATH" "$@" >log 2>&1 </dev/null 3<&-"#;
 
 /// Restores the backup into the folder `data`.
-pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -> Result<(), Halt> {
+pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -> Result<(), BootFailure> {
     let data = folder.join("data");
     let program = match &tools.restore {
-        Restore::Program(program) => program,
-        Restore::Unpack(of) => {
+        RestoreMethod::Program(program) => program,
+        RestoreMethod::Unpack(of) => {
             let (from, of) = (kept.path.clone(), *of);
             let unpacking = tokio::task::spawn_blocking(move || unpack(Path::new(&from), of, &data));
             let unpacked = unpacking.await.map_err(io::Error::other).flatten();
-            return unpacked.map_err(|error| Halt::failed(format!("{} cannot be unpacked: {error}", kept.path)));
+            return unpacked.map_err(|error| BootFailure::failed(format!("{} cannot be unpacked: {error}", kept.path)));
         }
     };
     let goal = data.display().to_string();
@@ -49,13 +49,13 @@ pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -
     // Only etcdctl reads it.
     let ended = process::run(&argv, &[("ETCDCTL_API", "3")], RESTORE_BOUND)
         .await
-        .map_err(|error| Halt::failed(format!("{program} cannot be started: {error}")))?;
+        .map_err(|error| BootFailure::failed(format!("{program} cannot be started: {error}")))?;
     // The exit status alone is not a proof.
     if ended.code == Some(0) && data.join("member/snap/db").exists() {
         return Ok(());
     }
     let last = ended.stderr.lines().last().unwrap_or("it said nothing");
-    Err(Halt::said(&format!("{program} cannot restore it"), &ended.stderr, last))
+    Err(BootFailure::said(&format!("{program} cannot restore it"), &ended.stderr, last))
 }
 
 /// Unpacks the data directory in the folder `of` of the archive.
@@ -88,14 +88,14 @@ fn path_in(data: &Path, name: &str) -> io::Result<PathBuf> {
 }
 
 /// A running etcd.
-pub(super) struct Started<'a> {
+pub(super) struct BootedEtcd<'a> {
     child: Child,
     folder: &'a Path,
     tools: &'a Tools,
 }
 
-impl<'a> Started<'a> {
-    pub(super) fn from(folder: &'a Path, tools: &'a Tools) -> Result<Self, Halt> {
+impl<'a> BootedEtcd<'a> {
+    pub(super) fn from(folder: &'a Path, tools: &'a Tools) -> Result<Self, BootFailure> {
         let place = folder.display().to_string();
         let client = format!("unix://{CLIENT}");
         let listen = format!("--listen-client-urls={client}");
@@ -103,18 +103,19 @@ impl<'a> Started<'a> {
         let peer = format!("--listen-peer-urls=unix://{PEER}");
         let mut argv = vec!["sh", "-c", START, &place, &tools.etcd, "--data-dir=data", &listen, &advertise, &peer];
         // The other members are not here, so it starts as a cluster of one.
-        if matches!(tools.restore, Restore::Unpack(_)) {
+        if matches!(tools.restore, RestoreMethod::Unpack(_)) {
             argv.push("--force-new-cluster");
         }
         if tools.v2_data {
             argv.push("--enable-v2");
         }
-        let child = process::spawn(&argv).map_err(|error| Halt::failed(format!("etcd cannot be started: {error}")))?;
+        let child =
+            process::spawn(&argv).map_err(|error| BootFailure::failed(format!("etcd cannot be started: {error}")))?;
         Ok(Self { child, folder, tools })
     }
 
     /// Waits until etcd is the leader and serves its data.
-    pub(super) async fn serves(&mut self) -> Result<Served, Halt> {
+    pub(super) async fn serves(&mut self) -> Result<ServedContent, BootFailure> {
         let asked = async {
             loop {
                 if let Ok(Some(status)) = self.child.try_wait() {
@@ -128,28 +129,30 @@ impl<'a> Started<'a> {
         };
         tokio::time::timeout(START_BOUND, asked).await.unwrap_or_else(|_| {
             let last = last_line(&log(self.folder));
-            Err(Halt::failed(format!("etcd did not serve within {} s: {last}", START_BOUND.as_secs())))
+            Err(BootFailure::failed(format!("etcd did not serve within {} s: {last}", START_BOUND.as_secs())))
         })
     }
 
-    fn ended(&self, status: &str) -> Halt {
+    fn ended(&self, status: &str) -> BootFailure {
         let log = log(self.folder);
         // The last writes may be only in the log, which nothing but etcd reads as a whole.
         if log.contains("is lower than determined cluster version") {
             let version = self.tools.version;
-            return Halt::NotTried(format!("etcd {version} here is older than the backup's data, as it says itself"));
+            return BootFailure::NotTried(format!(
+                "etcd {version} here is older than the backup's data, as it says itself"
+            ));
         }
         let what = format!("etcd {} ended at its start ({status})", self.tools.version);
-        match Halt::said(&what, &log, &last_line(&log)) {
-            Halt::Failed(error) if self.tools.is_foreign() && error.fault != crate::op::Fault::DiskFull => {
-                Halt::NotTried(format!("{}; another version wrote the data", error.message))
+        match BootFailure::said(&what, &log, &last_line(&log)) {
+            BootFailure::Failed(error) if self.tools.is_foreign() && error.fault != crate::op::Fault::DiskFull => {
+                BootFailure::NotTried(format!("{}; another version wrote the data", error.message))
             }
             halt => halt,
         }
     }
 }
 
-impl Drop for Started<'_> {
+impl Drop for BootedEtcd<'_> {
     /// Ends etcd before its folder is removed, even if the caller has stopped waiting.
     fn drop(&mut self) {
         let _killed = self.child.start_kill();

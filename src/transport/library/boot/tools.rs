@@ -20,7 +20,7 @@ pub(super) struct Tools {
     /// The path of etcd.
     pub(super) etcd: String,
     pub(super) version: Version,
-    pub(super) restore: Restore,
+    pub(super) restore: RestoreMethod,
     /// The version of the etcd that wrote a data directory; `None`: unknown.
     pub(super) of_data: Option<(u16, u16)>,
     pub(super) v2_data: bool,
@@ -28,7 +28,7 @@ pub(super) struct Tools {
 
 /// How the data directory is made.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) enum Restore {
+pub(super) enum RestoreMethod {
     /// By `snapshot restore` of this program.
     Program(String),
     /// It is in this folder of the archive.
@@ -60,7 +60,7 @@ pub(super) async fn find(kept: &StoredBackup, folder: Option<&Path>) -> Result<T
         return Err(format!("etcd {version} here is older than the backup's data, {newer}"));
     }
     if !is_data_dir {
-        let restore = Restore::Program(restorer(folder).await?);
+        let restore = RestoreMethod::Program(restorer(folder).await?);
         return Ok(Tools { etcd, version, restore, of_data: Some(version.series()), v2_data: false });
     }
     if manifest.v2_data && version >= NEXT {
@@ -71,7 +71,7 @@ pub(super) async fn find(kept: &StoredBackup, folder: Option<&Path>) -> Result<T
     Ok(Tools {
         etcd,
         version,
-        restore: Restore::Unpack(folder),
+        restore: RestoreMethod::Unpack(folder),
         of_data: of_data.map(Version::series),
         v2_data: manifest.v2_data,
     })

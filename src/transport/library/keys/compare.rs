@@ -8,12 +8,12 @@ use std::time::Duration;
 use tokio::task::block_in_place;
 
 use super::list::{Difference, ListDraft};
-use super::live::Live;
-use super::{Library, Member, refused};
+use super::live::LiveKeys;
+use super::{AskedMember, Library, refused};
 use crate::op::etcd::COMPACTED;
 use crate::op::keys::{CompareKeys, KeySeen, KeysCompared};
 use crate::op::{CallError, LibraryAnswer, Watch};
-use crate::snapshot::keys::{Keys, Mark, Stored, namespace_of};
+use crate::snapshot::keys::{DatabasePart, Keys, Mark, namespace_of};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "compare the cluster with the backup";
@@ -36,7 +36,7 @@ impl Library {
         bound: Duration,
         watch: &dyn Watch,
     ) -> Result<LibraryAnswer, CallError> {
-        let member = Member { etcd, endpoint: &compare.endpoint, bound, watch };
+        let member = AskedMember { etcd, endpoint: &compare.endpoint, bound, watch };
         self.forget_old_lists();
         member.watch.line("reads the backup");
         let source = block_in_place(|| self.source(&compare.backup, WHAT))?;
@@ -56,16 +56,16 @@ impl Library {
 }
 
 async fn compare_all(
-    stored: &Stored,
+    stored: &DatabasePart,
     compare: &CompareKeys,
-    member: Member<'_>,
+    member: AskedMember<'_>,
     draft: ListDraft,
 ) -> Result<KeysCompared, CallError> {
     let hasher = RandomState::new();
     let keys = block_in_place(|| Keys::hashed(stored, &compare.selection, &hasher));
     let mut keys = keys.map_err(|damage| refused(WHAT, damage))?;
-    let mut live = Live::new(member, &compare.selection);
-    let mut comparison = Comparison {
+    let mut live = LiveKeys::new(member, &compare.selection);
+    let mut comparison = KeyComparison {
         compare,
         member,
         hasher,
@@ -97,9 +97,9 @@ async fn compare_all(
     comparison.finish().await
 }
 
-struct Comparison<'a> {
+struct KeyComparison<'a> {
     compare: &'a CompareKeys,
-    member: Member<'a>,
+    member: AskedMember<'a>,
     hasher: RandomState,
     draft: ListDraft,
     /// Differences, and keys that are in both: their values are not compared yet.
@@ -111,7 +111,7 @@ struct Comparison<'a> {
     namespaces: BTreeSet<Vec<u8>>,
 }
 
-impl Comparison<'_> {
+impl KeyComparison<'_> {
     /// Takes a key of the backup, of the cluster, or of both.
     async fn take(&mut self, pair: (Option<(Vec<u8>, Mark)>, Option<KeySeen>)) -> Result<(), CallError> {
         let (wanted, seen) = pair;

@@ -64,7 +64,7 @@ fn decoded<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Err
 
 /// How much of a list has been written to the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Progress {
+pub(super) struct WrittenKeys {
     schema: String,
     /// Bytes of the list.
     pub(super) place: u64,
@@ -155,14 +155,14 @@ impl KeyChangeList {
         read().map_err(|error| failed(&error))
     }
 
-    pub(super) fn progress(folder: &Path) -> Progress {
+    pub(super) fn progress(folder: &Path) -> WrittenKeys {
         let text = std::fs::read(folder.join(PROGRESS)).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
     }
 
     /// Stores the progress without waiting for the disk: after a power cut some keys are compared again.
-    pub(super) fn keep(folder: &Path, progress: &Progress) -> Result<(), CallError> {
-        let progress = Progress { schema: SCHEMA.to_owned(), ..progress.clone() };
+    pub(super) fn keep(folder: &Path, progress: &WrittenKeys) -> Result<(), CallError> {
+        let progress = WrittenKeys { schema: SCHEMA.to_owned(), ..progress.clone() };
         let text = serde_json::to_vec(&progress).unwrap_or_default();
         write_cache(&folder.join(PROGRESS), &text).map_err(|error| refused("keep the progress", error))
     }

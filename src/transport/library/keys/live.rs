@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::Member;
+use super::AskedMember;
 use crate::op::keys::KeySeen;
 use crate::op::{CallError, EtcdAnswer, EtcdOp};
 use crate::snapshot::keys::Selection;
@@ -10,8 +10,8 @@ use crate::snapshot::keys::Selection;
 /// The number of keys in one answer.
 const PAGE: u64 = 2000;
 
-pub(super) struct Live<'a> {
-    member: Member<'a>,
+pub(super) struct LiveKeys<'a> {
+    member: AskedMember<'a>,
     selection: &'a Selection,
     /// The revision of the first answer, which all later ones must have; 0 before it.
     pub(super) revision: u64,
@@ -21,8 +21,8 @@ pub(super) struct Live<'a> {
     more: bool,
 }
 
-impl<'a> Live<'a> {
-    pub(super) fn new(member: Member<'a>, selection: &'a Selection) -> Self {
+impl<'a> LiveKeys<'a> {
+    pub(super) fn new(member: AskedMember<'a>, selection: &'a Selection) -> Self {
         let (from, below) = selection.range();
         Self { member, selection, revision: 0, from, below, page: VecDeque::new(), more: true }
     }

@@ -7,12 +7,12 @@ use tokio::task::block_in_place;
 
 use super::compare::{MOST_AT_ONCE, is_too_large};
 use super::list::KeyChangeList;
-use super::{Library, Member, refused};
+use super::{AskedMember, Library, refused};
 use crate::base::printable::one_line;
 use crate::base::secret::Secret;
 use crate::op::keys::{KeyWrite, KeysRestored, RestoreKeys};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, Watch};
-use crate::snapshot::keys::{Stored, Values};
+use crate::snapshot::keys::{DatabasePart, KeyValues};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "write keys";
@@ -43,11 +43,11 @@ impl Library {
             return Err(refused(WHAT, why));
         }
         let source = block_in_place(|| self.source(&restore.backup, WHAT))?;
-        let values = Values::open(&source.stored).map_err(|damage| refused(WHAT, damage))?;
+        let values = KeyValues::open(&source.stored).map_err(|damage| refused(WHAT, damage))?;
         if progress.place > 0 {
             list.go_to(progress.place)?;
         }
-        let member = Member { etcd, endpoint: &restore.endpoint, bound, watch };
+        let member = AskedMember { etcd, endpoint: &restore.endpoint, bound, watch };
         loop {
             let (writes, bytes) = next(&mut list, &values)?;
             progress.complete = writes.is_empty();
@@ -65,7 +65,7 @@ impl Library {
 }
 
 /// The writes of the next transaction, and their size in bytes.
-fn next(list: &mut KeyChangeList, values: &Values<'_, Stored>) -> Result<(Vec<KeyWrite>, usize), CallError> {
+fn next(list: &mut KeyChangeList, values: &KeyValues<'_, DatabasePart>) -> Result<(Vec<KeyWrite>, usize), CallError> {
     let (mut writes, mut bytes) = (Vec::new(), 0);
     while writes.len() < MOST_AT_ONCE && bytes < BYTES_AT_ONCE {
         let before = list.place();
@@ -88,7 +88,7 @@ fn next(list: &mut KeyChangeList, values: &Values<'_, Stored>) -> Result<(Vec<Ke
 
 /// Writes the keys that have not changed since the comparison. A key that already has the wanted value was written before, by this run
 /// or by others.
-async fn write(member: Member<'_>, writes: Vec<KeyWrite>, restored: &mut KeysRestored) -> Result<(), CallError> {
+async fn write(member: AskedMember<'_>, writes: Vec<KeyWrite>, restored: &mut KeysRestored) -> Result<(), CallError> {
     let mut groups = vec![writes];
     while let Some(mut writes) = groups.pop() {
         if writes.is_empty() {
@@ -126,7 +126,7 @@ fn count(write: &KeyWrite, restored: &mut KeysRestored) {
 
 /// The writes whose keys have not changed since the comparison.
 async fn unchanged(
-    member: Member<'_>,
+    member: AskedMember<'_>,
     writes: Vec<KeyWrite>,
     restored: &mut KeysRestored,
 ) -> Result<Vec<KeyWrite>, CallError> {
