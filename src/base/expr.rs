@@ -97,7 +97,11 @@ impl Expr {
         }
         let compiled = engine().compile_expression_owned(text.to_owned()).map_err(|error| explain(&error, text))?;
         names::check(text)?;
-        let mut references: Vec<String> = compiled
+        // The engine overlooks the names in a list that is sliced.
+        let unsliced = names::without_slices(text).and_then(|text| engine().compile_expression_owned(text).ok());
+        let mut references: Vec<String> = unsliced
+            .as_ref()
+            .unwrap_or(&compiled)
             .undeclared_variables(true)
             .into_iter()
             .filter(|path| !FUNCTIONS.split(' ').any(|name| name == path))

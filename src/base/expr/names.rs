@@ -70,6 +70,27 @@ pub(super) fn closing(text: &str) -> Option<usize> {
     None
 }
 
+/// An expression that reads the same names, with an index in the place of each slice: `a[1:n]` becomes `a[1 or n]`. `None`: it has no slice.
+pub(super) fn without_slices(text: &str) -> Option<String> {
+    let tokens = tokens(text);
+    let word = |place: usize| tokens.get(place).map_or("", |range| &text[range.clone()]);
+    let (mut brackets, mut whole, mut done) = (Vec::new(), String::new(), 0);
+    for (place, range) in tokens.iter().enumerate() {
+        match word(place) {
+            open @ ("(" | "[" | "{") => brackets.push(open),
+            ")" | "]" | "}" => _ = brackets.pop(),
+            ":" if brackets.last() == Some(&"[") => {
+                let before = if matches!(word(place - 1), "[" | ":") { "0" } else { "" };
+                let after = if word(place + 1) == "]" { "0" } else { "" };
+                whole.push_str(&format!("{}{before} or {after}", &text[done..range.start]));
+                done = range.end;
+            }
+            _ => {}
+        }
+    }
+    (done > 0).then(|| whole + &text[done..])
+}
+
 /// The position of each word, string and mark of an expression.
 fn tokens(text: &str) -> Vec<Range<usize>> {
     let mut found = Vec::new();

@@ -25,6 +25,19 @@ fn expr(text: &str) -> Result<Value, ExprError> {
 }
 
 #[test]
+fn the_names_in_a_slice_are_references() {
+    for (text, references) in [
+        ("cluster.members[:1]", &["cluster.members"][..]),
+        ("a[b:]", &["a", "b"]),
+        ("(a + b)[::c] | first", &["a", "b", "c"]),
+        ("[{'x:': a[1:b[:]]}, '[:]']", &["a", "b"]),
+    ] {
+        assert_eq!(Expr::parse(text).unwrap().references(), references, "{text}");
+    }
+    assert_eq!(expr("cluster.members[:1]").unwrap(), json!(["a"]));
+}
+
+#[test]
 fn other_text_is_literal_and_expressions_have_their_place() {
     for text in ["", "plain", "${HOME:-x} {{ x }} {% if %} {# c #}", " \n\t é }} ", "$", "${", "a\\nb\n"] {
         assert!(Template::parse(text).unwrap().is_literal(), "{text}");
