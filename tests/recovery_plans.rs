@@ -121,8 +121,8 @@ fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
     assert!(!afterwards(&plan).contains(RISING));
     // Asked for by name all the same.
     let both = Asked { dead: &["etcd-3"], parameters: json!({"members": "etcd-2,etcd-3"}), ..Asked::default() };
-    let hint = both.refused(&world, &cluster, "could not be found out").hint.unwrap();
-    assert!(hint.contains("etcd-3 is declared dead"), "{hint}");
+    let why = both.refused(&world, &cluster, "etcd-3 is declared dead").why;
+    assert!(why.contains("leave out `--dead etcd-3`"), "{why}");
 
     world.scrap("etcd-2");
     let refusal = one.refused(&world, &cluster, "etcd-2");

@@ -50,6 +50,13 @@ impl Action for RecoveryDead {
     }
 }
 
+/// The refusal for a host that is asked for, and declared dead as well.
+pub(super) fn cannot_take_part(host: &str) -> String {
+    format!(
+        "{host} is declared dead, and cannot be in the new cluster: choose another host, or leave out `--dead {host}`"
+    )
+}
+
 /// Whether the dead alone would have a quorum, according to any source.
 pub(super) fn have_quorum<'c>(
     site: &Site<'_>,

@@ -9,7 +9,7 @@ use super::revisions::Revisions;
 use super::sentences::Sentences;
 use crate::action::etcd_restore::tool;
 use crate::action::service_inspect::member::{advertised, as_member};
-use crate::action::{Action, Kind, Probe, Risk, Site};
+use crate::action::{Action, Kind, Probe, Risk, Site, conflict};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
@@ -70,6 +70,9 @@ impl Action for RecoveryFromBackup {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if let Some(dead) = self.members.iter().find(|host| site.dead.contains(host)) {
+            return conflict(dead::cannot_take_part(dead));
+        }
         let remains = Remains::ask(site, seen)?;
         let backup = remains.backup(&self.backup)?;
         let revisions = Revisions::of(&backup.manifest, &remains, &self.known, self.bump, self.raise);

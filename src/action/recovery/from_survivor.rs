@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use super::dead;
 use super::remains::{HostRemains, Remains};
 use super::sentences::Sentences;
 use super::start::without_blank;
@@ -65,7 +66,7 @@ impl Action for RecoveryFromSurvivor {
             return conflict("there is no host that is not declared dead");
         };
         let Some(survivor) = remains.hosts.iter().find(|host| host.name == name) else {
-            return conflict(format!("{name} cannot be the survivor: it is declared dead"));
+            return conflict(dead::cannot_take_part(name));
         };
         let unread = CopySeen::default();
         Ok(Rebuild::new(self, site, &remains, survivor, survivor.copy.unwrap_or(&unread)).output())

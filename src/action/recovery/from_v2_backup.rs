@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::dead;
 use super::remains::Remains;
 use super::sentences::Sentences;
-use crate::action::{Action, Kind, Probe, Risk, Site};
+use crate::action::{Action, Kind, Probe, Risk, Site, conflict};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
@@ -42,6 +42,9 @@ impl Action for RecoveryFromV2Backup {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if site.dead.contains(&self.host) {
+            return conflict(dead::cannot_take_part(&self.host));
+        }
         let remains = Remains::ask(site, seen)?;
         let backup = remains.backup(&self.backup)?;
         let urls: Vec<&String> = backup.manifest.content.peer_urls().collect();
