@@ -3,6 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 
 use crate::support::cli::Cli;
+use crate::support::schema::mistakes;
 
 const ONE: &str = "\
 clusters:
@@ -11,6 +12,54 @@ clusters:
     ssh: {local: true, become: none}
     service: {kind: process, process_dir: nowhere}
 ";
+
+/// Every form of every key that has several.
+const FORMS: &str = "\
+clusters:
+  a:
+    discovery_srv: {domain: example.org, name: a}
+    api: auto
+    timeout: 9s
+    auth: {user: root, password_file: password}
+    want: {members: 5, version: 3.6}
+    freeze: {on: 'true', off: 'true'}
+    backups:
+      encrypt: {to: [keys.txt], identity: key.txt}
+      copies: [s3://first, {to: s3://second, keep: {daily: 7}, instance_role: true}]
+    hosts:
+      plain:
+      short: {ssh: ops@10.0.0.2}
+      long: {ssh: {destination: 10.0.0.3, port: 2222, become: none}, service: {kind: static-pod}}
+  b:
+    discovery_srv: example.org
+    want: {version: 3.6.16}
+    backups: {encrypt: {to: keys.txt}, copies: s3://only}
+";
+
+#[test]
+fn the_schema_and_the_reader_agree() {
+    let printed = Cli::new().run(["config", "schema"]).code(0).stdout;
+    let schema = serde_json::from_str(&printed).unwrap();
+    let changes = [
+        ("api: auto", "api: tunnel"),
+        ("timeout:", "timeuot:"),
+        ("members: 5", "members: five"),
+        ("daily: 7", "daily: -7"),
+        ("{ssh: ops@10.0.0.2}", "{tools: /opt}"),
+        ("api: auto", "ssh: {destination: a}"),
+        ("kind: static-pod", "kind: pod"),
+        ("clusters:", "cluster:"),
+    ];
+    let wrong = changes.map(|(from, to)| FORMS.replace(from, to));
+    let right = [ONE, FORMS, include_str!("released/etcdops.yaml")];
+    let all: Vec<&str> = right.into_iter().chain(wrong.iter().map(String::as_str)).collect();
+    for (text, mistake) in all.iter().zip(mistakes(&schema, &all)) {
+        let read =
+            etcdops::cluster::inventory::Inventory::load(&etcdops::base::yaml::SourceFile::new("etcdops.yaml", *text));
+        let is_right = right.contains(text);
+        assert_eq!((mistake.is_none(), read.is_ok()), (is_right, is_right), "{text}\n{mistake:?}\n{:?}", read.err());
+    }
+}
 
 #[test]
 fn inventories_are_looked_for_in_order() {

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::support::schema::mistakes;
 use etcdops::base::yaml::{SourceFile, render};
 use etcdops::runbook::catalogue::Catalogue;
 use etcdops::runbook::check::check;
@@ -173,7 +174,7 @@ fn the_schema_file_is_current() {
 #[test]
 fn the_schema_accepts_the_embedded_runbooks_and_refuses_mistakes() {
     let right: Vec<&str> = EMBEDDED.iter().chain(PARTS).map(|(_, text)| *text).collect();
-    for ((name, _), wrong) in EMBEDDED.iter().chain(PARTS).zip(mistakes(&right)) {
+    for ((name, _), wrong) in EMBEDDED.iter().chain(PARTS).zip(mistakes(&json_schema(), &right)) {
         assert_eq!(wrong, None, "{name}");
     }
     let wrong = [
@@ -183,24 +184,9 @@ fn the_schema_accepts_the_embedded_runbooks_and_refuses_mistakes() {
         "title: x\nsteps: [{id: a, hold: {service.start: {}}, steps: [{id: b, do: {wait: {}}}]}]",
         "title: x\nstep: []",
     ];
-    for (text, found) in wrong.iter().zip(mistakes(&wrong)) {
+    for (text, found) in wrong.iter().zip(mistakes(&json_schema(), &wrong)) {
         assert!(found.is_some(), "{text}");
     }
-}
-
-/// The first mistake of each runbook, as Python's `jsonschema` sees it: a reader of schemas that is not ours.
-fn mistakes(runbooks: &[&str]) -> Vec<Option<String>> {
-    const CHECK: &str = "import json, jsonschema, sys
-asked = json.load(sys.stdin)
-checker = jsonschema.Draft202012Validator(asked['schema'])
-first = lambda runbook: next((f'{error.json_path}: {error.message}' for error in checker.iter_errors(runbook)), None)
-print(json.dumps([first(runbook) for runbook in asked['runbooks']]))";
-    let parsed = |text: &&str| serde_yaml::from_str::<Value>(text).unwrap();
-    let runbooks: Vec<Value> = runbooks.iter().map(parsed).collect();
-    let asked = serde_json::json!({"schema": json_schema(), "runbooks": runbooks});
-    let ended =
-        assert_cmd::Command::new("python3").args(["-c", CHECK]).write_stdin(asked.to_string()).assert().success();
-    serde_json::from_slice(&ended.get_output().stdout).unwrap()
 }
 
 /// One change to a text: cut, doubled, moved, or with something put in.

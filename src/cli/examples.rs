@@ -165,7 +165,8 @@ Examples:
 pub(super) const CONFIG: &str = "\
 Examples:
   etcdops config check
-  etcdops config show --cluster tools-k8s";
+  etcdops config show --cluster tools-k8s
+  etcdops config schema";
 
 pub(super) const RUNBOOKS: &str = "\
 Examples:

@@ -18,11 +18,13 @@ mod cluster_keys;
 mod copies;
 pub mod edit;
 mod host_keys;
+mod keys;
 mod origin;
 mod reader;
 mod resolve;
 
 pub use super::host::Discovery;
+pub use keys::json_schema;
 pub use origin::{Origin, Origins};
 
 use reader::{InventoryReader, Node};
@@ -100,7 +102,7 @@ impl Inventory {
         let reader = InventoryReader::new(source, positions, home);
         let root = Node::root(&value);
         let mut found = Self::default();
-        let fields = reader.fields(&root, &["clusters"]);
+        let fields = reader.fields(&root, keys::FILE);
         match fields.get("clusters") {
             None if value.is_object() => {
                 let hint = "write `clusters:` and below it the name of a cluster";

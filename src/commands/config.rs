@@ -1,4 +1,4 @@
-//! `etcdops config show|check`: the inventory with the source of each value; and the check that it is right.
+//! `etcdops config show|check|schema`: the inventory with the source of each value, the check that it is right, and its schema.
 
 mod backups;
 mod check;
@@ -15,6 +15,8 @@ pub enum ConfigCommand {
     Show,
     /// Find what is wrong: in the files, then on every host (ssh, sudo, unit, data directory, etcd)
     Check,
+    /// Print the JSON Schema of the inventory, for editors
+    Schema,
 }
 
 pub async fn run(context: &Context, what: &ConfigCommand) -> Result<Exit, Failure> {
@@ -25,5 +27,9 @@ pub async fn run(context: &Context, what: &ConfigCommand) -> Result<Exit, Failur
             Ok(Exit::Done)
         }
         ConfigCommand::Check => check::run(context).await,
+        ConfigCommand::Schema => {
+            context.ui.json(&crate::cluster::inventory::json_schema());
+            Ok(Exit::Done)
+        }
     }
 }

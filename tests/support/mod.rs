@@ -12,6 +12,7 @@ pub mod membership;
 pub mod proxy;
 pub mod runs;
 pub mod s3;
+pub mod schema;
 pub mod terminal;
 pub mod writer;
 

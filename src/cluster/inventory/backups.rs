@@ -1,13 +1,14 @@
 //! `backups` of a cluster: the library, its rules, encryption and copies.
 
 use super::copies::copies;
+use super::keys;
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::encryption;
 use crate::cluster::host::{Backups, Encrypt, Keep};
 
 pub(super) fn backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Backups {
-    let fields = reader.section(fields, "backups", &["store", "keep", "encrypt", "copies"]);
-    let encrypt = reader.section(&fields, "encrypt", &["to", "identity"]);
+    let fields = reader.section(fields, "backups", keys::BACKUPS);
+    let encrypt = reader.section(&fields, "encrypt", keys::ENCRYPT);
     let to = reader.given(&encrypt, "to", |reader, node| Some(recipients(reader, node)));
     if let (Some(node), None) = (fields.get("copies"), &to) {
         let hint = "name the keys: `encrypt: {to: age1…}`; `age-keygen -o FILE` makes one";
@@ -55,7 +56,7 @@ fn recipient<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<String
 }
 
 pub(super) fn keep<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Keep {
-    let rules = reader.fields(node, &["last", "hourly", "daily", "weekly", "monthly"]);
+    let rules = reader.fields(node, keys::KEEP);
     let count = |key| reader.count(rules.get(key)?);
     Keep {
         last: count("last"),

@@ -1,27 +1,12 @@
 //! The keys that only a whole cluster can have.
 
-use super::address;
 use super::host_keys::{command, optional_command};
 use super::reader::{Fields, InventoryReader, Node};
+use super::{address, keys};
 use crate::cluster::host::{AuthUser, Clients, Discovery, Install};
 
-/// The keys that a host cannot have.
-pub(super) const CLUSTER_ONLY: [&str; 11] = [
-    "endpoints",
-    "discovery_srv",
-    "auth",
-    "clients",
-    "backups",
-    "runs",
-    "install",
-    "hosts",
-    "timeout",
-    "want",
-    "tools",
-];
-
 pub(super) fn clients<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Clients> {
-    let fields = reader.fields(node, &["stop", "start", "check"]);
+    let fields = reader.fields(node, keys::CLIENTS);
     Some(Clients {
         stop: command(reader, node, &fields, "stop")?,
         start: command(reader, node, &fields, "start")?,
@@ -41,7 +26,7 @@ pub(super) fn auth<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Aut
         );
         return AuthUser::default();
     }
-    let auth = reader.section(fields, "auth", &["user", "password_file"]);
+    let auth = reader.section(fields, "auth", keys::AUTH);
     let user = reader.given(&auth, "user", |reader, node| {
         let user = reader.text(node)?;
         if user.contains(':') {
@@ -58,7 +43,7 @@ pub(super) fn auth<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Aut
 }
 
 pub(super) fn install<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Install> {
-    let fields = reader.fields(node, &["binaries", "package", "command"]);
+    let fields = reader.fields(node, keys::INSTALL);
     let binaries = fields.get("binaries").and_then(|node| reader.local_path(node));
     let text = |key| fields.get(key).and_then(|node| reader.text(node));
     let found = [
@@ -79,7 +64,7 @@ pub(super) fn discovery<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Op
     if node.value.is_string() {
         return Some(Discovery { domain: domain(node)?, name: None });
     }
-    let fields = reader.fields(node, &["domain", "name"]);
+    let fields = reader.fields(node, keys::DISCOVERY);
     let Some(domain_node) = fields.get("domain") else {
         reader.refuse_key(node, "the key `domain` is missing", None);
         return None;

@@ -2,6 +2,7 @@
 
 use super::address::{AddressError, plain_word};
 use super::backups::keep;
+use super::keys;
 use super::reader::{InventoryReader, Node};
 use crate::cluster::host::OffSite;
 
@@ -24,7 +25,7 @@ fn place<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<OffSite> {
     if node.value.is_string() {
         return Some(OffSite { to: reader.checked(node, bucket)?, ..OffSite::default() });
     }
-    let fields = reader.fields(node, &["to", "endpoint", "region", "profile", "ca", "keep", "instance_role"]);
+    let fields = reader.fields(node, keys::COPY);
     let word = |key: &'static str| {
         let field = fields.get(key)?;
         reader.valid_text(field, |text| plain_word(key, text))

@@ -1,14 +1,10 @@
 //! The keys of a host. Those that it does not have are taken from its cluster.
 
 use super::address;
-use super::cluster_keys::CLUSTER_ONLY;
+use super::keys::{self, Key};
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::expr::Template;
 use crate::cluster::host::{Become, FreezeCommands, Host, Route, Service, ServiceKind, Shell, TlsFiles};
-
-/// The keys that both a cluster and one of its hosts can have.
-pub(super) const SHARED: [&str; 7] = ["api", "tls", "ssh", "service", "data_dir", "wal_dir", "freeze"];
-const HOST_ONLY: [&str; 2] = ["peer_url", "client_url"];
 
 /// Reads the keys of a host and of its cluster. Origins are recorded below the path of its own keys.
 pub(super) struct HostKeys<'r, 'a> {
@@ -38,14 +34,14 @@ impl<'a> HostKeys<'_, 'a> {
     }
 
     pub(super) fn tls(&self) -> TlsFiles {
-        let tls = self.section("tls", &["ca", "cert", "key"]);
+        let tls = self.section("tls", keys::TLS);
         let file = |key| self.reader.given(&tls, key, InventoryReader::local_path);
         TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key") }
     }
 
     fn service(&self) -> Service {
         let reader = self.reader;
-        let service = self.section("service", &["kind", "unit", "env_file", "process_dir"]);
+        let service = self.section("service", keys::SERVICE);
         let kind = reader.given(&service, "kind", |reader, node| reader.choice(node, &ServiceKind::NAMES));
         let unit = reader.given(&service, "unit", |reader, node| {
             let name = reader.valid_text(node, |text| address::name("unit", text))?;
@@ -65,15 +61,14 @@ impl<'a> HostKeys<'_, 'a> {
     }
 
     fn shell(&self) -> (Shell, Become) {
-        const KEYS: [&str; 6] = ["destination", "local", "config", "user", "port", "become"];
         let reader = self.reader;
-        let cluster = reader.section(self.cluster, "ssh", &KEYS[1..]);
+        let cluster = reader.section(self.cluster, "ssh", keys::SSH);
         // Only a host has a destination. That may be all that it has, as text.
         let text = self.own.get("ssh").filter(|node| node.value.is_string());
         let ssh = if text.is_some() {
             Fields { path: format!("{}ssh.", self.own.path), ..cluster }
         } else {
-            reader.section(self.own, "ssh", &KEYS).or(cluster)
+            reader.section(self.own, "ssh", &[keys::DESTINATION, keys::SSH].concat()).or(cluster)
         };
         let is_local = reader.given(&ssh, "local", InventoryReader::boolean) == Some(true);
         let config = reader.given(&ssh, "config", InventoryReader::local_path);
@@ -91,21 +86,19 @@ impl<'a> HostKeys<'_, 'a> {
             (host, user, port) = (at.host, at.user.or(user), at.port.or(port));
         }
         let is_root = is_local || user.as_deref() == Some("root");
-        let elevate = reader.given(&ssh, "become", |reader, node| {
-            reader.choice(node, &[("sudo", Become::Sudo), ("none", Become::None)])
-        });
+        let elevate = reader.given(&ssh, "become", |reader, node| reader.choice(node, &keys::BECOME));
         let shell = if is_local { Shell::Local } else { Shell::Ssh { destination: host, user, port, config } };
         (shell, elevate.unwrap_or(if is_root { Become::None } else { Become::Sudo }))
     }
 
     /// The keys of a section: those of the host, and for the others those of its cluster.
-    fn section(&self, key: &str, known: &[&str]) -> Fields<'a> {
+    fn section(&self, key: &str, known: &[Key]) -> Fields<'a> {
         self.reader.section(self.own, key, known).or(self.reader.section(self.cluster, key, known))
     }
 }
 
 pub(super) fn route<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Route> {
-    reader.choice(node, &[("direct", Route::Direct), ("ssh", Route::Ssh), ("auto", Route::Auto)])
+    reader.choice(node, &keys::ROUTES)
 }
 
 fn port<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<u16> {
@@ -118,7 +111,7 @@ fn port<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<u16> {
 }
 
 fn freeze<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<FreezeCommands> {
-    let fields = reader.fields(node, &["on", "off", "check", "busy"]);
+    let fields = reader.fields(node, keys::FREEZE);
     Some(FreezeCommands {
         on: command(reader, node, &fields, "on")?,
         off: command(reader, node, &fields, "off")?,
@@ -218,14 +211,14 @@ fn own_keys<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Fields<'a> {
         return Fields::default();
     }
     let mut misplaced = reader.entries(node);
-    misplaced.retain(|(key, _)| CLUSTER_ONLY.contains(&key.as_str()));
+    misplaced.retain(|(key, _)| keys::CLUSTER_ONLY.iter().any(|known| known.0 == key));
     for (key, entry) in &misplaced {
         reader.refuse_key(entry, format!("`{key}` belongs to a whole cluster, not to one host"), None);
     }
-    let mut known: Vec<&str> = HOST_ONLY.into_iter().chain(SHARED).collect();
+    let mut known = [keys::HOST_ONLY, keys::HOST_SSH, keys::SHARED].concat();
     if !misplaced.is_empty() {
         // These keys are already reported.
-        known.extend(CLUSTER_ONLY);
+        known.extend(keys::CLUSTER_ONLY);
     }
     reader.fields(node, &known)
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::address::{AddressError, address};
+use super::keys::Key;
 use super::origin::{Origin, Origins};
 use crate::base::nearest::nearest;
 use crate::base::yaml::{Diagnostic, Positions, SourceFile, edit};
@@ -101,7 +102,8 @@ impl<'a> InventoryReader<'a> {
     }
 
     /// The entries of a mapping that allows only these keys; others are reported.
-    pub(super) fn fields(&self, node: &Node<'a>, known: &[&str]) -> Fields<'a> {
+    pub(super) fn fields(&self, node: &Node<'a>, known: &[Key]) -> Fields<'a> {
+        let known: Vec<&str> = known.iter().map(|key| key.0).collect();
         let mut entries = self.entries(node);
         entries.retain(|(key, entry)| {
             let is_known = known.contains(&key.as_str());
@@ -121,7 +123,7 @@ impl<'a> InventoryReader<'a> {
     }
 
     /// The entries of the mapping below `key`; none if the key is missing.
-    pub(super) fn section(&self, parent: &Fields<'a>, key: &str, known: &[&str]) -> Fields<'a> {
+    pub(super) fn section(&self, parent: &Fields<'a>, key: &str, known: &[Key]) -> Fields<'a> {
         let section = parent.get(key).map_or_else(Fields::default, |node| self.fields(node, known));
         Fields { path: format!("{}{key}.", parent.path), ..section }
     }

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::address;
 use super::backups::backups;
-use super::cluster_keys::{CLUSTER_ONLY, auth, clients, discovery, endpoints, install};
-use super::host_keys::{HostKeys, SHARED, hosts, route};
+use super::cluster_keys::{auth, clients, discovery, endpoints, install};
+use super::host_keys::{HostKeys, hosts, route};
 use super::origin::Origin;
 use super::reader::{Fields, InventoryReader, Node};
 use super::{ClusterEntry, DEFAULT_CALL_TIMEOUT, DEFAULT_KEEP_RUNS};
+use super::{address, keys};
 use crate::base::nearest::nearest;
 use crate::base::yaml::SourceFile;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
@@ -23,8 +23,7 @@ pub(super) fn cluster<'a>(
     name: &str,
     node: &Node<'a>,
 ) -> ClusterEntry {
-    let known: Vec<&str> = CLUSTER_ONLY.into_iter().chain(SHARED).collect();
-    let fields = reader.fields(node, &known);
+    let fields = reader.fields(node, &[keys::CLUSTER_ONLY, keys::CLUSTER_SSH, keys::SHARED].concat());
     let tls = HostKeys { reader, own: &Fields::default(), cluster: &fields }.tls();
     if tls.cert.is_some() != tls.key.is_some() {
         let node = Node { value: node.value, pointer: format!("{}/tls", node.pointer) };
@@ -52,8 +51,8 @@ pub(super) fn cluster<'a>(
         install: reader.given(&fields, "install", install),
         call_timeout: reader.given(&fields, "timeout", InventoryReader::parsed).unwrap_or(DEFAULT_CALL_TIMEOUT),
     };
-    let runs = reader.section(&fields, "runs", &["keep"]);
-    let want = reader.section(&fields, "want", &["members", "version"]);
+    let runs = reader.section(&fields, "runs", keys::RUNS);
+    let want = reader.section(&fields, "want", keys::WANT);
     let mut entry = ClusterEntry {
         file: source.name.clone(),
         config,

@@ -1,0 +1,197 @@
+//! Every key of the inventory. The reader accepts these and no others, and the schema for editors is made from them.
+
+use serde_json::{Map, Value, json};
+
+use self::Content::{Bool, Choice, Count, Either, List, Mapping, Named, Nothing, Number, Text};
+use crate::cluster::host::{Become, Route, ServiceKind};
+
+/// A name, the form of its value, and its meaning.
+#[derive(Clone, Copy)]
+pub(super) struct Key(pub(super) &'static str, Content, &'static str);
+
+#[derive(Clone, Copy)]
+enum Content {
+    Text,
+    /// A whole number, 0 or higher.
+    Count,
+    Number,
+    Bool,
+    Nothing,
+    Choice(fn() -> Vec<&'static str>),
+    List(&'static Content),
+    /// The keys of all these tables.
+    Mapping(&'static [&'static [Key]]),
+    /// A mapping whose keys are names.
+    Named(&'static Content),
+    Either(&'static [Content]),
+}
+
+pub(super) const ROUTES: [(&str, Route); 3] = [("direct", Route::Direct), ("ssh", Route::Ssh), ("auto", Route::Auto)];
+pub(super) const BECOME: [(&str, Become); 2] = [("sudo", Become::Sudo), ("none", Become::None)];
+
+pub(super) const FILE: &[Key] =
+    &[Key("clusters", Named(&Mapping(&[CLUSTER_ONLY, SHARED, CLUSTER_SSH])), "The clusters, by name.")];
+
+/// The keys that a host cannot have.
+pub(super) const CLUSTER_ONLY: &[Key] = &[
+    Key("endpoints", List(&Text), "Client URLs (default: those of the hosts)."),
+    Key("discovery_srv", Either(&[Text, Mapping(&[DISCOVERY])]), "The domain whose SRV records name the endpoints."),
+    Key("auth", Mapping(&[AUTH]), "The user that etcdops logs in as."),
+    Key("clients", Mapping(&[CLIENTS]), "Commands on this machine around a recovery."),
+    Key("backups", Mapping(&[BACKUPS]), "The backup library."),
+    Key("runs", Mapping(&[RUNS]), "The records of runs."),
+    Key("install", Mapping(&[INSTALL]), "How another version of etcd gets onto the hosts: exactly one key."),
+    Key(
+        "hosts",
+        Named(&Either(&[Mapping(&[HOST_ONLY, SHARED, HOST_SSH]), Nothing])),
+        "The hosts, by name (default: made of the endpoints).",
+    ),
+    Key("timeout", Text, "The time limit of each etcd call (default: 5s)."),
+    Key("want", Mapping(&[WANT]), "What `converge` brings the cluster to."),
+    Key("tools", Text, "The folder on this machine with etcd's programs (default: on the PATH)."),
+];
+
+/// The keys that both a cluster and one of its hosts can have.
+pub(super) const SHARED: &[Key] = &[
+    Key("api", Choice(|| words(&ROUTES)), "How etcd's own ports are reached; `auto` uses ssh if `direct` fails."),
+    Key("tls", Mapping(&[TLS]), "Files on this machine; paths are relative to the inventory."),
+    Key("service", Mapping(&[SERVICE]), "What keeps etcd running."),
+    Key("data_dir", Text, "etcd's data directory (default: found in the unit)."),
+    Key("wal_dir", Text, "Its separate log directory (default: found in the unit)."),
+    Key("freeze", Mapping(&[FREEZE]), "Commands on the host that stop configuration management while etcdops works."),
+];
+
+pub(super) const HOST_ONLY: &[Key] = &[
+    Key("peer_url", Text, "Where other members reach it; a new host needs it."),
+    Key("client_url", Text, "Where clients reach it."),
+];
+
+pub(super) const CLUSTER_SSH: &[Key] =
+    &[Key("ssh", Mapping(&[SSH]), "The way to the hosts; your ssh configuration applies.")];
+pub(super) const HOST_SSH: &[Key] =
+    &[Key("ssh", Either(&[Text, Mapping(&[DESTINATION, SSH])]), "The way to the host, or only `user@address`.")];
+pub(super) const DESTINATION: &[Key] = &[Key("destination", Text, "`user@address` (default: the host's name).")];
+
+pub(super) const SSH: &[Key] = &[
+    Key("local", Bool, "The host is this machine."),
+    Key("config", Text, "Another configuration file of ssh."),
+    Key("user", Text, "The user to log in as."),
+    Key("port", Count, "The port of sshd."),
+    Key("become", Choice(|| words(&BECOME)), "How commands become root (default: `sudo`; `none` for root)."),
+];
+
+pub(super) const TLS: &[Key] = &[
+    Key("ca", Text, "The certificate authority of the members."),
+    Key("cert", Text, "The client certificate."),
+    Key("key", Text, "Its private key."),
+];
+
+pub(super) const SERVICE: &[Key] = &[
+    Key("kind", Choice(|| words(&ServiceKind::NAMES)), "How etcd runs (default: found on the host)."),
+    Key("unit", Text, "The unit of systemd (default: etcd)."),
+    Key("env_file", Text, "The file with the unit's settings (default: found in the unit)."),
+    Key("process_dir", Text, "For the kind `process`: the folder of the playground's host."),
+];
+
+pub(super) const FREEZE: &[Key] = &[
+    Key("on", Text, "Stops it."),
+    Key("off", Text, "Lets it run again."),
+    Key("check", Text, "Ends with 0 while the host is frozen."),
+    Key("busy", Text, "Ends with 0 while configuration management is running."),
+];
+
+pub(super) const CLIENTS: &[Key] = &[
+    Key("stop", Text, "Stops the clients."),
+    Key("start", Text, "Starts them again."),
+    Key("check", Text, "Ends with 0 while they are stopped."),
+];
+
+pub(super) const DISCOVERY: &[Key] =
+    &[Key("domain", Text, "The domain."), Key("name", Text, "The name of the cluster within it.")];
+
+pub(super) const AUTH: &[Key] = &[
+    Key("user", Text, "A user of etcd."),
+    Key("password_file", Text, "The file with the password; only you may be able to read it."),
+];
+
+pub(super) const INSTALL: &[Key] = &[
+    Key("binaries", Text, "A folder on this machine with etcd's programs, or with a folder for each version."),
+    Key("package", Text, "The package of apt that has etcd."),
+    Key("command", Text, "A shell command that installs etcd $VERSION on the host."),
+];
+
+pub(super) const RUNS: &[Key] = &[Key("keep", Count, "How many finished runs are kept (default: 1000).")];
+
+pub(super) const WANT: &[Key] = &[
+    Key("members", Count, "The number of voters."),
+    Key("version", Either(&[Text, Number]), "3.6.16, or 3.6 for any 3.6."),
+];
+
+pub(super) const BACKUPS: &[Key] = &[
+    Key("store", Text, "Its folder (default: ~/.local/state/etcdops/backups)."),
+    Key("keep", Mapping(&[KEEP]), "Which backups are kept (default: all)."),
+    Key("encrypt", Mapping(&[ENCRYPT]), "Backups are encrypted with age."),
+    Key("copies", Either(&[COPY_PLACE, List(&COPY_PLACE)]), "Buckets that get a copy of each backup."),
+];
+
+pub(super) const KEEP: &[Key] = &[
+    Key("last", Count, "The newest ones."),
+    Key("hourly", Count, "One for each of so many hours."),
+    Key("daily", Count, "One for each of so many days."),
+    Key("weekly", Count, "One for each of so many weeks."),
+    Key("monthly", Count, "One for each of so many months."),
+];
+
+pub(super) const ENCRYPT: &[Key] = &[
+    Key("to", Either(&[Text, List(&Text)]), "Public keys, or files that list some."),
+    Key("identity", Text, "The file of a private key."),
+];
+
+const COPY_PLACE: Content = Either(&[Text, Mapping(&[COPY])]);
+
+pub(super) const COPY: &[Key] = &[
+    Key("to", Text, "s3://BUCKET/PREFIX."),
+    Key("endpoint", Text, "The URL of the server."),
+    Key("region", Text, "The region of the bucket."),
+    Key("profile", Text, "The profile of the AWS tools that has the credentials."),
+    Key("ca", Text, "The certificate authority of the server."),
+    Key("keep", Mapping(&[KEEP]), "Which copies are kept there."),
+    Key("instance_role", Bool, "Use the credentials of this machine's role."),
+];
+
+fn words<T>(choices: &[(&'static str, T)]) -> Vec<&'static str> {
+    choices.iter().map(|(word, _)| *word).collect()
+}
+
+/// The JSON Schema of an inventory. It knows keys and types; `config check` finds all other mistakes.
+pub fn json_schema() -> Value {
+    let mut schema = Mapping(&[FILE]).schema();
+    schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
+    schema["title"] = json!("etcdops inventory");
+    schema["required"] = json!(["clusters"]);
+    schema
+}
+
+impl Content {
+    fn schema(self) -> Value {
+        match self {
+            Text => json!({ "type": "string" }),
+            Count => json!({ "type": "integer", "minimum": 0 }),
+            Number => json!({ "type": "number" }),
+            Bool => json!({ "type": "boolean" }),
+            Nothing => json!({ "type": "null" }),
+            Choice(words) => json!({ "enum": words() }),
+            List(item) => json!({ "type": "array", "items": item.schema() }),
+            Named(entry) => json!({ "type": "object", "additionalProperties": entry.schema() }),
+            Either(forms) => json!({ "anyOf": forms.iter().map(|form| form.schema()).collect::<Vec<_>>() }),
+            Mapping(tables) => {
+                let described = tables.concat().into_iter().map(|Key(name, content, meaning)| {
+                    let mut schema = content.schema();
+                    schema["description"] = json!(meaning);
+                    (name.to_owned(), schema)
+                });
+                json!({ "type": "object", "properties": described.collect::<Map<_, _>>(), "additionalProperties": false })
+            }
+        }
+    }
+}
