@@ -1,4 +1,5 @@
-//! The parts of the program that are made when it is built: the list of its runbooks, and the reader that it sends to hosts.
+//! The parts of the program that are made when it is built: the list of its runbooks, the reader that it sends to hosts, and the order of its
+//! functions.
 
 #![expect(clippy::disallowed_methods, reason = "it runs before the program that has better ones")]
 
@@ -23,6 +24,7 @@ fn main() {
     list_runbooks("runbooks", "", "runbooks.rs");
     list_runbooks("runbooks/parts", "parts/", "parts.rs");
     println!("cargo::rerun-if-changed=runbooks");
+    order_functions();
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rustc-check-cfg=cfg(etcdops_reader)");
     if let Err(why) = build_reader() {
@@ -44,6 +46,30 @@ fn list_runbooks(folder: &str, prefix: &str, list: &str) {
     let text = format!("&[\n{}]\n", entries.collect::<String>());
     let output = PathBuf::from(var("OUT_DIR").expect("cargo sets it"));
     std::fs::write(output.join(list), text).expect("a writable output folder");
+}
+
+/// Has the linker put the functions that `health` runs next to each other, and those of TLS in C and assembly: far fewer pages of the program
+/// are mapped then.
+fn order_functions() {
+    const LIST: &str = "packaging/first-functions.txt";
+    // Not every linker understands `INSERT`, so this is only for the default one.
+    let flags = var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
+    let has_own_linker =
+        var("RUSTC_LINKER").is_ok() || ["linker", "fuse-ld", "ld-path"].iter().any(|flag| flags.contains(flag));
+    let is = |name: &str, value: &str| var(name).is_ok_and(|found| found == value);
+    if has_own_linker || !is("PROFILE", "release") || !is("TARGET", "x86_64-unknown-linux-gnu") {
+        return;
+    }
+    println!("cargo::rerun-if-changed={LIST}");
+    let list = std::fs::read_to_string(LIST).expect("the list of functions");
+    let names = list.lines().filter(|line| !line.starts_with('#'));
+    let sections: String = names.map(|name| format!(".text.{name}* .text.unlikely.{name}*\n")).collect();
+    let script = format!(
+        "SECTIONS {{ .text.first : {{ *(\n{sections}) *libring-*:*(.text .text.*) }} }} INSERT BEFORE .text;\n"
+    );
+    let path = PathBuf::from(var("OUT_DIR").expect("cargo sets it")).join("order.ld");
+    std::fs::write(&path, script).expect("a writable output folder");
+    println!("cargo::rustc-link-arg-bins=-T{}", path.display());
 }
 
 /// One static program that needs nothing on the host. An empty file stands for one that could not be built.
