@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
+use super::embedded::is_part;
 use super::place::{CheckedFile, Document, child};
 use super::shape::{Given, misfits};
 use super::types::Runbook;
@@ -44,7 +45,7 @@ fn steps(place: &CheckedFile<'_>, around: &Value, pointer: &str, found: &mut Vec
     };
     let pointer = child(pointer, "steps");
     // A part may consist of conditions.
-    if all.is_empty() && around.get("requires").is_none() {
+    if all.is_empty() && !is_part(&place.source.name) {
         found
             .push(place.at_key(&pointer, "this runbook has no steps").hint("a runbook or group has at least one step"));
     }
