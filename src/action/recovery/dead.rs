@@ -18,7 +18,7 @@ pub struct RecoveryDead {
     /// A backup whose members count as well.
     #[serde(default)]
     pub backup: Option<String>,
-    /// `cluster.known`.
+    /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: Remembered,
 }

@@ -36,7 +36,7 @@ pub struct RecoveryFromBackup {
     /// The folder there.
     #[serde(default)]
     pub old_data_path: Option<String>,
-    /// `cluster.known`.
+    /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: Remembered,
 }

@@ -26,7 +26,7 @@ pub struct RecoveryFromSurvivor {
     /// The command that continues afterwards, if this is the first part of a recovery.
     #[serde(default)]
     pub then: String,
-    /// `cluster.known`.
+    /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: Remembered,
 }

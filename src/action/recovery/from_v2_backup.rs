@@ -23,7 +23,7 @@ pub struct RecoveryFromV2Backup {
     /// The hosts of the cluster if the backup names none, as the output of `etcdctl backup` does not: `inventory.member_hosts`.
     #[schemars(extend("x-host" = true))]
     pub otherwise: Vec<String>,
-    /// `cluster.known`.
+    /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: Remembered,
 }
