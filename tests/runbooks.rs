@@ -137,6 +137,7 @@ fn a_part_is_included_but_not_run() {
         assert!(catalogue.names().all(|listed| listed != *name));
         assert!(EMBEDDED.iter().any(|(_, text)| text.contains(name)), "nothing includes {name}");
     }
+    assert!(told("x.yaml", "title: x\nrequires: [cluster: {quorum: true}]\nsteps: []").contains("has no steps"));
     let required =
         |part: &str| told("x.yaml", &format!("title: x\nrequires: [{part}]\nsteps: [{{id: a, do: {{wait: {{}}}}}}]"));
     assert_eq!(required("parts/replaceable: {backup: nightly}"), "");
