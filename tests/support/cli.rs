@@ -1,14 +1,20 @@
 //! etcdops run as a command, shut off from the machine: cleared environment, private home, fixed width, no colours.
 
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::OnceLock;
 
 use tempfile::TempDir;
+
+/// A playground takes its ports from a block of this size in which nothing listens.
+const BLOCK: u16 = 40;
 
 /// A private world for commands; gone when dropped.
 pub struct Cli {
     root: TempDir,
     environment: Vec<(String, String)>,
+    reserved: OnceLock<TcpListener>,
 }
 
 /// The outcome of a command.
@@ -25,7 +31,7 @@ impl Cli {
         for folder in ["home", "tmp", "work", "config", "data", "cache", "state", "runtime"] {
             std::fs::create_dir(root.path().join(folder)).unwrap();
         }
-        Self { root, environment: Vec::new() }
+        Self { root, environment: Vec::new(), reserved: OnceLock::new() }
     }
 
     /// A folder of this world: `work` is the folder in which commands run.
@@ -89,7 +95,17 @@ impl Cli {
     #[must_use = "say what is expected of it"]
     pub fn run<S: AsRef<std::ffi::OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Ran {
         let output = self.program().args(arguments).output().unwrap();
+        self.reserve_ports();
         self.seen(&output)
+    }
+
+    /// Listens on the last port in the block of this world's playground. While all its members are stopped, that of another test could
+    /// otherwise take their ports.
+    fn reserve_ports(&self) -> Option<()> {
+        let state = std::fs::read(self.folder("data").join("etcdops/playground/playground.json")).ok()?;
+        let state: serde_json::Value = serde_json::from_slice(&state).ok()?;
+        let own = u16::try_from(state["hosts"][0]["client_port"].as_u64()?).ok()?;
+        self.reserved.set(TcpListener::bind((Ipv4Addr::LOCALHOST, own - own % BLOCK + BLOCK - 1)).ok()?).ok()
     }
 
     fn seen(&self, output: &Output) -> Ran {
