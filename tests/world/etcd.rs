@@ -20,7 +20,7 @@ const QUOTA: u64 = 2 << 30;
 
 impl State {
     pub(super) fn rpc(&mut self, endpoint: &str, op: &EtcdOp) -> Result<EtcdAnswer, CallError> {
-        let what = rpc_name(op);
+        let what = op.what();
         let host = self.serving_host(endpoint, what)?;
         let fail = |message: &str| Err(refused(Fault::Refused, what, endpoint, message));
         let Some(process) = &self.hosts[host].process else {
@@ -323,30 +323,5 @@ impl State {
             self.acknowledged.push((number, by));
         }
         done
-    }
-}
-
-pub(super) fn rpc_name(op: &EtcdOp) -> &'static str {
-    match op {
-        EtcdOp::Status => "status",
-        EtcdOp::MemberList => "member list",
-        EtcdOp::LinearizableRead => "linearizable read",
-        EtcdOp::HashKv { .. } => "hash",
-        EtcdOp::CountKeys { .. } => "count keys",
-        EtcdOp::ListKeys { .. } | EtcdOp::ReadKeys { .. } => "read keys",
-        EtcdOp::WriteKeys(_) => "write keys",
-        EtcdOp::Prove => "write and read",
-        EtcdOp::LogEntries { .. } => "write entries",
-        EtcdOp::Downgrade { .. } => "downgrade",
-        EtcdOp::CancelDowngrade => "cancel the downgrade",
-        EtcdOp::MemberAdd { .. } => "member add",
-        EtcdOp::MemberRemove { .. } => "member remove",
-        EtcdOp::MemberUpdate { .. } => "member update",
-        EtcdOp::MemberPromote { .. } => "member promote",
-        EtcdOp::MoveLeader { .. } => "move leader",
-        EtcdOp::AlarmDisarm { .. } => "alarm disarm",
-        EtcdOp::Defragment => "defragment",
-        EtcdOp::Compact { .. } => "compact",
-        EtcdOp::Snapshot { .. } => "snapshot",
     }
 }

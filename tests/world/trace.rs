@@ -1,6 +1,5 @@
 //! Calls in words: for errors, for explanations, and one line each for readers.
 
-use super::etcd;
 use super::state::State;
 use etcdops::op::host::HostAnswer;
 use etcdops::op::{Call, CallError, EtcdOp, Reply, To};
@@ -41,7 +40,7 @@ pub(super) fn describe(call: &Call) -> String {
         To::Host { op, .. } => op.what(),
         To::Etcd { op: EtcdOp::MemberAdd { peer_urls, .. }, .. } => format!("member add {}", peer_urls.join(",")),
         To::Etcd { op: EtcdOp::MemberRemove { id }, .. } => format!("member remove {id}"),
-        To::Etcd { op, .. } => etcd::rpc_name(op).to_owned(),
+        To::Etcd { op, .. } => op.what().to_owned(),
         To::Http(request) => format!("{} {}", request.method, request.url),
         To::Library(op) => op.what(),
         To::Bastion { command, .. } => command.clone(),
