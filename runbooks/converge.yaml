@@ -2,7 +2,8 @@ title: Bring ${{ cluster.name }} to ${{ members }} members
 description: |
   Counts the members that vote. If voters are missing, learners that run are promoted, an addition that was never finished is carried on with, and
   hosts that the inventory lists and that carry no member join. Learners that are not needed leave first, then voters, the leader last. Members change
-  one at a time, through the same steps as in `promote-member`, `add-member` and `remove-member`. If the cluster has that size already, nothing is done.
+  one at a time, through the same steps as in `promote-member`, `add-member` and `remove-member`. If the cluster has that size already,
+  nothing is done.
 parameters:
   members: {type: number, help: The number of voting members that the cluster shall have.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}

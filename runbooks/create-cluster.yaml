@@ -7,7 +7,10 @@ parameters:
   hosts: {type: host, many: true, default: inventory.hosts, help: The members.}
   domain: {type: text, default: none, help: "The domain whose SRV records name the members, instead of a list in etcd's settings."}
   domain_name: {type: text, default: none, help: The name of the cluster within the domain.}
-  ca: {type: text, default: none, help: "The authority that issues certificates for the hosts, as PEM; none: they have theirs, or need none."}
+  ca:
+    type: text
+    default: none
+    help: "The authority that issues certificates for the hosts, as PEM; none: they have theirs, or need none."
   ca_key: {type: text, default: none, help: "Its private key: a file of this machine, or HOST:FILE."}
   valid_for: {type: duration, default: 8760h, help: For how long the certificates are valid.}
 facts:

@@ -9,7 +9,10 @@ command:
   position: 5
   arguments:
     - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: all with a member)"}
-    - {parameter: for, flag: for, value: DURATION, help: "How long (90s, 15m, 4h); the hosts end it themselves, even if this machine is gone"}
+    - parameter: for
+      flag: for
+      value: DURATION
+      help: "How long (90s, 15m, 4h); the hosts end it themselves, even if this machine is gone"
   examples:
     - etcdops debug-log on etcd-2 --for 15m
     - etcdops debug-log status

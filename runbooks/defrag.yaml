@@ -18,9 +18,16 @@ command:
     - etcdops defrag etcd-2 --min-gain 30
     - etcdops defrag --compact --plan
 parameters:
-  members: {type: member, many: true, default: "cluster.members | selectattr('up') | list", help: The members that are defragmented; default all that are healthy.}
+  members:
+    type: member
+    many: true
+    default: "cluster.members | selectattr('up') | list"
+    help: The members that are defragmented; default all that are healthy.
   min_gain: {type: number, default: 10, help: A member is skipped when less than this percentage of its database is free.}
-  compact: {type: bool, default: "'NOSPACE' in cluster.alarms", help: Drop the history of all keys first; watches that are behind must start over.}
+  compact:
+    type: bool
+    default: "'NOSPACE' in cluster.alarms"
+    help: Drop the history of all keys first; watches that are behind must start over.
 let:
   reached: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
   # Hosts that report how much room there is next to the database.
@@ -127,7 +134,9 @@ steps:
     for_each: members | selectattr('learner') | rejectattr('host', 'in', reached)
     steps:
       - id: why
-        do: {note: {text: "${{ item.name }} is left as it is: etcd refuses to defragment a learner while it runs, and its host cannot be worked on"}}
+        do:
+          note:
+            text: "${{ item.name }} is left as it is: etcd refuses to defragment a learner while it runs, and its host cannot be worked on"
   # etcd would raise the alarm again at the next write.
   - id: disarm
     when: compact

@@ -3,7 +3,11 @@ description: |
   Takes back alarms whose cause is gone, after a question: NOSPACE if every database has room below its quota, CORRUPT if all members hold the same
   data. etcd accepts writes again then.
 parameters:
-  alarms: {type: text, many: true, default: "cluster.alarms | map('lower') | list or ([] if cluster.has_learners else ['nospace'])", help: "nospace, corrupt; default all that members report, and nospace with etcd 3.3, which reports none."}
+  alarms:
+    type: text
+    many: true
+    default: "cluster.alarms | map('lower') | list or ([] if cluster.has_learners else ['nospace'])"
+    help: "nospace, corrupt; default all that members report, and nospace with etcd 3.3, which reports none."
 requires:
   - cluster: {quorum: true}
   - below_quota: {needed: "${{ 'nospace' in alarms }}"}

@@ -5,7 +5,10 @@ description: |
 parameters:
   host: {type: host, help: The host that becomes a member.}
   recovering: {type: bool, default: false, help: There is no quorum when this is planned; there is one when it is carried out.}
-  dialled: {type: bool, default: false, help: "Others dial the host's peer port as well: members, since a dead one had it, or the checks of other joins of one plan."}
+  dialled:
+    type: bool
+    default: false
+    help: "Others dial the host's peer port as well: members, since a dead one had it, or the checks of other joins of one plan."
   several: {type: bool, default: false, help: "Other members of the same plan do not run yet: a refusal proves that packets reach them."}
   size: {type: number, default: cluster.db_size, help: "Size in bytes of the database that it receives, if no member answers."}
 let:
@@ -63,9 +66,20 @@ steps:
       - id: add
         # A listed member adds no vote.
         guard: [{quorum: {survives: add, learner: "${{ cluster.has_learners or host.is_member }}"}}]
-        do: {member.add: {name: "${{ called }}", peer_url: "${{ host.peer_url }}", learner: "${{ cluster.has_learners }}", most_learners: "${{ learners }}"}}
+        do:
+          member.add:
+            name: "${{ called }}"
+            peer_url: "${{ host.peer_url }}"
+            learner: "${{ cluster.has_learners }}"
+            most_learners: "${{ learners }}"
         within: 1m
-      - {id: write, do: {etcd.configure: {name: "${{ called }}", initial_cluster: "${{ steps.add.initial_cluster }}", state: existing, ready_within: "${{ 3600 if hurried else none }}"}}}
+      - id: write
+        do:
+          etcd.configure:
+            name: "${{ called }}"
+            initial_cluster: "${{ steps.add.initial_cluster }}"
+            state: existing
+            ready_within: "${{ 3600 if hurried else none }}"
       - id: start
         do: {service.start: {enable: true, unfence: true}}
         expect: [{member: {is: "${{ steps.add.id }}", started: true}}]
@@ -93,4 +107,7 @@ steps:
           - {id: limit, do: {etcd.configure: {ready_within: "${{ facts.etcd.ready_within }}"}}}
           - {id: hand_over, do: {leader.move: {away_from: "${{ host }}"}}}
           - {id: restart, do: {service.restart: {}}, expect: [{service: {running: true}}], within: 2m}
-          - {id: back, do: {wait: {}}, expect: [{member: {is: "${{ steps.add.id }}", on: "${{ host }}", healthy: true, caught_up: true}}], within: 15m}
+          - id: back
+            do: {wait: {}}
+            expect: [{member: {is: "${{ steps.add.id }}", on: "${{ host }}", healthy: true, caught_up: true}}]
+            within: 15m

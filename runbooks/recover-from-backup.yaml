@@ -139,7 +139,12 @@ steps:
           - id: configure
             title: Hosts that the backup does not know, and those that are not configured
             hosts: ${{ facts.restore.newcomers }}
-            do: {etcd.configure: {initial_cluster: "${{ new_cluster }}", state: new, name: "${{ facts.etcd.name }}", token: "etcdops-${{ run.id }}"}}
+            do:
+              etcd.configure:
+                initial_cluster: "${{ new_cluster }}"
+                state: new
+                name: "${{ facts.etcd.name }}"
+                token: "etcdops-${{ run.id }}"
           # One after another: members that compare their data at the start, as kubeadm's do, would wait 7 s for each other that starts as well.
           - {id: start, hosts: "${{ members }}", at_once: 1, do: {service.start: {enable: true, unfence: true}}, within: 2m}
           - id: agreed

@@ -11,7 +11,8 @@ facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {}}}
   dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
   etcd: {hosts: "${{ inventory.alive }}", unreachable: skip, do: {service.inspect: {by_unit: true}}}
-  rebuild: {do: {recovery.from_survivor: {survivor: "${{ survivor }}", grow: "${{ grow }}", then: "${{ then }}", known: "${{ cluster.known }}"}}}
+  rebuild:
+    do: {recovery.from_survivor: {survivor: "${{ survivor }}", grow: "${{ grow }}", then: "${{ then }}", known: "${{ cluster.known }}"}}
 let:
   chosen: ${{ facts.rebuild.survivor }}
   joiners: ${{ facts.rebuild.joiners }}

@@ -12,7 +12,12 @@ parameters:
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
   restore:
-    do: {recovery.from_v2_backup: {backup: "${{ backup }}", host: "${{ host }}", otherwise: "${{ inventory.member_hosts }}", known: "${{ cluster.known }}"}}
+    do:
+      recovery.from_v2_backup:
+        backup: "${{ backup }}"
+        host: "${{ host }}"
+        otherwise: "${{ inventory.member_hosts }}"
+        known: "${{ cluster.known }}"
 let:
   chosen: ${{ host.name }}
   stopped: ${{ facts.restore.stopped }}
@@ -61,7 +66,9 @@ steps:
           - id: alone
             hosts: ${{ chosen }}
             steps:
-              - {id: new, include: parts/use-restored-data, with: {hosts: ["${{ chosen }}"], initial_cluster: "${{ facts.etcd.as_member }}"}}
+              - id: new
+                include: parts/use-restored-data
+                with: {hosts: ["${{ chosen }}"], initial_cluster: "${{ facts.etcd.as_member }}"}
               - id: forced
                 hold: {service.override: {name: force-new-cluster, settings: "${{ snapped }}"}}
                 steps:

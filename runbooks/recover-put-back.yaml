@@ -38,12 +38,21 @@ steps:
     steps:
       - {id: stop, risk: destroy, allow: [quorum_loss], do: {service.stop: {fence: true}}, within: 2m}
       - {id: back, do: {file.swap: {path: "${{ facts.copies.beside_place }}", new: "${{ facts.copies.beside }}"}}}
-      - {id: log, when: with_log | length > 0, hosts: "${{ with_log }}", do: {file.swap: {path: "${{ facts.copies.wal_dir }}", new: "${{ facts.copies.beside_log }}"}}}
-      - {id: start, hosts: "${{ back + ready }}", at_once: 1, do: {service.start: {unfence: true}}, expect: [{service: {running: true}}], within: 2m}
+      - id: log
+        when: with_log | length > 0
+        hosts: "${{ with_log }}"
+        do: {file.swap: {path: "${{ facts.copies.wal_dir }}", new: "${{ facts.copies.beside_log }}"}}
+      - id: start
+        hosts: "${{ back + ready }}"
+        at_once: 1
+        do: {service.start: {unfence: true}}
+        expect: [{service: {running: true}}]
+        within: 2m
       - {id: verify, do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
   - {id: report, do: {cluster.report: {}}}
   - id: replaced
     when: replaced | length > 0
-    do: {note: {text: "The data from before this run is next to the old data on ${{ replaced | join(', ') }}, as *.etcdops-${{ run.id }}.old."}}
+    do:
+      note: {text: "The data from before this run is next to the old data on ${{ replaced | join(', ') }}, as *.etcdops-${{ run.id }}.old."}
   - id: afterwards
     do: {note: {text: "The old data is back on ${{ back | join(', ') }}. Take a backup now (etcdops backup)."}}

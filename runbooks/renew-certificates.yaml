@@ -5,7 +5,12 @@ description: |
   certificates (auto-TLS): it does so when it starts.
 parameters:
   hosts: {type: host, many: true, default: inventory.member_hosts, help: The hosts whose certificates are renewed.}
-  ca_key: {type: text, default: none, help: "The private key of the certificate authority: a file of this machine, or HOST:FILE. Default: on each host, next to the authority that etcd trusts."}
+  ca_key:
+    type: text
+    default: none
+    help: >-
+      The private key of the certificate authority: a file of this machine, or HOST:FILE. Default: on each host, next to the authority that
+      etcd trusts.
   ca: {type: text, default: none, help: "Another authority that issues them, as PEM."}
   command: {type: text, default: none, help: "A shell command on each host that replaces the files, instead of the key."}
   valid_for: {type: duration, default: 8760h, help: For how long the new certificates are valid.}
@@ -13,7 +18,13 @@ parameters:
 facts:
   found:
     hosts: ${{ hosts }}
-    do: {certificates.inspect: {ca_key: "${{ ca_key }}", ca: "${{ ca }}", by_command: "${{ command is not none }}", ending_in: "${{ ending_in }}", valid_for: "${{ valid_for }}"}}
+    do:
+      certificates.inspect:
+        ca_key: "${{ ca_key }}"
+        ca: "${{ ca }}"
+        by_command: "${{ command is not none }}"
+        ending_in: "${{ ending_in }}"
+        valid_for: "${{ valid_for }}"
 let:
   short: ${{ facts.found.all | selectattr('short') | map(attribute='short') | unique | join('; ') }}
 steps:

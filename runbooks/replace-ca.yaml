@@ -19,7 +19,11 @@ steps:
   - {id: trust, include: parts/change-authorities, with: {add: "${{ ca }}"}}
   - id: renew
     include: renew-certificates
-    with: {hosts: "${{ cluster.hosts | map(attribute='name') | list + ready }}", ca: "${{ ca }}", ca_key: "${{ ca_key }}", valid_for: "${{ valid_for }}"}
+    with:
+      hosts: "${{ cluster.hosts | map(attribute='name') | list + ready }}"
+      ca: "${{ ca }}"
+      ca_key: "${{ ca_key }}"
+      valid_for: "${{ valid_for }}"
   - id: left_out
     when: unusable | length > 0
     do:

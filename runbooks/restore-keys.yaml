@@ -40,8 +40,8 @@ steps:
     do:
       note:
         text: >-
-          Kubernetes acts on these objects as on new ones. It deletes an object whose owner does not exist any more or was created again: put the owner
-          back as well.
+          Kubernetes acts on these objects as on new ones. It deletes an object whose owner does not exist any more or was created
+          again: put the owner back as well.
         more:
           - if: ${{ facts.keys.without_namespace }}
             say: "These namespaces do not exist: ${{ facts.keys.without_namespace | join(', ') }}; put them back whole, with --namespace."

@@ -6,7 +6,10 @@ parameters:
   clients: {type: text, many: true, default: "[]", help: "Certificates of clients, as PEM, whose authorities stay trusted."}
 facts:
   trust: {hosts: "${{ cluster.hosts }}", do: {authorities.inspect: {drop_unused: true, clients: "${{ clients }}"}}}
-  spares: {hosts: "${{ inventory.spare_hosts }}", unreachable: skip, do: {authorities.inspect: {drop_unused: true, clients: "${{ clients }}", spare: true}}}
+  spares:
+    hosts: "${{ inventory.spare_hosts }}"
+    unreachable: skip
+    do: {authorities.inspect: {drop_unused: true, clients: "${{ clients }}", spare: true}}
 let:
   dropped: ${{ (facts.trust.all + facts.spares.all) | selectattr('changed') | map(attribute='dropped') | unique | join(' or ') }}
   uses: ${{ facts.trust.all | map(attribute='uses') | unique | join('; ') }}

@@ -67,7 +67,7 @@ steps:
             hosts: ${{ facts.path.steps[version].changed }}
             do: {etcd.configure: {for_version: "${{ version }}", settings: "${{ facts.path.steps[version].settings }}"}}
           - id: log
-            for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', facts.path.steps[version].hosts if facts.path.steps[version].flush else [])
+            for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', facts.path.steps[version].snapshot_on)
             hosts: ${{ item }}
             steps:
               - {id: hand_over, do: {leader.move: {away_from: "${{ host }}"}}}

@@ -83,7 +83,7 @@ impl VersionPath<'_> {
             details.insert(
                 step.to_string(),
                 json!({
-                    "flush": flush,
+                    "snapshot_on": if flush { hosts.as_slice() } else { &[] },
                     "hosts": hosts,
                     "settings": if keeps_v2 { json!({ ENABLE_V2: "true" }) } else { json!({}) },
                     "changed": changed,
