@@ -206,7 +206,7 @@ mod tests {
         assert_eq!(names(&parent), [".x.part"]);
         assert!(FolderDraft::begin(&parent, "x").unwrap_err().to_string().contains("another etcdops"));
         sweep(&parent);
-        assert_eq!(names(draft.folder()), ["file"], "nobody sweeps what is worked on");
+        assert_eq!(names(draft.folder()), ["file"], "a draft in use is not swept");
         assert!(is_in_use(draft.folder()));
         drop(draft);
         assert!(names(&parent).is_empty());

@@ -145,8 +145,8 @@ mod tests {
         let other = RecordedProcess { started: own.started + 1, ..own };
         assert!(!other.alive());
         assert!(!other.signal(Signal::TERM).unwrap(), "a reused number is not signalled");
-        let nobody = RecordedProcess { pid: 0, started: 1 };
-        assert!(!nobody.alive() && !nobody.signal(Signal::TERM).unwrap());
+        let unknown = RecordedProcess { pid: 0, started: 1 };
+        assert!(!unknown.alive() && !unknown.signal(Signal::TERM).unwrap());
     }
 
     #[test]

@@ -226,8 +226,8 @@ fn passwords_come_from_files_variables_or_a_question() {
         let world = World::new(ONE).with(variables);
         assert_eq!(password(&world.resolve(&[]).unwrap()).unwrap(), expected);
     }
-    let nobody = World::new(TWO).resolve(&["--cluster", "toolsbeta"]).unwrap();
-    assert_eq!(password(&nobody).unwrap(), "");
+    let no_user = World::new(TWO).resolve(&["--cluster", "toolsbeta"]).unwrap();
+    assert_eq!(password(&no_user).unwrap(), "");
 }
 
 #[test]
