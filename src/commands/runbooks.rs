@@ -86,9 +86,8 @@ impl From<CatalogueError> for Failure {
             CatalogueError::Broken { name, text } => {
                 Self::usage(format!("the runbook `{name}` cannot be read")).exhibit(text)
             }
-            CatalogueError::Part { ref name } => {
-                Self::usage(error.to_string()).hint(format!("etcdops runbooks show {name}"))
-            }
+            CatalogueError::Part { ref name } => Self::usage(error.to_string())
+                .hint(format!("include it in a runbook; its parameters: etcdops runbooks show {name}")),
             CatalogueError::Unreadable { .. } => Self::usage(error.to_string()),
         }
     }

@@ -50,7 +50,7 @@ pub enum CatalogueError {
     /// The text is made for people, with the place of each mistake.
     #[error("the runbook `{name}` cannot be read:\n{text}")]
     Broken { name: String, text: String },
-    #[error("`{name}` is a part of other runbooks: it relies on their checks, and cannot be run alone")]
+    #[error("`{name}` is a part of other runbooks: it relies on their checks, and cannot be used alone")]
     Part { name: String },
     #[error("cannot read {}: {why}", path.display())]
     Unreadable { path: PathBuf, why: String },
