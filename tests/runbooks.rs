@@ -133,7 +133,7 @@ fn runbooks_have_no_long_expression_and_no_question_with_conditions() {
 fn a_part_is_included_but_not_run() {
     let mut catalogue = Catalogue::embedded();
     for (name, _) in PARTS {
-        assert!(catalogue.find(name).unwrap_err().to_string().contains("cannot be run alone"), "{name}");
+        assert!(catalogue.find(name).unwrap_err().to_string().contains("cannot be used alone"), "{name}");
         assert!(catalogue.names().all(|listed| listed != *name));
         assert!(EMBEDDED.iter().any(|(_, text)| text.contains(name)), "nothing includes {name}");
     }
@@ -297,10 +297,15 @@ fn runbooks_are_told_as_json_and_unknown_ones_with_the_nearest_name() {
         .code(2)
         .says(&["there is no runbook `restrat`", "did you mean `restart`?"]);
     let _ = cli.run(["runbooks", "show", "/nowhere.yaml"]).code(2).says(&["cannot read /nowhere.yaml"]);
-    let _ = cli
-        .run(["runbooks", "reference", "service.stop"])
-        .code(0)
-        .shows(&["fence: true or false", "Output: data_dir (text)"]);
+    let _ = cli.run(["runbooks", "reference", "service.stop"]).code(0).shows(&[
+        "fence: true or false",
+        "Output:",
+        "data_dir: text. The data directory.",
+    ]);
+    let part = cli.run(["runbooks", "show", "parts/await-member"]).code(0).says(&["host: …"]);
+    assert!(!part.stderr.contains("--set"), "{}", part.stderr);
+    let _ =
+        cli.run(["runbooks", "new", "mine", "--from", "parts/await-member"]).code(2).says(&["include it in a runbook"]);
     let _ = cli.run(["runbooks", "reference", "service.stpo"]).code(2).says(&["did you mean `service.stop`?"]);
     let ran = cli.run(["runbooks", "schema"]).code(0);
     assert!(ran.stdout.contains("action.service.stop"));
@@ -308,7 +313,8 @@ fn runbooks_are_told_as_json_and_unknown_ones_with_the_nearest_name() {
 
 #[test]
 fn every_expression_of_an_embedded_runbook_fits_on_a_line() {
-    for (name, text) in EMBEDDED {
+    for (name, text) in EMBEDDED.iter().chain(PARTS) {
+        assert_eq!(text.lines().find(|line| line.chars().count() > 150), None, "{name}: this line is too long");
         for expression in text.split("${{").skip(1).map(|rest| rest.split("}}").next().unwrap()) {
             assert!(
                 expression.len() <= 130 && !expression.contains('\n'),

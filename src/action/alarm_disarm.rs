@@ -1,13 +1,14 @@
-//! `etcd.alarm_disarm`: disarms an alarm after its cause is fixed.
+//! The action `etcd.alarm_disarm`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Probe, Risk, Site, membership, not_yet, observation};
+use super::{Action, ActionKind, Probe, Risk, Site, membership, not_yet, observation};
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::{Call, EtcdAnswer, EtcdOp, Observations, Reply, To};
 
+/// Disarms an alarm, member by member, until no member shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AlarmDisarm {
@@ -17,6 +18,8 @@ pub struct AlarmDisarm {
     #[serde(default)]
     pub member: Option<String>,
 }
+
+pub const KIND: ActionKind = ActionKind::of::<AlarmDisarm>("etcd.alarm_disarm");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]

@@ -1,15 +1,17 @@
-//! `authorities.inspect`: finds the certificate authorities that etcd on a host trusts, and those that it is to trust in future.
+//! The action `authorities.inspect`.
 
 use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
-use super::{Action, Kind, Probe, Risk, SAYS, Site, conflict, unknown};
+use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
 use crate::cluster::certificate::{Certificate, all, is_issued_by, pem};
 use crate::op::host::CertificateSeen;
 use crate::op::{self, Observations};
 
+/// Finds the certificate authorities that etcd on a host trusts, and the files to change so that it trusts another one, or none that is not
+/// used. A look: for `facts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AuthoritiesInspect {
@@ -23,15 +25,17 @@ pub struct AuthoritiesInspect {
     pub spare: bool,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("changes", Kind::List),
-    ("changed", Kind::Bool),
-    ("trusts", Kind::List),
-    ("dropped", Kind::Text),
-    ("uses", Kind::Text),
-    ("ready", Kind::Bool),
-    ("trouble", Kind::Text),
-    (SAYS, Kind::Text),
+pub const KIND: ActionKind = ActionKind::on_hosts::<AuthoritiesInspect>("authorities.inspect").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("changes", "The files to write, for `authorities.trust`."),
+    Output::bool("changed", "There is such a file."),
+    Output::list("trusts", "The authorities that are trusted afterwards."),
+    Output::text("dropped", "Those that are trusted no longer, in words."),
+    Output::text("uses", "Which authority has issued whose certificates, in words; only with `drop_unused`."),
+    Output::bool("ready", "etcd is set to use a certificate, and can use its files."),
+    Output::text("trouble", "Why it cannot use one of them."),
+    Output::SAYS,
 ];
 
 /// A file of authorities, and its new content.

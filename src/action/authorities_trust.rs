@@ -1,21 +1,24 @@
-//! `authorities.trust`: sets the certificate authorities that etcd on a host trusts from its next start on.
+//! The action `authorities.trust`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::authorities_inspect::Bundle;
-use super::{Action, Probe, SAYS, Site, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
 
+/// Writes the certificate authorities that etcd trusts from its next start on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AuthoritiesTrust {
     /// As `authorities.inspect` lists them: `${{ facts.….changes }}`.
     pub files: Vec<Bundle>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<AuthoritiesTrust>("authorities.trust").gives(&[Output::SAYS]);
 
 impl AuthoritiesTrust {
     /// The first file that has other content, and its present state.

@@ -1,20 +1,27 @@
-//! `backup.copy`: copies the data directory of a stopped member into one archive in the run's folder on the host.
+//! The action `backup.copy`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_take::name;
-use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::size::bytes;
 use crate::cluster::version::Version;
 use crate::op::{self, Call, Observations};
 use crate::service::ServiceSeen;
 
+/// Copies the data directory of a stopped member, with its log, into an archive on its host; `backup.fetch` brings it into the library.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupCopy {}
 
-pub const OUTPUT: &[(&str, Kind)] = &[("path", Kind::Text), ("size", Kind::Number), ("sha256", Kind::Text)];
+pub const KIND: ActionKind = ActionKind::on_hosts::<BackupCopy>("backup.copy").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("path", "The archive's path on the host."),
+    Output::number("size", "Its size in bytes."),
+    Output::text("sha256", "Its digest."),
+];
 
 /// From this version on, the output of `etcdctl backup` keeps the IDs of member and cluster, but not the other members: if these return, they
 /// take over the restored cluster (seen with 3.5.16 and 3.5.35). A start from the data directory itself also restores v2 data, and removes the

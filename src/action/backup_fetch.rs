@@ -1,15 +1,16 @@
-//! `backup.fetch`: fetches a cold copy from its host into the library.
+//! The action `backup.fetch`.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
-use super::{Action, Deferred, Kind, Probe, Site, conflict, not_yet};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
 use crate::snapshot::{BackupSource, Form};
 
+/// Fetches a cold copy from the host into the library, checks its digest and reads its database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupFetch {
@@ -20,8 +21,14 @@ pub struct BackupFetch {
     pub database_of: Option<String>,
 }
 
-pub const OUTPUT: &[(&str, Kind)] =
-    &[("name", Kind::Text), ("path", Kind::Text), ("size", Kind::Number), ("sha256", Kind::Text)];
+pub const KIND: ActionKind = ActionKind::on_hosts::<BackupFetch>("backup.fetch").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("name", "The backup's name in the library."),
+    Output::text("path", "Its file on the bastion."),
+    Output::number("size", "Its size in bytes."),
+    Output::text("sha256", "Its digest."),
+];
 
 impl Action for BackupFetch {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -1,19 +1,22 @@
-//! `backup.prune`: removes backups from the library that the inventory's rules no longer keep.
+//! The action `backup.prune`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, SAYS, Site, not_yet};
+use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet};
 use crate::base::id::RunId;
 use crate::cluster::host::Keep;
 use crate::op::{Call, LibraryOp, Observations, To};
 use crate::snapshot::{Shelf, retention};
 
+/// Removes live backups that the inventory's rules no longer keep; never the newest verified one, nor the newest that a recovery restores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupPrune {}
 
-pub const OUTPUT: &[(&str, Kind)] = &[("kept", Kind::Number)];
+pub const KIND: ActionKind = ActionKind::of::<BackupPrune>("backup.prune")
+    .in_library()
+    .gives(&[Output::number("kept", "How many backups are left.")]);
 
 impl Action for BackupPrune {
     fn describe(&self, site: &Site<'_>) -> String {

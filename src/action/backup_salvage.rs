@@ -1,15 +1,16 @@
-//! `backup.salvage`: makes a backup of what can still be read of damaged data directories.
+//! The action `backup.salvage`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
-use super::{Action, Kind, Probe, Site, conflict, not_yet};
+use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet};
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
 use crate::service::ServiceSeen;
 use crate::snapshot::BackupSource;
 
+/// Makes a backup of what can still be read of damaged data directories, and says what is missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupSalvage {
@@ -21,8 +22,14 @@ pub struct BackupSalvage {
     pub cluster_id: Option<String>,
 }
 
-pub const OUTPUT: &[(&str, Kind)] =
-    &[("name", Kind::Text), ("path", Kind::Text), ("revision", Kind::Number), ("keys", Kind::Number)];
+pub const KIND: ActionKind = ActionKind::of::<BackupSalvage>("backup.salvage").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("name", "The backup's name in the library."),
+    Output::text("path", "Its file on the bastion."),
+    Output::number("revision", "Its revision."),
+    Output::number("keys", "Its number of keys."),
+];
 
 /// The service on each of the hosts.
 fn services<'s>(hosts: &'s [String], seen: &'s Observations) -> Result<Vec<(&'s str, &'s ServiceSeen)>, String> {

@@ -1,19 +1,22 @@
-//! `backup.send`: updates the off-site copies of backups.
+//! The action `backup.send`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, SAYS, Site, not_yet};
+use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet};
 use crate::base::counted::counted;
 use crate::op::{Call, LibraryOp, Look, Observations, To};
 use crate::snapshot::off_site::Sent;
 use crate::snapshot::{Shelf, StoredBackup};
 
+/// Copies backups, encrypted, to the places away from this machine that the inventory names, and removes copies there by its rules.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupSend {}
 
-pub const OUTPUT: &[(&str, Kind)] = &[("copies", Kind::Number)];
+pub const KIND: ActionKind = ActionKind::of::<BackupSend>("backup.send")
+    .in_library()
+    .gives(&[Output::number("copies", "How many copies all places have together.")]);
 
 impl Action for BackupSend {
     fn describe(&self, site: &Site<'_>) -> String {

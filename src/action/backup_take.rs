@@ -1,10 +1,10 @@
-//! `backup.take`: streams a snapshot from a healthy member into the library.
+//! The action `backup.take`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::membership::is_healthy_voter;
-use super::{Action, Kind, Probe, SAYS, Site, not_yet, observation, unknown};
+use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
@@ -13,17 +13,20 @@ use crate::op::library::TakeSnapshot;
 use crate::op::{Call, CallError, Fault, LibraryOp, Observations, To};
 use crate::snapshot::StoredBackup;
 
+/// Takes a backup: a snapshot from a healthy member, verified before it gets its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupTake {}
 
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("name", Kind::Text),
-    ("path", Kind::Text),
-    ("size", Kind::Number),
-    ("sha256", Kind::Text),
-    ("revision", Kind::Number),
-    ("keys", Kind::Number),
+pub const KIND: ActionKind = ActionKind::of::<BackupTake>("backup.take").in_library().gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("name", "The backup's name in the library."),
+    Output::text("path", "Its file on the bastion."),
+    Output::number("size", "Its size in bytes."),
+    Output::text("sha256", "Its digest."),
+    Output::number("revision", "Its revision."),
+    Output::number("keys", "Its number of keys."),
 ];
 
 /// The name of a backup that a step makes. It includes run and step, so that a resumed run finds its backup again.

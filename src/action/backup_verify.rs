@@ -1,14 +1,15 @@
-//! `backup.verify`: reads every page of a backup in the library again, and starts a temporary etcd from it if requested.
+//! The action `backup.verify`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_take::output;
-use super::{Action, Deferred, Kind, Probe, SAYS, Site, conflict, not_yet};
+use super::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
 use crate::base::duration::Span;
 use crate::op::{Call, LibraryOp, Observations, To};
 use crate::snapshot::Proof;
 
+/// Reads every page of a backup in the library again, starts a temporary etcd from it if requested, and records the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupVerify {
@@ -19,8 +20,14 @@ pub struct BackupVerify {
     pub boot: bool,
 }
 
-pub const OUTPUT: &[(&str, Kind)] =
-    &[("name", Kind::Text), ("sha256", Kind::Text), ("revision", Kind::Number), ("keys", Kind::Number)];
+pub const KIND: ActionKind = ActionKind::of::<BackupVerify>("backup.verify").in_library().gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("name", "The backup's name in the library."),
+    Output::text("sha256", "Its digest."),
+    Output::number("revision", "Its revision."),
+    Output::number("keys", "Its number of keys."),
+];
 
 impl Action for BackupVerify {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -1,10 +1,10 @@
-//! `certificates.inspect`: finds the certificates of etcd on a host that need a renewal.
+//! The action `certificates.inspect`.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, SAYS, Site};
+use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
@@ -13,6 +13,7 @@ use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Renewed};
 use crate::op::{self, Observations};
 use crate::service::ServiceSeen;
 
+/// Finds the certificates of etcd on a host that are to be renewed, and the key of their authority. A look: for `facts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct CertificatesInspect {
@@ -28,8 +29,15 @@ pub struct CertificatesInspect {
     pub by_command: bool,
 }
 
-pub const OUTPUT: &[(&str, Kind)] =
-    &[("due", Kind::List), ("made", Kind::Text), ("ca_key", Kind::Text), ("short", Kind::Text), (SAYS, Kind::Text)];
+pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesInspect>("certificates.inspect").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("due", "The certificates to renew, for `certificates.renew`."),
+    Output::text("made", "The folder of etcd's self-made certificates, if these are due."),
+    Output::text("ca_key", "The place of the authority's key, if a certificate is due."),
+    Output::text("short", "A warning if the authority ends before the new certificates would."),
+    Output::SAYS,
+];
 
 /// Files of authorities, as opposed to etcd's own certificates.
 pub(super) fn is_trusted(file: &CertificateSeen) -> bool {

@@ -1,15 +1,16 @@
-//! `certificates.make`: creates a private key and a certificate for an etcd that has none.
+//! The action `certificates.make`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, SAYS, Site, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::op::{self, Call, Observations};
 
+/// Makes a private key and a certificate for an etcd that has none, in `/etc/etcd/pki`. Let `etcd.configure` name them first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CertificatesMake {
@@ -20,7 +21,9 @@ pub struct CertificatesMake {
     pub valid_for: Span,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[("until", Kind::Text), (SAYS, Kind::Text)];
+pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesMake>("certificates.make").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[Output::text("until", "When the certificate ends."), Output::SAYS];
 
 /// The names that others use for etcd on the host, and the local ones.
 fn names(site: &Site<'_>) -> Vec<String> {

@@ -1,15 +1,17 @@
-//! `certificates.renew`: renews certificates of etcd on a host, and proves them by new connections.
+//! The action `certificates.renew`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::{AuthorityKey, Issuer, Renewed, certificate_mismatch};
 use crate::op::{self, Call, Observations};
 
+/// Renews certificates of etcd on the host, signed with the key of an authority or by a command, and proves them by new connections; otherwise
+/// the old ones are put back. Nothing is restarted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CertificatesRenew {
@@ -27,7 +29,9 @@ pub struct CertificatesRenew {
     pub valid_for: Span,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[("until", Kind::Text), (SAYS, Kind::Text)];
+pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesRenew>("certificates.renew").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[Output::text("until", "When the new certificates end."), Output::SAYS];
 
 /// Enough for writing the files and proving them.
 const TIMEOUT: Span = Span::seconds(120);

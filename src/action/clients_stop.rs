@@ -1,21 +1,26 @@
-//! `clients.stop` and `clients.start`: run the inventory's commands on the bastion before and after a restore. Without such commands they only
-//! report this.
+//! The actions `clients.stop` and `clients.start`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Named, Probe, ReleaseWhen, Site, not_yet};
+use super::{Action, ActionKind, Named, Probe, ReleaseWhen, Site, not_yet};
 use crate::base::duration::Span;
 use crate::cluster::host::Clients;
 use crate::op::{Call, Observations, Reply, To};
 
+/// Stops the clients with the inventory's command, on the bastion; does nothing if there is none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClientsStop {}
 
+pub const CLIENTS_STOP: ActionKind = ActionKind::of::<ClientsStop>("clients.stop").held();
+
+/// Starts the clients with the inventory's command, on the bastion; does nothing if there is none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClientsStart {}
+
+pub const CLIENTS_START: ActionKind = ActionKind::of::<ClientsStart>("clients.start");
 
 /// One of the two commands.
 #[derive(Clone, Copy)]

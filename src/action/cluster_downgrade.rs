@@ -1,20 +1,22 @@
-//! `cluster.downgrade`, `cluster.cancel_downgrade`: makes etcd convert its data for an older version while all members are running, or takes
-//! that back.
+//! The actions `cluster.downgrade` and `cluster.cancel_downgrade`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Probe, Site, conflict, membership, not_yet, unknown};
+use super::{Action, ActionKind, Probe, Site, conflict, membership, not_yet, unknown};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations, To};
 
+/// Makes etcd convert its data for the previous minor version, while all members run. Needs etcd 3.6 or newer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterDowngrade {
     /// The minor version before the present one, such as `3.5`.
     pub to: String,
 }
+
+pub const CLUSTER_DOWNGRADE: ActionKind = ActionKind::of::<ClusterDowngrade>("cluster.downgrade");
 
 impl ClusterDowngrade {
     fn op(&self) -> EtcdOp {
@@ -62,9 +64,12 @@ impl Action for ClusterDowngrade {
     }
 }
 
+/// Cancels what `cluster.downgrade` has begun, as long as a member runs the newer version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CancelDowngrade {}
+
+pub const CANCEL_DOWNGRADE: ActionKind = ActionKind::of::<CancelDowngrade>("cluster.cancel_downgrade");
 
 /// A member whose version reports downgrades.
 fn reporting(observed: &Observed) -> Option<&MemberSeen> {

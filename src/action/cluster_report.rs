@@ -1,24 +1,27 @@
-//! `cluster.report`: lists the members after a recovery, and whether they have the same data.
+//! The action `cluster.report`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, SAYS, Site, observation};
+use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, observation};
 use crate::base::counted::counted;
 use crate::cluster::observed::Observed;
 use crate::op::{Observations, StoreSeen};
 
+/// Lists the members, and the hash, revision and number of keys of their data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterReport {}
 
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("members", Kind::List),
-    ("equal", Kind::Bool),
-    ("hash", Kind::Text),
-    ("revision", Kind::Number),
-    ("keys", Kind::Number),
-    (SAYS, Kind::Text),
+pub const KIND: ActionKind = ActionKind::of::<ClusterReport>("cluster.report").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("members", "The names of the members, with their roles."),
+    Output::bool("equal", "All members have the same hash."),
+    Output::text("hash", "The hash of the first member that answered."),
+    Output::number("revision", "Its revision."),
+    Output::number("keys", "Its number of keys."),
+    Output::SAYS,
 ];
 
 fn report(observed: &Observed, stores: &[(String, Result<StoreSeen, String>)]) -> Value {
@@ -61,7 +64,7 @@ impl Action for ClusterReport {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        "say what the cluster comes to: members, hash, revision, keys".to_owned()
+        "report members, hash, revision and keys".to_owned()
     }
 
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

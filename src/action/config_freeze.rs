@@ -1,15 +1,16 @@
-//! `config.freeze` and `config.thaw`: keep configuration management away from the host. A freeze by another tool stays. A freeze never ends
-//! automatically: an agent that returns too early could start an etcd that is fenced or stopped.
+//! The actions `config.freeze` and `config.thaw`. A freeze by another tool stays. A freeze never ends automatically: an agent that returns too
+//! early could start an etcd that is fenced or stopped.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Named, Probe, ReleaseWhen, Site, not_yet, observation, unknown};
+use super::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::cluster::host::FreezeCommands;
 use crate::op::host::Command;
 use crate::op::{self, Call, Observations};
 
+/// Stops configuration management from touching the host, with the inventory's command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ConfigFreeze {
@@ -18,9 +19,17 @@ pub struct ConfigFreeze {
     pub at_most: Option<Span>,
 }
 
+pub const CONFIG_FREEZE: ActionKind = ActionKind::on_hosts::<ConfigFreeze>("config.freeze")
+    .held()
+    .gives(&[Output::bool("frozen", "The host is frozen now.")]);
+
+/// Lets configuration management touch the host again, unless it was frozen before.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigThaw {}
+
+pub const CONFIG_THAW: ActionKind =
+    ActionKind::on_hosts::<ConfigThaw>("config.thaw").gives(&[Output::bool("frozen", "The host is still frozen.")]);
 
 /// The maximum time in seconds to wait for the end of an agent's run.
 const AGENT_RUN: u64 = 15 * 60;

@@ -1,12 +1,13 @@
-//! `etcd.compact`: drops the history of all keys up to the present revision.
+//! The action `etcd.compact`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_defragment::{largest, rewrite_timeout};
-use super::{Action, Probe, Site, membership, not_yet, observation};
+use super::{Action, ActionKind, Probe, Site, membership, not_yet, observation};
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 
+/// Drops the history of all keys up to the present revision, and waits until its pages are free. Keys and values stay.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct EtcdCompact {
@@ -16,6 +17,8 @@ pub struct EtcdCompact {
     /// a later one.
     pub keep: u64,
 }
+
+pub const KIND: ActionKind = ActionKind::of::<EtcdCompact>("etcd.compact");
 
 impl Action for EtcdCompact {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -1,5 +1,4 @@
-//! `etcd.configure`: writes each setting of etcd to the place where the host sets it. The old files are kept, and all other lines, comments
-//! and their order stay as they are.
+//! The action `etcd.configure`. All other lines, the comments and their order stay as they are.
 
 mod wanted;
 
@@ -8,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Kind, Probe, SAYS, Site, conflict, etcd_swap, not_yet, observation};
+use super::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, etcd_swap, not_yet, observation};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
 use crate::config::ConfigSeen;
@@ -21,6 +20,8 @@ use crate::service::NO_UNIT;
 
 pub(super) use wanted::only_loopback;
 
+/// Writes settings of etcd in the place where the host sets each of them, and keeps the old file. A joining member also gets its URLs if the
+/// host sets none. It restarts nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct EtcdConfigure {
@@ -43,14 +44,20 @@ pub struct EtcdConfigure {
     pub settings: BTreeMap<String, String>,
 }
 
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdConfigure>("etcd.configure").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("files", "The paths of the changed files."),
+    Output::text("diff", "The changed lines."),
+    Output::SAYS,
+];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ClusterState {
     New,
     Existing,
 }
-
-pub const OUTPUT: &[(&str, Kind)] = &[("files", Kind::List), ("diff", Kind::Text), (SAYS, Kind::Text)];
 
 impl EtcdConfigure {
     /// A summary of the planned edits. If they are impossible, the error has the lines to change by hand.

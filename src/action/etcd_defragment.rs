@@ -1,4 +1,4 @@
-//! `etcd.defragment`: returns the free pages of one member's database to the file system.
+//! The action `etcd.defragment`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, SAYS, Site, membership, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, SAYS, Site, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::base::size::bytes;
@@ -14,8 +14,7 @@ use crate::cluster::observed::{MemberSeen, Observed};
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 use crate::service::ServiceSeen;
 
-pub const OUTPUT: &[(&str, Kind)] = &[(SAYS, Kind::Text)];
-
+/// Rewrites the database of a member without its free pages. The member answers nothing meanwhile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdDefragment {
@@ -31,6 +30,8 @@ pub struct EtcdDefragment {
     #[serde(default)]
     pub min_gain: u64,
 }
+
+pub const KIND: ActionKind = ActionKind::of::<EtcdDefragment>("etcd.defragment").gives(&[Output::SAYS]);
 
 impl Action for EtcdDefragment {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -1,16 +1,18 @@
-//! `etcd.delete_data`: deletes the content of an old data directory once another host has a complete copy. No other action deletes data.
+//! The action `etcd.delete_data`. No other action deletes data.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_send_data::{folders, in_use};
-use super::{Action, Deferred, Probe, Risk, SAYS, Site, conflict, not_yet, observation};
+use super::{Action, ActionKind, Deferred, Output, Probe, Risk, SAYS, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::cluster::model::Model;
 use crate::op::host::{HostOp, StatSeen};
 use crate::op::{self, Call, CallError, Observations};
 
+/// Deletes the contents of a stopped and fenced member's data directory, once `etcd.send_data` has copied them to another host: only if both
+/// are still byte for byte the same. The directory itself, and a mount, stay.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdDeleteData {
@@ -29,6 +31,8 @@ pub struct EtcdDeleteData {
     /// Its size in bytes.
     pub size: Deferred<u64>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdDeleteData>("etcd.delete_data").gives(&[Output::SAYS]);
 
 impl EtcdDeleteData {
     /// Why the archive on the other host is not the copy that was sent.

@@ -1,5 +1,4 @@
-//! `etcd.force_new_cluster`: makes the survivor's member the only one of its cluster. A hold around this step sets `force-new-cluster` with
-//! `service.override`.
+//! The action `etcd.force_new_cluster`. A hold around this step sets `force-new-cluster` with `service.override`.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::service_start::{ServiceStart, check_not_ended};
-use super::{Action, Probe, Risk, Site, Undone, membership, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Risk, Site, Undone, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
@@ -18,6 +17,7 @@ use crate::service::ServiceSeen;
 /// The name of the setting, and of the override with it.
 const SETTING: &str = "force-new-cluster";
 
+/// Starts etcd, with the override `force-new-cluster` in place, so that its member is alone in the cluster; learners that stay are removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdForce {
@@ -45,6 +45,10 @@ pub struct EtcdForce {
     #[serde(default)]
     pub version: String,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdForce>("etcd.force_new_cluster")
+    .starts_member()
+    .gives(&[Output::text("member_id", "The survivor's ID in hex.")]);
 
 impl EtcdForce {
     fn start() -> ServiceStart {

@@ -1,11 +1,11 @@
-//! `etcd.log_level`: sets the level of a running etcd, which is possible up to 3.4 with its old logger. Only the unit's log proves the change:
-//! the API cannot read the level, and with the new logger it answers 204 and does nothing.
+//! The action `etcd.log_level`. Only the unit's log proves the change: the API cannot read the level, and with the new logger it answers 204
+//! and does nothing.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::service_override::arm_lease;
-use super::{Action, Probe, Site, conflict, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
@@ -25,6 +25,7 @@ const START_TOLERANCE: i64 = 1;
 /// etcd logs its first lines within this many seconds after its start.
 const FIRST_LINES_WITHIN: i64 = 10;
 
+/// Sets the log level while etcd runs (up to 3.4), and proves it by what the unit logs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdLogLevel {
@@ -34,6 +35,13 @@ pub struct EtcdLogLevel {
     #[serde(default, rename = "for")]
     pub lasts: Option<Span>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdLogLevel>("etcd.log_level").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("level", "The level now."),
+    Output::text("lease_ends", "When the host sets it back; none without a lease."),
+];
 
 impl EtcdLogLevel {
     fn wanted(&self, service: &ServiceSeen) -> String {

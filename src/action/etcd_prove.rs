@@ -1,15 +1,17 @@
-//! `etcd.prove`: proves that the member on the host can write and read. The write is a transaction whose condition is never true: it goes
-//! through the log of all members, but leaves no key and no revision in the data.
+//! The action `etcd.prove`. The write is a transaction whose condition is never true: it leaves no key and no revision in the data.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Probe, Site, not_yet, unknown};
+use super::{Action, ActionKind, Probe, Site, not_yet, unknown};
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observations, Reply, To};
 
+/// Writes and reads through the host's member: a transaction that goes through the log and changes no key, then a read through the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdProve {}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdProve>("etcd.prove");
 
 fn endpoint(site: &Site<'_>, seen: &Observations) -> Option<String> {
     let observed = seen.cluster().ok();

@@ -1,9 +1,11 @@
-//! `etcd.restore`: makes a data directory from a backup, next to the old one, without stopping anything.
+//! The action `etcd.restore`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, SAYS, Site, Undone, conflict, not_yet, observation, service_inspect};
+use super::{
+    Action, ActionKind, Deferred, Output, Probe, SAYS, Site, Undone, conflict, not_yet, observation, service_inspect,
+};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::cluster::model::Model;
@@ -12,6 +14,7 @@ use crate::op::host::Restore;
 use crate::op::{Call, Observations};
 use crate::service::ServiceSeen;
 
+/// Makes a data directory from a backup, next to the old one, with a fresh cluster token; nothing has to be stopped for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdRestore {
@@ -44,6 +47,14 @@ pub struct EtcdRestore {
     #[serde(default)]
     pub bump: Option<u64>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestore>("etcd.restore").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("path", "The new data directory."),
+    Output::text("sha256", "The digest of the file that it was made from."),
+    Output::SAYS,
+];
 
 /// A unique cluster token: with that of the old cluster, old members could join.
 pub(super) fn token(site: &Site<'_>) -> String {

@@ -1,10 +1,10 @@
-//! `etcd.restore_for`: makes the data directory of another host, which lacks the tool, and puts it into an archive to be carried there.
+//! The action `etcd.restore_for`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::etcd_restore::{bump_text, fitting, parse_initial_cluster, restore_call, restore_probe, token};
-use super::{Action, Deferred, Probe, Site, observation};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::cluster::model::Model;
@@ -12,6 +12,8 @@ use crate::op::host::Restore;
 use crate::op::{Call, Observations};
 use crate::service::ServiceSeen;
 
+/// Makes the data directory of another host, which lacks the tool, in an archive in the run's folder: carry it there with `file.carry`, and
+/// unpack it with `etcd.restore`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdRestoreFor {
@@ -30,6 +32,11 @@ pub struct EtcdRestoreFor {
     #[serde(default)]
     pub bump: Option<u64>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestoreFor>("etcd.restore_for").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("path", "The archive's path on this host."), Output::text("sha256", "Its digest."), Output::SAYS];
 
 impl EtcdRestoreFor {
     fn archive(&self, site: &Site<'_>) -> String {

@@ -1,9 +1,9 @@
-//! `etcd.send_data`: sends the data directory of a stopped and fenced member to another host as one archive. It deletes nothing.
+//! The action `etcd.send_data`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, SAYS, Site, conflict, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
@@ -12,6 +12,8 @@ use crate::op::host::HostOp;
 use crate::op::{self, Call, CallError, Observations};
 use crate::service::ServiceSeen;
 
+/// Sends the data directory of a stopped and fenced member, with its log, into an archive on another host, through the bastion, which keeps
+/// nothing of it; the archive gets its name when it is whole. Nothing is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdSendData {
@@ -27,8 +29,14 @@ pub struct EtcdSendData {
     pub folder: String,
 }
 
-pub const OUTPUT: &[(&str, Kind)] =
-    &[("path", Kind::Text), ("size", Kind::Number), ("sha256", Kind::Text), (SAYS, Kind::Text)];
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSendData>("etcd.send_data").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("path", "The archive's path on the other host."),
+    Output::number("size", "Its size in bytes."),
+    Output::text("sha256", "Its digest."),
+    Output::SAYS,
+];
 
 /// Why the data directory must not be touched.
 pub(super) fn in_use(service: &ServiceSeen, data_dir: &str, wal_dir: Option<&str>) -> Option<String> {

@@ -1,13 +1,14 @@
-//! `etcd.survey`: reads the data directory of a host without changing it.
+//! The action `etcd.survey`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, SAYS, Site};
+use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
 use crate::cluster::member::Id;
 use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::{self, Observations};
 
+/// Reads the data directory of a host without changing it: its member, and how far its log and database go.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdSurvey {
@@ -15,6 +16,46 @@ pub struct EtcdSurvey {
     #[serde(default)]
     pub old_data_of: Option<String>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSurvey>("etcd.survey").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::bool("read", "The host answered."),
+    Output::bool("intact", "etcd can start from the data."),
+    Output::bool("empty", "The host was searched, and has no data."),
+    Output::bool("blank", "The database never had a key."),
+    Output::text("why", "Why the data is not intact, or was not read."),
+    Output::bool("running", "etcd is running with this data."),
+    Output::bool("fenced", "Nothing can start etcd until the fence is lifted."),
+    Output::text("cluster_id", "The cluster ID in hex."),
+    Output::text("member_id", "The member ID in hex."),
+    Output::bool("voter", "The member votes."),
+    Output::list("voters", "The IDs of the voters, according to this copy."),
+    Output::number("term", "The highest raft term that the member knows."),
+    Output::number("commit", "The greater of the log's commit index and the database's consistent index."),
+    Output::bool("log_short", "The database has entries that the log does not mark as committed."),
+    Output::number("last_term", "The term of the last entry in the log."),
+    Output::number("last_index", "Its index."),
+    Output::number("uncommitted", "How many entries of the log are not committed."),
+    Output::number("revision", "The revision of the database."),
+    Output::number("reaches", "The revision once the log has been applied."),
+    Output::number("size", "The size of the database in bytes."),
+    Output::text("data_dir", "The data directory."),
+    Output::text("wal_dir", "The log's directory, if it is outside the data directory."),
+    Output::text("name", "The member's name."),
+    Output::text("version", "The installed version of etcd."),
+    Output::text("peer_url", "The member's peer URL."),
+    Output::bool("v2_data", "The data has keys of the v2 API."),
+    Output::list("members", "The members, according to this copy."),
+    Output::list("member_hosts", "The hosts of these members."),
+    Output::bool("dead_quorum", "The hosts that `--dead` named carried most of its voters."),
+    Output::list("alarms", "The alarms that the database carries."),
+    Output::bool("kubernetes", "The data has keys of Kubernetes."),
+    Output::text("beside", "An intact data directory, or its folder `member`, that was put aside."),
+    Output::text("beside_place", "The original place of that directory."),
+    Output::text("beside_log", "Its separate log, if that was put aside as well."),
+    Output::SAYS,
+];
 
 impl EtcdSurvey {
     /// The data that was put aside and would return.
@@ -26,49 +67,6 @@ impl EtcdSurvey {
         copy.beside.iter().find(|old| old.cluster == Some(wanted))
     }
 }
-
-/// `read`: the host answered; `empty`: it was searched, and has no data; `blank`: its database never had a key. `commit` is the greater of the
-/// log's commit index and the database's consistent index; `reaches`: the revision once the log has been applied; `log_short`: the database has
-/// entries that the log does not mark as committed; `dead_quorum`: the hosts declared dead carried most of its voters; `beside`: an intact data
-/// directory, or its folder `member`, that was put aside; `beside_place`: its original place; `beside_log`: its separate log that was put aside
-/// as well.
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("read", Kind::Bool),
-    ("intact", Kind::Bool),
-    ("empty", Kind::Bool),
-    ("blank", Kind::Bool),
-    ("why", Kind::Text),
-    ("running", Kind::Bool),
-    ("fenced", Kind::Bool),
-    ("cluster_id", Kind::Text),
-    ("member_id", Kind::Text),
-    ("voter", Kind::Bool),
-    ("voters", Kind::List),
-    ("term", Kind::Number),
-    ("commit", Kind::Number),
-    ("log_short", Kind::Bool),
-    ("last_term", Kind::Number),
-    ("last_index", Kind::Number),
-    ("uncommitted", Kind::Number),
-    ("revision", Kind::Number),
-    ("reaches", Kind::Number),
-    ("size", Kind::Number),
-    ("data_dir", Kind::Text),
-    ("wal_dir", Kind::Text),
-    ("name", Kind::Text),
-    ("version", Kind::Text),
-    ("peer_url", Kind::Text),
-    ("v2_data", Kind::Bool),
-    ("members", Kind::List),
-    ("member_hosts", Kind::List),
-    ("dead_quorum", Kind::Bool),
-    ("alarms", Kind::List),
-    ("kubernetes", Kind::Bool),
-    ("beside", Kind::Text),
-    ("beside_place", Kind::Text),
-    ("beside_log", Kind::Text),
-    (SAYS, Kind::Text),
-];
 
 impl Action for EtcdSurvey {
     fn risk(&self) -> Risk {

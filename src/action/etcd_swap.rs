@@ -1,17 +1,18 @@
-//! `etcd.swap`: puts a restored data directory in the place of the old one, which is renamed. The cluster starts as a new one.
+//! The action `etcd.swap`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_restore::{parse_initial_cluster, proof};
 use super::membership::unstarted;
-use super::{Action, Probe, Site, Undone, conflict, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::service::inside;
 
+/// Puts a restored data directory in the place of the old one, which is renamed; for mount points, the contents. This starts a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdSwap {
@@ -28,6 +29,11 @@ pub struct EtcdSwap {
     /// The members of the new cluster, as given to `etcd.restore`.
     pub initial_cluster: String,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSwap>("etcd.swap").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("path", "The data directory."), Output::text("old", "The new path of the old data.")];
 
 /// One directory that takes the place of another.
 pub(super) struct DirectorySwap<'a> {

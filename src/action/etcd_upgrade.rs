@@ -1,17 +1,18 @@
-//! `etcd.upgrade`: installs other programs of etcd on a host and restarts it. If etcd does not start, the host reinstalls the old ones.
+//! The action `etcd.upgrade`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::programs_send::place;
 use super::upgrade_path::install;
-use super::{Action, Probe, Site, conflict, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::WantedVersion;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 
+/// Installs another version of etcd on the host and restarts etcd with it. If it does not start, the host installs the previous version again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdUpgrade {
@@ -21,6 +22,10 @@ pub struct EtcdUpgrade {
     #[serde(default)]
     pub from: Option<Install>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdUpgrade>("etcd.upgrade")
+    .starts_member()
+    .gives(&[Output::text("version", "The installed version.")]);
 
 /// Enough for the download of a package, and for etcd to open a large database.
 const TIMEOUT: Span = Span::seconds(1800);

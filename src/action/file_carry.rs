@@ -1,12 +1,14 @@
-//! `file.carry`: copies a file from another host through the bastion. It gets its name only after its digest is verified.
+//! The action `file.carry`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::op::{self, Call, CallError, Observations};
 
+/// Copies a file from another host to this one through the bastion, which keeps no copy. The file gets its name only after its digest is
+/// verified.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileCarry {
@@ -18,6 +20,11 @@ pub struct FileCarry {
     /// Its digest, 64 hex digits.
     pub sha256: Deferred<String>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileCarry>("file.carry").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("path", "The file's path on this host."), Output::text("sha256", "Its digest.")];
 
 impl FileCarry {
     fn path(&self, site: &Site<'_>) -> Option<String> {

@@ -1,17 +1,21 @@
-//! `file.discard`: removes a file that the run no longer needs from its own folder on the host, and nothing else.
+//! The action `file.discard`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 use crate::op::{self, Call, Observations};
 
+/// Removes a file that the run itself has put into its own folder on the host. Nothing else is ever removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileDiscard {
     /// A file in `files` in the run's folder on the host.
     pub path: Deferred<String>,
 }
+
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<FileDiscard>("file.discard").gives(&[Output::text("path", "The path of the removed file.")]);
 
 impl Action for FileDiscard {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -1,11 +1,12 @@
-//! `file.move`: a single rename(2). The step is done when the destination exists and the source does not.
+//! The action `file.move`. It is a single rename(2), and is done when the destination exists and the source does not.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 use crate::op::{self, Call, Observations};
 
+/// Renames a file or folder, never over another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileMove {
@@ -14,6 +15,9 @@ pub struct FileMove {
     /// Nothing may be there; on the same file system.
     pub to: Deferred<String>,
 }
+
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<FileMove>("file.move").gives(&[Output::text("path", "The new path.")]);
 
 impl Action for FileMove {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -1,13 +1,13 @@
-//! `file.move_aside`: renames a file or folder, and deletes nothing. The contents of a mount point go to a folder inside it. If the folder
-//! belongs to etcd, or its owner could not create it again, an empty folder with the same owner and mode takes its place: etcd needs one to
-//! start.
+//! The action `file.move_aside`. If the folder belongs to etcd, or its owner could not create it again, an empty folder with the same owner and
+//! mode takes its place: etcd needs one to start.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 use crate::op::{self, Call, Observations};
 
+/// Moves a folder out of the way; nothing is deleted. Of a mount point the contents go into a folder inside it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileMoveAside {
@@ -17,6 +17,9 @@ pub struct FileMoveAside {
     #[serde(default)]
     pub to: Option<Deferred<String>>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileMoveAside>("file.move_aside")
+    .gives(&[Output::text("path", "The new path; none if there was nothing to move.")]);
 
 impl FileMoveAside {
     fn to(&self, site: &Site<'_>) -> Option<String> {

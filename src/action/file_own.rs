@@ -1,12 +1,13 @@
-//! `file.own`: sets owner and mode. The owner of a folder also applies to its content.
+//! The action `file.own`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
-use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 use crate::op::{self, Call, Observations};
 
+/// Sets owner and mode. The owner of a folder also applies to its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileOwn {
@@ -18,6 +19,9 @@ pub struct FileOwn {
     #[serde(default)]
     pub mode: Option<String>,
 }
+
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<FileOwn>("file.own").gives(&[Output::text("path", "The path of the file or folder.")]);
 
 impl Action for FileOwn {
     fn describe(&self, _site: &Site<'_>) -> String {

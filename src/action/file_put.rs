@@ -1,16 +1,17 @@
-//! `file.put`: sends a file of the bastion to a host, where it gets its name only after its digest is verified.
+//! The action `file.put`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
-use super::{Action, Deferred, Probe, Site, Undone, conflict, not_yet, observation, unknown};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::snapshot::{Manifest, StoredBackup};
 
+/// Sends a file to the host, where it gets its name only after its digest is verified.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct FilePut {
@@ -31,6 +32,11 @@ pub struct FilePut {
     /// A file of the host that may hold much of the same, such as the database of its etcd: only what differs is sent.
     pub like: Option<String>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<FilePut>("file.put").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("path", "The file's path on the host."), Output::text("sha256", "Its digest.")];
 
 impl FilePut {
     fn path(&self, site: &Site<'_>) -> Option<String> {

@@ -1,13 +1,14 @@
-//! `file.swap`: puts a directory in the place of another one, which is renamed.
+//! The action `file.swap`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_swap::DirectorySwap;
-use super::{Action, Probe, Site, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::op::{Call, Observations};
 
+/// Puts a folder in the place of another one, which is renamed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileSwap {
@@ -16,6 +17,9 @@ pub struct FileSwap {
     /// The directory that comes there, on the same file system.
     pub new: String,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileSwap>("file.swap")
+    .gives(&[Output::text("path", "The path at which the new folder is now.")]);
 
 impl FileSwap {
     fn place(&self, site: &Site<'_>) -> DirectorySwap<'_> {

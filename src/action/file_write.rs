@@ -1,13 +1,14 @@
-//! `file.write`: writes a whole file. The old one is kept under the run's folder on the host.
+//! The action `file.write`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, Site, conflict, not_yet, observation, unknown};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 use crate::base::hash::sha256_hex;
 use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
 
+/// Writes a whole file; the old one is kept under the run's folder on the host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileWrite {
@@ -22,6 +23,9 @@ pub struct FileWrite {
     #[serde(default)]
     pub owner: Option<String>,
 }
+
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<FileWrite>("file.write").gives(&[Output::text("path", "The file's path.")]);
 
 impl Action for FileWrite {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -1,14 +1,16 @@
-//! `host.reboot`: reboots the host, and waits until the kernel's boot ID has changed.
+//! The action `host.reboot`. A changed boot ID of the kernel proves the restart.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Site, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::BOOT_ID;
 use crate::op::{self, Call, CallError, Observations};
 
+/// Restarts the host and waits until it has booted again. A host that does not come back within the step's `within` fails the step; `resume`
+/// continues once it is back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HostReboot {
@@ -17,7 +19,9 @@ pub struct HostReboot {
     pub starts_etcd: bool,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[("boot", Kind::Text)];
+pub const KIND: ActionKind = ActionKind::on_hosts::<HostReboot>("host.reboot")
+    .starts_member()
+    .gives(&[Output::text("boot", "The kernel's new boot ID.")]);
 
 /// Servers with much memory and many disks take minutes before the kernel even starts.
 const PATIENCE: Span = Span::seconds(900);

@@ -1,16 +1,17 @@
-//! `host.run`: runs the runbook author's own command. Its tag on the host finds its status and output again.
+//! The action `host.run`. A tag on the host finds the command's status and output again.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Probe, Risk, Site, conflict, not_yet, observation, unknown};
+use super::{Action, ActionKind, Output, Probe, Risk, Site, conflict, not_yet, observation, unknown};
 use crate::base::secret::{SecretSource, is_name};
 use crate::cluster::model::Model;
 use crate::op::host::{Command, DetachedState, RunOutput};
 use crate::op::{self, Call, Observations};
 
+/// Runs a command on the host. State its risk, whether it is repeatable, and what it does to the member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HostRun {
@@ -37,6 +38,14 @@ pub struct HostRun {
     #[serde(default)]
     pub affects: Affects,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<HostRun>("host.run").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::number("code", "The exit status."),
+    Output::text("stdout", "The output, without white space at its end."),
+    Output::text("stderr", "The error output, likewise."),
+];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]

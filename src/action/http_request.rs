@@ -1,14 +1,14 @@
-//! `http.request`: sends one HTTP request from the bastion. The step is done after a good answer. A request that changes something must be safe
-//! to send twice.
+//! The action `http.request`. The step is done after a good answer.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Probe, Risk, Site, not_yet};
+use super::{Action, ActionKind, Deferred, Output, Probe, Risk, Site, not_yet};
 use crate::base::duration::Span;
 use crate::op::http::HttpRequest;
 use crate::op::{Call, HttpAnswer, Observations, Reply, To};
 
+/// Sends one HTTP request from the bastion. Any method but GET must be safe to send twice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpRequestAction {
@@ -27,6 +27,11 @@ pub struct HttpRequestAction {
     #[serde(default = "super::yes")]
     pub cluster_tls: bool,
 }
+
+pub const KIND: ActionKind = ActionKind::of::<HttpRequestAction>("http.request").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::number("status", "The HTTP status."), Output::text("body", "The body of the response.")];
 
 fn get() -> String {
     "GET".to_owned()

@@ -1,13 +1,14 @@
-//! `keys.compare`: compares the cluster's keys with those of a backup.
+//! The action `keys.compare`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, Site, unknown};
+use super::{Action, ActionKind, Output, Probe, Risk, Site, unknown};
 use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{LibraryOp, Look, Observations};
 use crate::snapshot::keys::Selection;
 
+/// Compares keys of a backup with those of the cluster. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeysCompare {
@@ -33,19 +34,19 @@ pub struct KeysCompare {
     pub endpoint: Option<String>,
 }
 
-/// `leased`: left out because they belong to a lease; `list`: the digest of the list of differences, which
-/// `keys.restore` writes.
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("total", Kind::Number),
-    ("added", Kind::Number),
-    ("changed", Kind::Number),
-    ("removed", Kind::Number),
-    ("same", Kind::Number),
-    ("leased", Kind::Number),
-    ("bytes", Kind::Number),
-    ("kubernetes", Kind::Bool),
-    ("without_namespace", Kind::List),
-    ("list", Kind::Text),
+pub const KIND: ActionKind = ActionKind::of::<KeysCompare>("keys.compare").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::number("total", "How many keys differ."),
+    Output::number("added", "How many keys of the backup the cluster lacks."),
+    Output::number("changed", "How many have another value."),
+    Output::number("removed", "How many are deleted, because the backup lacks them."),
+    Output::number("same", "How many have the same value."),
+    Output::number("leased", "How many are left out, because they belong to a lease."),
+    Output::number("bytes", "The size of the values to write."),
+    Output::bool("kubernetes", "Objects of Kubernetes are among them."),
+    Output::list("without_namespace", "The namespaces that will have objects, but do not exist."),
+    Output::text("list", "The digest of the list of differences, for `keys.restore`."),
 ];
 
 impl KeysCompare {

@@ -1,13 +1,14 @@
-//! `keys.restore`: writes the differences that `keys.compare` has found.
+//! The action `keys.restore`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
+use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
 use crate::base::counted::counted;
 use crate::op::keys::{KeysRestored, RestoreKeys};
 use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observations, Reply, To};
 
+/// Writes what `keys.compare` has found different, in transactions that are carried out only if no key has changed since.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeysRestore {
@@ -26,13 +27,14 @@ pub struct KeysRestore {
     pub bytes: u64,
 }
 
-/// `changed_since`: keys that other clients have changed since the comparison, and that were left as they are.
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("written", Kind::Number),
-    ("deleted", Kind::Number),
-    ("changed_since", Kind::Number),
-    ("names", Kind::List),
-    (SAYS, Kind::Text),
+pub const KIND: ActionKind = ActionKind::of::<KeysRestore>("keys.restore").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::number("written", "How many keys were written."),
+    Output::number("deleted", "How many were deleted."),
+    Output::number("changed_since", "How many were left, because another client had changed them."),
+    Output::list("names", "The first of those."),
+    Output::SAYS,
 ];
 
 impl Action for KeysRestore {

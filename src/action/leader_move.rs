@@ -1,16 +1,17 @@
-//! `leader.move`: hands leadership to another healthy voter before its leader is stopped.
+//! The action `leader.move`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::membership::is_healthy_voter;
-use super::{Action, Probe, Site, conflict, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::op::{Call, EtcdOp, Observations, To};
 
+/// Moves leadership away from a member, if it leads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LeaderMove {
@@ -20,6 +21,13 @@ pub struct LeaderMove {
     #[serde(default)]
     pub to: Option<String>,
 }
+
+pub const KIND: ActionKind = ActionKind::of::<LeaderMove>("leader.move").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("leader", "The ID of the leader now; none if there is no leader."),
+    Output::bool("alone", "The member still leads, because no other voter can."),
+];
 
 impl Action for LeaderMove {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -1,17 +1,18 @@
-//! `member.add`: adds a member to etcd's list. The set of peer URLs distinguishes it from existing ones.
+//! The action `member.add`. The peer URLs distinguish the new member from existing ones.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Site, conflict, membership, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 
+/// Adds a member, as a learner or as a voter. An existing one with the same peer URLs counts only if it is a learner and a learner is wanted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberAdd {
@@ -28,7 +29,13 @@ pub struct MemberAdd {
     pub name: Option<String>,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[("id", Kind::Text), ("name", Kind::Text), ("initial_cluster", Kind::Text)];
+pub const KIND: ActionKind = ActionKind::of::<MemberAdd>("member.add").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("id", "The new member's ID in hex."),
+    Output::text("name", "Its name."),
+    Output::text("initial_cluster", "The `initial-cluster` that it must start with."),
+];
 
 impl MemberAdd {
     fn urls(&self) -> Vec<String> {

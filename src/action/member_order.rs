@@ -1,15 +1,16 @@
-//! `member.order`: decides whether a replacement first adds or first removes a member, by simulating both.
+//! The action `member.order`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, Site, member_add, membership, observation};
+use super::{Action, ActionKind, Output, Probe, Risk, Site, member_add, membership, observation};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::op::Observations;
 
+/// Decides whether a replacement first adds or first removes a member, by simulating both. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberOrder {
@@ -20,8 +21,16 @@ pub struct MemberOrder {
     pub host: String,
 }
 
-/// `initial_cluster`: the new member's value once the old one is removed; empty if its host has no peer URL.
-pub const OUTPUT: &[(&str, Kind)] = &[("add_first", Kind::Bool), ("initial_cluster", Kind::Text), ("why", Kind::Text)];
+pub const KIND: ActionKind = ActionKind::of::<MemberOrder>("member.order").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::bool("add_first", "The new member is added before the old one is removed."),
+    Output::text(
+        "initial_cluster",
+        "The new member's value once the old one is removed; empty if its host has no peer URL.",
+    ),
+    Output::text("why", "The reason for the order."),
+];
 
 /// The order, and its reason.
 struct Order {

@@ -1,14 +1,15 @@
-//! `member.promote`: makes a learner that has caught up a voter.
+//! The action `member.promote`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Deferred, Kind, Probe, Site, conflict, membership, not_yet, observation};
+use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 
+/// Makes a learner that has caught up a voter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberPromote {
@@ -16,7 +17,8 @@ pub struct MemberPromote {
     pub id: Deferred<String>,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[("id", Kind::Text)];
+pub const KIND: ActionKind =
+    ActionKind::of::<MemberPromote>("member.promote").gives(&[Output::text("id", "The member's ID in hex.")]);
 
 impl MemberPromote {
     /// The learner in the model: the one named, or else the one on the step's host.

@@ -1,9 +1,9 @@
-//! `member.remove`: removes a member. If it is already removed, the step is done.
+//! The action `member.remove`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, Site, membership, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Risk, Site, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup::Ambiguous;
@@ -12,6 +12,7 @@ use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 
+/// Removes a member permanently. If it is already removed, the step is done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberRemove {
@@ -19,7 +20,10 @@ pub struct MemberRemove {
     pub member: String,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[("id", Kind::Text), ("members", Kind::Number)];
+pub const KIND: ActionKind = ActionKind::of::<MemberRemove>("member.remove").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("id", "The removed member's ID in hex."), Output::number("members", "How many members are left.")];
 
 impl MemberRemove {
     /// The member's ID, which is known even after the removal: it was given, or recorded before the first attempt.

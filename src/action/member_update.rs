@@ -1,14 +1,15 @@
-//! `member.update`: changes the peer URLs of a member. Its host must already listen on the new ones.
+//! The action `member.update`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Site, Undone, conflict, membership, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, Undone, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 
+/// Changes the peer URLs of a member; its host must listen on the new ones already.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberUpdate {
@@ -18,7 +19,10 @@ pub struct MemberUpdate {
     pub peer_url: String,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[("id", Kind::Text), ("peer_urls", Kind::List)];
+pub const KIND: ActionKind = ActionKind::of::<MemberUpdate>("member.update").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("id", "The member's ID in hex."), Output::list("peer_urls", "Its peer URLs now.")];
 
 impl MemberUpdate {
     fn urls(&self) -> Vec<String> {

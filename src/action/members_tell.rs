@@ -1,13 +1,14 @@
-//! `members.tell`: lists what to update elsewhere after a change of members: exact values, to be copied.
+//! The action `members.tell`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, SAYS, Site, membership, observation};
+use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, observation};
 use crate::cluster::host::Discovery;
 use crate::cluster::member::Member;
 use crate::op::Observations;
 
+/// Shows what to update in clients, load balancers, firewalls and discovery records, with the exact new values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MembersTell {
@@ -17,12 +18,14 @@ pub struct MembersTell {
     pub peer_urls: Vec<String>,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("client_urls", Kind::List),
-    ("peer_urls", Kind::List),
-    ("gone", Kind::List),
-    ("new", Kind::List),
-    (SAYS, Kind::Text),
+pub const KIND: ActionKind = ActionKind::of::<MembersTell>("members.tell").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("client_urls", "The client URLs of all members now."),
+    Output::list("peer_urls", "Their peer URLs now."),
+    Output::list("gone", "The client URLs that no member has any more."),
+    Output::list("new", "The client URLs that are new."),
+    Output::SAYS,
 ];
 
 /// `host:port` of a URL, for load balancers and firewalls.

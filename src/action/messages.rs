@@ -1,15 +1,17 @@
-//! `wait`, `confirm` and `note`: steps that only wait, ask or print.
+//! The actions `wait`, `confirm` and `note`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Named, Probe, Risk, Site};
+use super::{Action, ActionKind, Named, Probe, Risk, Site};
 use crate::op::Observations;
 
-/// Ends at once; the step's `expect` is what is waited for.
+/// Does nothing; the step's `expect` is waited for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Wait {}
+
+pub const WAIT: ActionKind = ActionKind::of::<Wait>("wait");
 
 /// A sentence of a longer text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -39,7 +41,7 @@ fn joined<'a>(sentences: impl IntoIterator<Item = &'a Sentence>) -> String {
     texts.join(" ")
 }
 
-/// A question, asked with the others before anything changes.
+/// A question, asked before anything changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Confirm {
@@ -53,6 +55,8 @@ pub struct Confirm {
     pub typed: Option<String>,
 }
 
+pub const CONFIRM: ActionKind = ActionKind::of::<Confirm>("confirm");
+
 impl Confirm {
     /// The whole question.
     pub fn text(&self) -> String {
@@ -60,7 +64,7 @@ impl Confirm {
     }
 }
 
-/// Said when the run gets there, and in the record.
+/// Shows a text to the operator, and records it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Note {
@@ -70,6 +74,8 @@ pub struct Note {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub more: Vec<Sentence>,
 }
+
+pub const NOTE: ActionKind = ActionKind::of::<Note>("note");
 
 impl Note {
     /// The whole text.

@@ -56,6 +56,7 @@ pub mod members_tell;
 pub mod membership;
 pub mod messages;
 pub mod observation;
+mod output;
 pub mod programs_send;
 pub mod raft_snapshot;
 pub mod recovery;
@@ -79,6 +80,8 @@ use crate::op::{Call, CallError, Observations, Reply, To};
 use crate::service::ServiceSeen;
 
 pub use deferred::Deferred;
+pub use output::{Output, OutputType, SAYS};
+use registry::ActionKind;
 
 /// The possible effect of a step on the cluster.
 #[derive(
@@ -120,11 +123,6 @@ impl Site<'_> {
     /// A file of this name in the run's own folder on the host.
     pub fn own_file(&self, name: &str) -> Option<String> {
         Some(format!("{}/{}/files/{name}", self.host?.state_root(), self.run))
-    }
-
-    /// The time at which the run was begun, so that ages do not change when its plan is built again.
-    pub fn began(&self) -> jiff::Timestamp {
-        self.run.begun_by().unwrap_or(jiff::Timestamp::MAX)
     }
 
     /// A call with the step's timeout.
@@ -295,18 +293,4 @@ pub trait Action: Send + Sync {
 pub struct Named {
     pub name: String,
     pub with: Value,
-}
-
-/// The field of an output that is shown to people when its step has ended.
-pub const SAYS: &str = "says";
-
-/// The type of a value that an expression sees.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    Text,
-    Number,
-    Bool,
-    List,
-    Object,
-    Any,
 }

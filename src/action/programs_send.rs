@@ -1,10 +1,10 @@
-//! `etcd.send_programs`: sends etcd's programs of one version from this machine to the run's folder on a host, and tries them there.
+//! The action `etcd.send_programs`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::upgrade_path::install;
-use super::{Action, Probe, Site, Undone, conflict, not_yet, observation, unknown};
+use super::{Action, ActionKind, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
@@ -12,6 +12,7 @@ use crate::cluster::upgrade::WantedVersion;
 use crate::op::host::{Command, HostOp};
 use crate::op::{self, Call, Observations};
 
+/// Sends the programs of one version of etcd from this machine to the host and tries them there. Nothing uses them yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SendPrograms {
@@ -21,6 +22,8 @@ pub struct SendPrograms {
     #[serde(default)]
     pub from: Option<Install>,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<SendPrograms>("etcd.send_programs");
 
 const PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 

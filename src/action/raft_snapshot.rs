@@ -1,16 +1,21 @@
-//! `etcd.raft_snapshot`: makes the member on a host write a raft snapshot, so that a newer etcd need not read the log before it.
+//! The action `etcd.raft_snapshot`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Probe, Site, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::op::host::upgrade::OFTEN;
 use crate::op::{self, Call, EtcdOp, Observations, To};
 
+/// Makes the member on the host write a raft snapshot, so that a newer etcd need not read older entries of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RaftSnapshot {}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<RaftSnapshot>("etcd.raft_snapshot")
+    .starts_member()
+    .gives(&[Output::number("index", "The raft index of the snapshot.")]);
 
 const COUNT: &str = "snapshot-count";
 /// The override makes etcd write a snapshot after this many entries. The step then writes more entries than that.

@@ -6,15 +6,13 @@ use schemars::{JsonSchema, Schema, schema_for};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Action, Kind, Named};
+use super::{Action, Named, Output};
 
 pub use tables::ACTIONS;
 
 /// A kind of action, as it appears to authors of runbooks.
 pub struct ActionKind {
     pub name: &'static str,
-    /// First sentence: what it does. The rest: what an author must know.
-    pub doc: &'static str,
     /// Needs `hosts:` in the step.
     pub on_hosts: bool,
     /// Allowed under `hold:`.
@@ -25,37 +23,34 @@ pub struct ActionKind {
     pub starts_member: bool,
     pub schema: fn() -> Schema,
     /// The fields of its output, for expressions.
-    pub output: &'static [(&'static str, Kind)],
+    pub output: &'static [Output],
     build: fn(&Value) -> Result<Box<dyn Action>, String>,
 }
 
 impl ActionKind {
-    /// An entry for the table: an action on the cluster as a whole.
-    pub const fn of<T: Action + DeserializeOwned + JsonSchema + 'static>(
-        name: &'static str,
-        doc: &'static str,
-        output: &'static [(&'static str, Kind)],
-    ) -> Self {
+    /// An action on the cluster as a whole.
+    pub const fn of<T: Action + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
         Self {
             name,
-            doc,
             on_hosts: false,
             holds: false,
             in_library: false,
             starts_member: false,
             schema: || schema_for!(T),
-            output,
+            output: &[],
             build: |with| build::<T>(with).map(|action| Box::new(action) as Box<dyn Action>),
         }
     }
 
-    /// An entry for an action on the hosts of its step.
-    pub const fn on_hosts<T: Action + DeserializeOwned + JsonSchema + 'static>(
-        name: &'static str,
-        doc: &'static str,
-        output: &'static [(&'static str, Kind)],
-    ) -> Self {
-        Self { on_hosts: true, ..Self::of::<T>(name, doc, output) }
+    /// An action on the hosts of its step.
+    pub const fn on_hosts<T: Action + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
+        Self { on_hosts: true, ..Self::of::<T>(name) }
+    }
+
+    /// Declares the fields of its output.
+    #[must_use]
+    pub const fn gives(self, output: &'static [Output]) -> Self {
+        Self { output, ..self }
     }
 
     /// Allows it under `hold:`.
@@ -75,6 +70,16 @@ impl ActionKind {
     pub const fn starts_member(self) -> Self {
         Self { starts_member: true, ..self }
     }
+
+    /// What it does, and what an author must know.
+    pub fn doc(&self) -> String {
+        description(&(self.schema)())
+    }
+}
+
+/// The doc comment of a type, on one line.
+pub(crate) fn description(schema: &Schema) -> String {
+    schema.get("description").and_then(Value::as_str).unwrap_or_default().replace('\n', " ")
 }
 
 /// An action or condition with these parameters.

@@ -1,4 +1,4 @@
-//! `service.inspect`: the unit, its settings, its process and its data directory.
+//! The action `service.inspect`.
 
 pub(super) mod member;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_restore::tool;
-use super::{Action, Kind, Probe, Risk, SAYS, Site, backup_copy, conflict, etcd_log_level, unknown};
+use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, backup_copy, conflict, etcd_log_level, unknown};
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
 use crate::config::manifest;
@@ -17,6 +17,7 @@ use crate::service::ServiceSeen;
 pub(super) use member::name;
 use member::{advertised, as_member};
 
+/// Inspects the unit, its settings, its process and its data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceInspect {
@@ -29,37 +30,39 @@ pub struct ServiceInspect {
     pub by_unit: bool,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("exists", Kind::Bool),
-    ("active", Kind::Bool),
-    ("enabled", Kind::Bool),
-    ("version", Kind::Text),
-    ("data_dir", Kind::Text),
-    ("data_dir_empty", Kind::Bool),
-    ("data_dir_is_mount", Kind::Bool),
-    ("copy_size", Kind::Number),
-    ("wal_dir", Kind::Text),
-    ("wal_dir_is_mount", Kind::Bool),
-    ("wal_inside", Kind::Text),
-    ("restore_into", Kind::Text),
-    ("restore_wal_into", Kind::Text),
-    ("unit_file", Kind::Text),
-    ("name", Kind::Text),
-    ("as_member", Kind::Text),
-    ("configured", Kind::Bool),
-    ("fenced", Kind::Bool),
-    ("overrides", Kind::List),
-    ("leases", Kind::List),
-    ("lease_ends", Kind::Object),
-    ("leases_given_up", Kind::Object),
-    ("max_learners", Kind::Number),
-    ("log_level", Kind::Text),
-    ("debug_until_restart", Kind::Bool),
-    ("can_restore", Kind::Bool),
-    ("can_bump", Kind::Bool),
-    ("kind", Kind::Text),
-    ("ready_within", Kind::Number),
-    (SAYS, Kind::Text),
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceInspect>("service.inspect").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::bool("exists", "The host has the unit."),
+    Output::bool("active", "The unit is active."),
+    Output::bool("enabled", "The unit starts at boot."),
+    Output::text("version", "The installed version of etcd."),
+    Output::text("data_dir", "The data directory."),
+    Output::bool("data_dir_empty", "The data directory is empty or missing."),
+    Output::bool("data_dir_is_mount", "The data directory is a mount point."),
+    Output::number("copy_size", "The bytes that `backup.copy` needs on the host."),
+    Output::text("wal_dir", "The log's directory, if one is set."),
+    Output::bool("wal_dir_is_mount", "The log's directory is a mount point."),
+    Output::text("wal_inside", "The log's path within the data directory, if that is not the default."),
+    Output::text("restore_into", "The path for a data directory that this run restores."),
+    Output::text("restore_wal_into", "The path for its log; none if the log is in the default place."),
+    Output::text("unit_file", "The path of the unit's file."),
+    Output::text("name", "The member's name."),
+    Output::text("as_member", "`NAME=PEER_URL`, for `initial-cluster`."),
+    Output::bool("configured", "The settings name a peer URL."),
+    Output::bool("fenced", "Nothing can start etcd until the fence is lifted."),
+    Output::list("overrides", "The names of the overrides that are in force."),
+    Output::list("leases", "The names of the changes that the host will revert."),
+    Output::object("lease_ends", "The time of each, by name."),
+    Output::object("leases_given_up", "For those that the host failed to revert: when it gave up."),
+    Output::number("max_learners", "How many learners the member accepts at a time."),
+    Output::text("log_level", "The level that etcd logs at."),
+    Output::bool("debug_until_restart", "The override is gone, but etcd logs at debug level until it restarts."),
+    Output::bool("can_restore", "The host has a tool that restores a snapshot."),
+    Output::bool("can_bump", "That tool can raise the revision."),
+    Output::text("kind", "How the host runs etcd, such as `systemd` or `static-pod`."),
+    Output::number("ready_within", "The seconds that kubelet gives a static pod to become ready."),
+    Output::SAYS,
 ];
 
 impl Action for ServiceInspect {

@@ -1,11 +1,11 @@
-//! `service.listen`: finds the addresses on which etcd must listen for its peers while its peer URL changes, and afterwards.
+//! The action `service.listen`.
 
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, Site, Undone, unknown};
+use super::{Action, ActionKind, Output, Probe, Risk, Site, Undone, unknown};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::config::called::{FOR_PEERS, hears, reaches};
 use crate::config::next_start::{LISTENERS, excludes};
@@ -15,6 +15,7 @@ use crate::service::ServiceSeen;
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";
 
+/// Finds the addresses at which etcd must listen for its peers while its peer URL changes, and afterwards. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceListen {
@@ -22,7 +23,13 @@ pub struct ServiceListen {
     pub peer_url: String,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[("changes", Kind::Bool), ("both", Kind::Text), ("after", Kind::Text)];
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceListen>("service.listen").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::bool("changes", "`listen-peer-urls` must change."),
+    Output::text("both", "Its value while the old and the new peer URL must work."),
+    Output::text("after", "Its value afterwards."),
+];
 
 /// The listen URLs for the time when both peer URLs must work, and those for afterwards; `None`: the present ones include the new peer URL.
 /// `own`: the addresses of the host, if they are known. `others`: etcd's listeners for others than peers, each with its setting.

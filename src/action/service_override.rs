@@ -1,15 +1,16 @@
-//! `service.override`: settings for etcd that are in force until they are removed or the host reboots. It restarts nothing.
+//! The action `service.override`.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Named, Probe, ReleaseWhen, Site, conflict, not_yet, observation};
+use super::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 
+/// Settings for etcd under /run, in force until they are removed; restarts nothing. With `lease` the host removes them automatically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceOverride {
@@ -25,6 +26,10 @@ pub struct ServiceOverride {
     #[serde(default)]
     pub off: bool,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceOverride>("service.override")
+    .held()
+    .gives(&[Output::text("lease_ends", "When the host removes the override; none without a lease.")]);
 
 /// The length in seconds of a host's turn to restart etcd at the end of its lease. `lease.sh` uses the first two thirds.
 const TURN: u64 = 15;

@@ -1,15 +1,20 @@
-//! `service.restart`: restarts etcd once. A changed InvocationID of systemd proves it (process kind: pid and start time).
+//! The action `service.restart`. A changed InvocationID of systemd proves the restart (process kind: pid and start time).
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Probe, Site, conflict, not_yet, observation, service_start};
+use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation, service_start};
 use crate::op::host::upgrade::OFTEN;
 use crate::op::{self, Call, Observations};
 
+/// Restarts etcd on the host once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceRestart {}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceRestart>("service.restart")
+    .starts_member()
+    .gives(&[Output::text("invocation", "The ID of this start of the service.")]);
 
 impl Action for ServiceRestart {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -1,14 +1,15 @@
-//! `service.start`: starts etcd without waiting for quorum; `expect` says what must hold afterwards.
+//! The action `service.start`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::explain::how_it_ended;
-use super::{Action, Probe, Site, Undone, conflict, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::cluster::model::Model;
 use crate::op::{self, Call, Observations};
 use crate::service::ServiceSeen;
 
+/// Starts etcd on the host, without waiting for quorum; state in `expect` what must hold afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceStart {
@@ -17,6 +18,10 @@ pub struct ServiceStart {
     /// Started at boot from now on.
     pub enable: bool,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStart>("service.start")
+    .starts_member()
+    .gives(&[Output::text("invocation", "The ID of this start of the service.")]);
 
 impl ServiceStart {
     fn start(&self, site: &Site<'_>, unfence: bool) -> Call {

@@ -1,16 +1,17 @@
-//! `service.stop`: stops etcd and proves it; with `fence`, makes sure that nothing starts it again.
+//! The action `service.stop`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::explain::killed;
-use super::{Action, Named, Probe, ReleaseWhen, SAYS, Site, not_yet, observation};
+use super::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, SAYS, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::service::ServiceSeen;
 
+/// Stops etcd on the host and proves it: unit inactive, nothing holds its directories, ports closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceStop {
@@ -25,6 +26,14 @@ pub struct ServiceStop {
     /// to 7 s.
     pub last: bool,
 }
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStop>("service.stop").held().gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("data_dir", "The data directory."),
+    Output::bool("fenced", "Nothing can start etcd until the fence is lifted."),
+    Output::SAYS,
+];
 
 impl ServiceStop {
     fn stop(&self) -> HostOp {

@@ -1,4 +1,4 @@
-//! `etcd.upgrade_path`: the versions from the present one to the wanted one, and everything that would keep etcd from starting on the way.
+//! The action `etcd.upgrade_path`.
 
 pub mod gates;
 mod room;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, Kind, Probe, Risk, SAYS, Site, Undone, membership, observation};
+use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, Undone, membership, observation};
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberSeen, Observed};
@@ -19,6 +19,7 @@ use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, CopySeen, Observations};
 use crate::service::ServiceSeen;
 
+/// Finds the versions on the way to another one, and checks everything that would keep etcd from starting. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UpgradePath {
@@ -38,15 +39,17 @@ pub struct UpgradePath {
     pub old: bool,
 }
 
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("versions", Kind::List),
-    ("steps", Kind::Object),
-    ("to", Kind::Text),
-    ("sent", Kind::Bool),
-    ("cancels", Kind::Bool),
-    ("room", Kind::Object),
-    ("found", Kind::List),
-    (SAYS, Kind::Text),
+pub const KIND: ActionKind = ActionKind::of::<UpgradePath>("etcd.upgrade_path").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("versions", "The versions to install, in order."),
+    Output::object("steps", "What must be done before each of them, by version."),
+    Output::text("to", "The last version."),
+    Output::bool("sent", "The programs come from this machine."),
+    Output::bool("cancels", "A downgrade that was begun must be cancelled first."),
+    Output::object("room", "The bytes that each host needs: `own`, `programs` and `etcd`."),
+    Output::list("found", "For each host, the folders in which it needs them."),
+    Output::SAYS,
 ];
 
 /// The way to install versions on hosts, from the step or else from the inventory.

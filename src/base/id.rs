@@ -59,6 +59,11 @@ impl RunId {
         Timestamp::strptime("%Y-%m-%d-%H%M:%S %z", format!("{minute}:59 +0000")).ok()
     }
 
+    /// The time from which its plan counts ages, so that they do not change when the plan is built again.
+    pub fn reference_time(&self) -> Timestamp {
+        self.begun_by().unwrap_or(Timestamp::MAX)
+    }
+
     /// The name as text.
     pub fn as_str(&self) -> &str {
         &self.0

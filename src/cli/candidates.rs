@@ -68,7 +68,7 @@ impl ValueKind {
 /// The checks that `--accept` can override.
 fn guards() -> Vec<(String, String)> {
     let names = crate::condition::registry::acceptable();
-    names.map(|(name, doc)| (name.to_owned(), doc.to_owned())).collect()
+    names.map(|(name, doc)| (name.to_owned(), doc)).collect()
 }
 
 /// The command line so far, and the files on this machine that know names.

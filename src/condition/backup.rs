@@ -1,8 +1,8 @@
-//! `backup`: the library has a backup, which is verified and belongs to this cluster.
+//! The condition `backup`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::{Deferred, Site};
 use crate::base::clock::rfc3339;
 use crate::cluster::member::Id;
@@ -10,7 +10,7 @@ use crate::op::Observations;
 use crate::snapshot::choice::{ClusterIdentity, doubt};
 use crate::snapshot::{Manifest, Shelf};
 
-/// A backup of the library.
+/// A backup of the library: there, verified, of this cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupIs {
@@ -35,6 +35,8 @@ pub struct BackupIs {
     #[serde(default)]
     pub of_ids: Vec<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<BackupIs>("backup").acceptable();
 
 impl BackupIs {
     /// Only the cluster of the backup is checked.

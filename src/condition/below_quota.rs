@@ -1,16 +1,17 @@
-//! `below_quota`: every member's database is below its quota. Otherwise etcd raises NOSPACE again at the next write.
+//! The condition `below_quota`. Above the quota, etcd raises NOSPACE again at the next write.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, refuse};
+use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::config::quota::{self, DEFAULT};
 use crate::op::Observations;
 
+/// Every member's database is below its quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BelowQuota {
@@ -21,6 +22,8 @@ pub struct BelowQuota {
     #[serde(default)]
     pub defragmented: bool,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<BelowQuota>("below_quota");
 
 /// What else makes room, or makes a smaller database enough.
 const FEWER_KEYS: &str = "delete keys (etcdops top shows what fills the database) or raise quota-backend-bytes on every host and restart them \

@@ -1,13 +1,13 @@
-//! `bootstrap`: refuses to start etcd after a member's data was lost: it would found an empty cluster, or vote without its data.
+//! The condition `bootstrap`. An etcd that has lost its data would found an empty cluster, or vote without its data.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, refuse};
+use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::action::explain::{is_to_join, missing_data_dir};
 use crate::op::{self, Observations};
 
-/// The hosts on which etcd must not start without data.
+/// etcd does not start without data on any of these hosts: each has its data, or is a new member that is set to join.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bootstrap {
@@ -15,6 +15,9 @@ pub struct Bootstrap {
     #[schemars(extend("x-host" = true))]
     pub none_on: Vec<String>,
 }
+
+// The operator may accept it in order to found a new cluster.
+pub const KIND: ConditionKind = ConditionKind::of::<Bootstrap>("bootstrap").acceptable();
 
 impl Condition for Bootstrap {
     fn text(&self, _site: &Site<'_>) -> String {

@@ -1,15 +1,15 @@
-//! `certificates`: the certificates in etcd's settings are valid by the host's own clock. With an invalid one, a member neither joins its
-//! peers nor serves its clients.
+//! The condition `certificates`. With an invalid certificate, a member neither joins its peers nor serves its clients.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, hosts, refuse};
+use super::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::clock::rfc3339;
 use crate::cluster::host::Host;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
 use crate::op::{self, Observations};
 
+/// The certificates that etcd on hosts is set to use are valid by the host's own clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct CertificatesValid {
@@ -19,6 +19,9 @@ pub struct CertificatesValid {
     /// A host whose URLs begin with `https:` must have one.
     pub needed: bool,
 }
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<CertificatesValid>("certificates").acceptable().asks_steps_host(HostParameter::List("of"));
 
 /// Why etcd cannot use the certificate.
 fn why_not(host: &str, one: &CertificateSeen, seen: &CertificatesSeen) -> Option<String> {

@@ -1,8 +1,8 @@
-//! `clock`: the hosts' clocks agree with the bastion's.
+//! The condition `clock`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, hosts, refuse};
+use super::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::duration::Span;
 use crate::op::{self, Observations};
@@ -10,6 +10,7 @@ use crate::op::{self, Observations};
 /// A larger difference is reported, even if the condition holds.
 const WORTH_SAYING_MS: f64 = 1000.0;
 
+/// The clocks of hosts agree with the bastion's.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClocksAgree {
@@ -21,6 +22,9 @@ pub struct ClocksAgree {
     #[serde(default = "minute")]
     pub within: Span,
 }
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<ClocksAgree>("clock").acceptable().asks_steps_host(HostParameter::List("of"));
 
 fn minute() -> Span {
     Span::seconds(60)

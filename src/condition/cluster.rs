@@ -1,13 +1,14 @@
-//! `cluster`: the cluster as a whole.
+//! The condition `cluster`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse, words_of};
+use super::{Condition, ConditionKind, Verdict, refuse, words_of};
 use crate::action::{Site, observation};
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::Observations;
 
+/// The cluster as a whole: healthy, with quorum, with a leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ClusterIs {
@@ -18,6 +19,8 @@ pub struct ClusterIs {
     /// A leader is known.
     pub leader: bool,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<ClusterIs>("cluster");
 
 impl Condition for ClusterIs {
     fn text(&self, _site: &Site<'_>) -> String {

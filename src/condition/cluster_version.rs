@@ -1,14 +1,15 @@
-//! `cluster_version`: the version on which the members have agreed. It follows the last upgraded member after some seconds.
+//! The condition `cluster_version`. The version follows the last upgraded member after some seconds.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::host::Host;
 use crate::op::Observations;
 use crate::op::http::HttpRequest;
 
+/// The version on which the members have agreed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterVersion {
@@ -18,6 +19,8 @@ pub struct ClusterVersion {
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<ClusterVersion>("cluster_version");
 
 impl ClusterVersion {
     fn hosts<'a>(&'a self, site: &'a Site<'_>) -> impl Iterator<Item = &'a Host> {

@@ -1,14 +1,15 @@
-//! `command`: a command on a host ends with the expected status and output. It must change nothing.
+//! The condition `command`.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse_without_hint};
+use super::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
 use crate::action::Site;
 use crate::action::host_run::{SecretValue, command, with_secrets};
 use crate::op::{self, Observations};
 
+/// A command on a host ends with the expected status and output. It must change nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommandSays {
@@ -35,6 +36,8 @@ pub struct CommandSays {
     #[serde(default)]
     pub contains: Option<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<CommandSays>("command").asks_steps_host(HostParameter::One("on"));
 
 impl CommandSays {
     fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {

@@ -1,11 +1,11 @@
-//! `configurable`: the settings for the next start of etcd on hosts can be written. This is checked before any change.
+//! The condition `configurable`.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use super::service::no_unit;
-use super::{Condition, Verdict, refuse_without_hint};
+use super::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
 use crate::action::etcd_configure::{ClusterState, EtcdConfigure};
 use crate::action::member_add::{listed, named_urls};
 use crate::action::{Deferred, Site};
@@ -14,6 +14,7 @@ use crate::cluster::observed::Observed;
 use crate::config::ConfigSeen;
 use crate::op::{self, Observations};
 
+/// The settings for joining, founding or continuing a cluster can be written in their places; otherwise shows the lines to change by hand.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Configurable {
@@ -31,6 +32,9 @@ pub struct Configurable {
     /// More settings that will be written there. Without `begins` they are the only ones: the hosts neither join nor begin.
     pub settings: BTreeMap<String, String>,
 }
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<Configurable>("configurable").asks_steps_host(HostParameter::List("of"));
 
 impl Configurable {
     fn hosts<'a>(&'a self, site: &'a Site<'_>) -> Vec<&'a str> {

@@ -1,12 +1,12 @@
-//! `content`: members have the same keys and values, at one revision; the same as a backup if its numbers are given.
+//! The condition `content`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, refuse_without_hint};
+use super::{Condition, ConditionKind, Unmet, Verdict, refuse_without_hint};
 use crate::action::Site;
 use crate::op::{Observations, StoreSeen};
 
-/// The keys and values that members hold.
+/// Members hold the same keys and values, by etcd's own hash at one revision; as many as a backup has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Content {
@@ -26,6 +26,8 @@ pub struct Content {
     #[serde(default)]
     pub keys: Option<u64>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Content>("content");
 
 impl Content {
     /// The revision to compare at. An empty store is at revision 1, but its backup has 0.

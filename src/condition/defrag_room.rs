@@ -1,13 +1,14 @@
-//! `defrag_room`: etcd can write its database a second time next to the present one, as each defragmentation does.
+//! The condition `defrag_room`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, refuse};
+use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::op::{self, Observations};
 
+/// The disks of members have room for a second copy of the database, which each defragmentation writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DefragRoom {
@@ -15,6 +16,8 @@ pub struct DefragRoom {
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<DefragRoom>("defrag_room").acceptable();
 
 /// The least that stays free besides the new database: the log grows meanwhile.
 const MARGIN: u64 = 16 << 20;

@@ -1,10 +1,10 @@
-//! `disk`: free space on hosts.
+//! The condition `disk`.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, hosts, old_data, refuse};
+use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, old_data, refuse};
 use crate::action::Site;
 use crate::base::size;
 use crate::cluster::host::Host;
@@ -15,6 +15,7 @@ use crate::service::DiskSeen;
 const DEFAULT_PATH: &str = "/var/lib/etcd";
 const DEFAULT_PROGRAM_DIR: &str = "/usr/bin";
 
+/// Hosts have this much space free.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct DiskSpace {
@@ -48,6 +49,9 @@ pub struct DiskSpace {
     /// Advice if there is too little space.
     pub hint: Option<String>,
 }
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<DiskSpace>("disk").acceptable().asks_steps_host(HostParameter::List("of"));
 
 /// The places of a host's data, log and programs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]

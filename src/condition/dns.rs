@@ -1,14 +1,15 @@
-//! `dns`: the SRV records of a domain name the members of a new cluster, as its hosts see them.
+//! The condition `dns`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::action::members_tell::{address, record};
 use crate::cluster::host::Discovery;
 use crate::cluster::version::Version;
 use crate::op::{self, Observations};
 
+/// The SRV records of a domain name the members of a new cluster, as its hosts see them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dns {
@@ -27,6 +28,8 @@ pub struct Dns {
     #[serde(default)]
     pub versions: Vec<Option<String>>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Dns>("dns");
 
 impl Dns {
     fn discovery(&self) -> Discovery {

@@ -1,11 +1,12 @@
-//! `fenced`: old members are stopped and cannot start again. Those that cannot be fenced are named.
+//! The condition `fenced`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, refuse};
+use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::op::{self, Observations};
 
+/// Old members are stopped and cannot start again. Those that cannot be fenced are named.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Fenced {
@@ -17,6 +18,8 @@ pub struct Fenced {
     #[schemars(extend("x-host" = true))]
     pub dead: Vec<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Fenced>("fenced");
 
 impl Fenced {
     /// The members that are not dead: hosts of the inventory, and members without a known host.

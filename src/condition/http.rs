@@ -1,13 +1,14 @@
-//! `http`: what a URL answers.
+//! The condition `http`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse_without_hint};
+use super::{Condition, ConditionKind, Verdict, refuse_without_hint};
 use crate::action::Site;
 use crate::action::http_request::good;
 use crate::op::Observations;
 use crate::op::http::HttpRequest;
 
+/// A URL gives the expected response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpAnswers {
@@ -23,6 +24,8 @@ pub struct HttpAnswers {
     #[serde(default = "crate::action::yes")]
     pub cluster_tls: bool,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<HttpAnswers>("http");
 
 impl Condition for HttpAnswers {
     fn text(&self, _site: &Site<'_>) -> String {

@@ -1,14 +1,14 @@
-//! `listens`: etcd on a host is configured to listen at the addresses that its peers and clients use. The condition `peers` cannot show
-//! this, because its test listener uses all addresses.
+//! The condition `listens`. The condition `peers` cannot replace it, because the test listener of `peers` uses all addresses.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, HostParameter, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::host::Route;
 use crate::config::called::AdvertisedUrl;
 use crate::op::{self, Observations};
 
+/// etcd on a host is configured to listen at the addresses that its peers and clients use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Listens {
@@ -22,6 +22,9 @@ pub struct Listens {
     #[serde(default)]
     pub clients_at: Option<String>,
 }
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<Listens>("listens").acceptable().asks_steps_host(HostParameter::One("on"));
 
 impl Listens {
     fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {

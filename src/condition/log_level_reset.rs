@@ -1,10 +1,10 @@
-//! `way_back`: hosts have the programs that they need to turn debug logging off again without the bastion.
+//! The condition `way_back`.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, hosts, refuse};
+use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
@@ -12,6 +12,7 @@ use crate::config::Setting;
 use crate::op::{self, Observations};
 use crate::service::ServiceSeen;
 
+/// Hosts have the programs that they need to turn debug logging off again without the bastion, such as curl.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct WayBack {
@@ -19,6 +20,8 @@ pub struct WayBack {
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<WayBack>("way_back").asks_steps_host(HostParameter::List("of"));
 
 /// A file of etcd's TLS for clients (`of` is empty) or for peers (`peer-`), as a flag or in a config file.
 pub fn tls_file<'a>(settings: &'a BTreeMap<String, Setting>, of: &str, file: &str) -> Option<&'a str> {

@@ -1,14 +1,15 @@
-//! `member`: one member of the cluster.
+//! The condition `member`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, WaitProgress, refuse, words_of};
+use super::{Condition, ConditionKind, Unmet, Verdict, WaitProgress, refuse, words_of};
 use crate::action::{Deferred, Site, observation};
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::cluster::upgrade::WantedVersion;
 use crate::op::Observations;
 
+/// One member: started, healthy, a voter, caught up, gone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberIs {
@@ -37,6 +38,8 @@ pub struct MemberIs {
     #[serde(default)]
     pub gone: bool,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<MemberIs>("member");
 
 impl MemberIs {
     /// The host on which etcd must run, if known before any look.

@@ -1,12 +1,13 @@
-//! `member_store`: the data of hosts notes no present member as removed. etcd 3.6 takes its member list from there.
+//! The condition `member_store`. etcd 3.6 takes its member list from the database.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse_without_hint};
+use super::{Condition, ConditionKind, Verdict, refuse_without_hint};
 use crate::action::Site;
 use crate::action::upgrade_path::gates::why_wrong;
 use crate::op::{self, Observations};
 
+/// The data on these hosts lists no present member as removed: etcd 3.6 would remove that member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberStore {
@@ -14,6 +15,8 @@ pub struct MemberStore {
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<MemberStore>("member_store");
 
 impl Condition for MemberStore {
     fn text(&self, _site: &Site<'_>) -> String {

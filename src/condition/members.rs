@@ -1,15 +1,16 @@
-//! `members`: the member list as a whole.
+//! The condition `members`.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse, words_of};
+use super::{Condition, ConditionKind, Verdict, refuse, words_of};
 use crate::action::{Deferred, Site, membership};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, OwnList};
 use crate::op::Observations;
 
+/// The member list as a whole: counts, names, peer URLs, agreement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Members {
@@ -31,6 +32,8 @@ pub struct Members {
     /// peer URLs and learners.
     pub agree: bool,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Members>("members");
 
 /// The message about a learner, with the commands to promote or remove it.
 fn learner(member: &ModelMember) -> (String, String) {

@@ -1,18 +1,21 @@
-//! `members_listen`: the members of a new cluster are configured to listen at the addresses that they will use for each other.
+//! The condition `members_listen`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::config::called::AdvertisedUrl;
 use crate::op::{self, Observations};
 
+/// The members of a new cluster are configured to listen at the addresses that they will use for each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MembersListen {
     /// The output of `service.inspect` for their hosts, as `${{ facts.….all }}`.
     pub found: Vec<HostMember>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<MembersListen>("members_listen").acceptable();
 
 /// A host, and its member as `name=peer-url,…`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -45,6 +45,7 @@ use crate::cluster::model::Model;
 use crate::op::{CallError, Observations};
 
 pub use progress::WaitProgress;
+use registry::{ConditionKind, HostParameter};
 
 /// What was seen if the condition holds, and why not otherwise.
 pub type Verdict = Result<String, Unmet>;

@@ -1,8 +1,8 @@
-//! `next_start`: etcd on hosts will continue with its data at the next start. Every step that starts etcd requires this.
+//! The condition `next_start`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::{Named, Site};
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::config::Place;
@@ -13,6 +13,8 @@ use crate::service::ServiceSeen;
 /// The name of the condition, and of the refusal that it gives.
 pub const NEXT_START: &str = "next_start";
 
+/// etcd on these hosts continues with its data when it is started next: no setting forces a new cluster, names another folder, or keeps it from
+/// starting. Every step that starts etcd requires this automatically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NextStartContinues {
@@ -23,6 +25,8 @@ pub struct NextStartContinues {
     #[serde(default)]
     pub prepared: bool,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<NextStartContinues>("next_start").acceptable();
 
 /// The known state of the cluster, as seen from the member on a host.
 pub fn around(observed: Option<&Observed>, host: &str) -> KnownCluster {

@@ -1,15 +1,16 @@
-//! `old_copies`: data directories that were moved aside make a quorum once they are moved back.
+//! The condition `old_copies`.
 
 use serde::{Deserialize, Serialize};
 
 use super::newest::CopiesRead;
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::base::quote::quote;
 use crate::cluster::member::Id;
 use crate::op::Observations;
 use crate::op::copy::SetAsideData;
 
+/// Data directories that were put aside on these hosts are intact, and make a quorum once they are back in their places.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OldCopiesUsable {
@@ -27,6 +28,8 @@ pub struct OldCopiesUsable {
     #[serde(default)]
     pub last_cluster: Option<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<OldCopiesUsable>("old_copies");
 
 impl OldCopiesUsable {
     fn all(&self) -> &[String] {

@@ -1,14 +1,15 @@
-//! `old_data`: the data of hosts can be moved to a folder on another host. This is checked before anything stops.
+//! The condition `old_data`.
 
 use serde::{Deserialize, Serialize};
 
 use super::disk::HostPaths;
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::op::host::{OldDataSeen, StatSeen};
 use crate::op::{self, Answered, Observations};
 
+/// The old data of hosts can be moved off, into a folder on another host.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OldDataMovable {
@@ -25,6 +26,8 @@ pub struct OldDataMovable {
     #[serde(default)]
     pub folder: Option<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<OldDataMovable>("old_data");
 
 /// The data that would leave a host; `None` if its data directory is unknown.
 pub(super) fn ask<'s>(

@@ -1,13 +1,14 @@
-//! `peers`: members reach a new host's peer port, and it theirs, with the certificates that etcd will use.
+//! The condition `peers`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, refuse};
+use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::inventory::address::parse_url;
 use crate::op::host::{PeerProof, PeerSeen};
 use crate::op::{self, Observations};
 
+/// The members and a new host reach each other's peer ports, with the certificates that etcd will use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Peers {
@@ -34,6 +35,8 @@ pub struct Peers {
     #[serde(default)]
     pub dialled: bool,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Peers>("peers").acceptable();
 
 /// The beginning of the message about a host whose peer URL is unknown.
 pub const NO_URL: &str = "the inventory gives no peer URL for";

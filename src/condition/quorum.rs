@@ -1,12 +1,13 @@
-//! `quorum`: the cluster keeps its quorum through a change.
+//! The condition `quorum`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, HostParameter, Verdict, refuse};
 use crate::action::{Deferred, Site, membership};
 use crate::cluster::model::{Model, ModelMember};
 use crate::op::Observations;
 
+/// The cluster keeps its quorum through a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct QuorumSurvives {
@@ -19,6 +20,9 @@ pub struct QuorumSurvives {
     #[serde(default)]
     pub learner: bool,
 }
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<QuorumSurvives>("quorum").acceptable().asks_steps_host(HostParameter::One("of"));
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]

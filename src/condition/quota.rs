@@ -1,14 +1,15 @@
-//! `quota`: a database of this size is below the quota. Otherwise etcd refuses all writes, and raises NOSPACE again after each disarm.
+//! The condition `quota`. Above the quota, etcd refuses all writes, and raises NOSPACE again after each disarm.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, hosts, refuse};
+use super::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::config::quota::{SETTING, in_force};
 use crate::op::{self, Observations};
 use crate::service::ServiceSeen;
 
+/// A database of this size is below the hosts' quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Quota {
@@ -19,6 +20,9 @@ pub struct Quota {
     /// Bytes of the database.
     pub above: u64,
 }
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<Quota>("quota").acceptable().asks_steps_host(HostParameter::List("of"));
 
 /// The quota after the next start.
 fn quota(service: &ServiceSeen) -> u64 {

@@ -11,60 +11,69 @@ use serde_json::{Value, json};
 
 use super::Condition;
 use crate::action::Named;
-use crate::action::registry::{ACTIONS, build};
+use crate::action::registry::{ACTIONS, build, description};
 
 pub use tables::CONDITIONS;
 
 /// A kind of condition, as authors see it.
 pub struct ConditionKind {
     pub name: &'static str,
-    pub doc: &'static str,
     pub schema: fn() -> Schema,
+    acceptable: bool,
+    host_parameter: Option<HostParameter>,
     build: fn(&Value) -> Result<Box<dyn Condition>, String>,
 }
 
-impl ConditionKind {
-    pub const fn of<T: Condition + DeserializeOwned + JsonSchema + 'static>(
-        name: &'static str,
-        doc: &'static str,
-    ) -> Self {
-        Self {
-            name,
-            doc,
-            schema: || schema_for!(T),
-            build: |with| build::<T>(with).map(|condition| Box::new(condition) as Box<dyn Condition>),
-        }
+/// The parameter that names the hosts that a condition asks.
+#[derive(Clone, Copy)]
+pub enum HostParameter {
+    One(&'static str),
+    List(&'static str),
+}
+
+impl HostParameter {
+    fn name(self) -> &'static str {
+        let (Self::One(name) | Self::List(name)) = self;
+        name
     }
 }
 
-/// The conditions that `--accept` can override, unless [`Condition::may_accept`] forbids it.
-const ACCEPTABLE: [&str; 16] = [
-    "backup",
-    // The operator may want to found a new cluster.
-    "bootstrap",
-    "certificates",
-    "clock",
-    "defrag_room",
-    "disk",
-    "listens",
-    "members_listen",
-    "next_start",
-    "peers",
-    "quorum",
-    "quota",
-    "room",
-    "strangers",
-    "v2_data",
-    "version",
-];
+impl ConditionKind {
+    pub const fn of<T: Condition + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
+        Self {
+            name,
+            schema: || schema_for!(T),
+            acceptable: false,
+            host_parameter: None,
+            build: |with| build::<T>(with).map(|condition| Box::new(condition) as Box<dyn Condition>),
+        }
+    }
+
+    /// Lets `--accept` override it, unless [`Condition::may_accept`] forbids that.
+    #[must_use]
+    pub const fn acceptable(self) -> Self {
+        Self { acceptable: true, ..self }
+    }
+
+    /// It asks the host of its step if this parameter names none.
+    #[must_use]
+    pub const fn asks_steps_host(self, parameter: HostParameter) -> Self {
+        Self { host_parameter: Some(parameter), ..self }
+    }
+
+    /// What must hold.
+    pub fn doc(&self) -> String {
+        description(&(self.schema)())
+    }
+}
 
 pub fn is_acceptable(name: &str) -> bool {
-    ACCEPTABLE.contains(&name)
+    condition_kind(name).is_some_and(|kind| kind.acceptable)
 }
 
 /// The names for `--accept`, with their description.
-pub fn acceptable() -> impl Iterator<Item = (&'static str, &'static str)> {
-    CONDITIONS.iter().filter(|kind| is_acceptable(kind.name)).map(|kind| (kind.name, kind.doc))
+pub fn acceptable() -> impl Iterator<Item = (&'static str, String)> {
+    CONDITIONS.iter().filter(|kind| kind.acceptable).map(|kind| (kind.name, kind.doc()))
 }
 
 pub fn condition_kind(name: &str) -> Option<&'static ConditionKind> {
@@ -87,35 +96,24 @@ fn marked_fields(schema: &Schema) -> Vec<String> {
     named.filter(|(_, of)| of.get(HOST_MARK) == Some(&Value::Bool(true))).map(|(name, _)| name.clone()).collect()
 }
 
-/// Conditions that ask the host of their step if this parameter names none. `true`: it is a list.
-const ASK_THE_STEPS_HOST: [(&str, &str, bool); 12] = [
-    ("certificates", "of", true),
-    ("clock", "of", true),
-    ("command", "on", false),
-    ("configurable", "of", true),
-    ("disk", "of", true),
-    ("listens", "on", false),
-    ("quorum", "of", false),
-    ("quota", "of", true),
-    ("restorable", "on", true),
-    ("service", "on", false),
-    ("version", "of", false),
-    ("way_back", "of", true),
-];
-
 /// The parameter that would name the host that this condition asks, if it names none.
 pub fn asks_steps_host(name: &str, with: &Value) -> Option<&'static str> {
+    unset_host_parameter(name, with).map(HostParameter::name)
+}
+
+fn unset_host_parameter(name: &str, with: &Value) -> Option<HostParameter> {
     // The member that is added has no host yet.
     let adds = name == "quorum" && with.get("survives").is_some_and(|change| change == "add");
-    let (_, parameter, _) = ASK_THE_STEPS_HOST.iter().find(|(condition, ..)| *condition == name && !adds)?;
-    with.get(parameter).is_none_or(Value::is_null).then_some(parameter)
+    let parameter = condition_kind(name)?.host_parameter.filter(|_| !adds)?;
+    with.get(parameter.name()).is_none_or(Value::is_null).then_some(parameter)
 }
 
 /// Names the host in a condition that would ask that of its step.
 pub fn name_steps_host(named: &mut Named, host: &str) {
-    if let Some(parameter) = asks_steps_host(&named.name, &named.with) {
-        let is_list = ASK_THE_STEPS_HOST.iter().any(|(name, _, many)| *name == named.name && *many);
-        named.with[parameter] = if is_list { json!([host]) } else { json!(host) };
+    match unset_host_parameter(&named.name, &named.with) {
+        Some(HostParameter::One(name)) => named.with[name] = json!(host),
+        Some(HostParameter::List(name)) => named.with[name] = json!([host]),
+        None => {}
     }
 }
 
@@ -144,15 +142,26 @@ mod tests {
             });
             told.map(|(parameter, _)| (kind.name, parameter)).collect::<Vec<_>>()
         };
-        let mut found: Vec<(&str, String)> = CONDITIONS.iter().flat_map(asks).collect();
-        found.sort();
-        let known = ASK_THE_STEPS_HOST.map(|(condition, parameter, _)| (condition, parameter.to_owned()));
-        assert_eq!(found, known);
+        let found: Vec<(&str, String)> = CONDITIONS.iter().flat_map(asks).collect();
+        let known = CONDITIONS.iter().filter_map(|kind| Some((kind.name, kind.host_parameter?.name().to_owned())));
+        assert_eq!(found, known.collect::<Vec<_>>());
+    }
+
+    /// Scripts name them after `--accept`, and each one is a safeguard that an operator can turn off.
+    #[test]
+    fn only_these_conditions_can_be_accepted() {
+        let mut names: Vec<&str> = acceptable().map(|(name, _)| name).collect();
+        names.sort_unstable();
+        assert_eq!(
+            names.join(" "),
+            "backup bootstrap certificates clock defrag_room disk listens members_listen next_start peers quorum quota room strangers \
+             v2_data version"
+        );
     }
 
     #[test]
     fn the_steps_host_is_named_in_the_form_that_the_condition_wants() {
-        for (name, ..) in ASK_THE_STEPS_HOST {
+        for name in CONDITIONS.iter().filter(|kind| kind.host_parameter.is_some()).map(|kind| kind.name) {
             let with = match name {
                 "command" => json!({ "script": "true" }),
                 "listens" => json!({ "at": "http://10.0.0.1:2380" }),
@@ -167,11 +176,5 @@ mod tests {
                 panic!("{why}");
             }
         }
-    }
-
-    #[test]
-    fn each_name_for_accept_is_a_condition() {
-        let found: Vec<&str> = ACCEPTABLE.into_iter().filter(|name| condition_kind(name).is_none()).collect();
-        assert_eq!(found, Vec::<&str>::new());
     }
 }

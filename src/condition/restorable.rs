@@ -1,9 +1,9 @@
-//! `restorable`: hosts can make a data directory from a backup, and run on it. This is checked before any change.
+//! The condition `restorable`.
 
 use serde::{Deserialize, Serialize};
 
 use super::newest::UNIT_HINT;
-use super::{Condition, Verdict, hosts, refuse};
+use super::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::action::etcd_restore::{fitting, tool};
 use crate::cluster::version::Version;
@@ -11,6 +11,7 @@ use crate::op::library::LocalTool;
 use crate::op::{self, CallError, Observations};
 use crate::service::ServiceSeen;
 
+/// Hosts have the tool that restores a backup, and an etcd that can run on its data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Restorable {
@@ -27,6 +28,9 @@ pub struct Restorable {
     /// This machine lends them its etcdutl.
     pub lent: bool,
 }
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<Restorable>("restorable").asks_steps_host(HostParameter::List("on"));
 
 /// From this storage version on an older etcd refuses the data.
 const STRICT: (u16, u16) = (3, 7);

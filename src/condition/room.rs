@@ -1,15 +1,16 @@
-//! `room`: so many more bytes can be written before a database reaches its quota.
+//! The condition `room`.
 
 use serde::{Deserialize, Serialize};
 
 use super::below_quota::Quotas;
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::config::quota::DEFAULT;
 use crate::op::Observations;
 
+/// So many more bytes can be written before a database reaches its quota, according to the members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Room {
@@ -17,6 +18,8 @@ pub struct Room {
     #[serde(rename = "for")]
     pub more: u64,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Room>("room").acceptable();
 
 impl Room {
     /// The size of the database afterwards. New data goes into free pages first, and takes a little more than its own bytes.

@@ -1,9 +1,9 @@
-//! `served`: the started members serve. If too few members run for a quorum, this is reported and not waited for.
+//! The condition `served`.
 
 use serde::{Deserialize, Serialize};
 
 use super::progress::WaitProgress;
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::explain::how_it_ended;
 use crate::action::{Site, observation};
 use crate::cluster::model::needed;
@@ -11,6 +11,8 @@ use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::Observations;
 use crate::service::ServiceSeen;
 
+/// etcd on hosts serves: a read through the quorum is answered, and each running member there is healthy. If too few members run for a quorum,
+/// this is reported and accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Served {
@@ -18,6 +20,8 @@ pub struct Served {
     #[schemars(extend("x-host" = true))]
     pub by: Vec<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Served>("served");
 
 /// An etcd that has run for this many seconds has read its data.
 const SETTLED: u64 = 3;
@@ -160,12 +164,12 @@ mod tests {
 
     #[test]
     fn the_wait_ends_if_too_few_members_run_for_a_quorum() {
-        let nobody = [false; 4];
+        let none = [false; 4];
         assert_eq!(
-            judged([true, true, false, false], false, nobody),
+            judged([true, true, false, false], false, none),
             "holds: 2 of 4 members run and wait for a quorum, which needs 3; start etcd on: etcd-3, etcd-4"
         );
-        let said = judged([true, true, true, false], false, nobody);
+        let said = judged([true, true, true, false], false, none);
         assert!(said.starts_with("not: enough members run") && said.contains("etcd-1, etcd-2"), "{said}");
         assert_eq!(judged([true; 4], true, [true, true, true, false]), "holds: they serve");
     }

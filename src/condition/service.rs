@@ -1,17 +1,18 @@
-//! `service`: the unit on a host.
+//! The condition `service`.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use super::progress::WaitProgress;
-use super::{Condition, Unmet, Verdict, refuse, refuse_without_hint};
+use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::action::Site;
 use crate::cluster::model::Model;
 use crate::config::ConfigSeen;
 use crate::op::Observations;
 use crate::service::{ServiceSeen, override_conflict};
 
+/// The unit on a host: there, running, proved stopped, fenced, without data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceIs {
@@ -42,6 +43,8 @@ pub struct ServiceIs {
     /// An override of this name would count: none that is in place is read after it.
     pub may_override: Option<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<ServiceIs>("service").asks_steps_host(HostParameter::One("on"));
 
 impl ServiceIs {
     fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {

@@ -1,11 +1,12 @@
-//! `spares`: there are enough hosts without a member.
+//! The condition `spares`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::op::Observations;
 
+/// There are enough hosts without a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Spares {
@@ -20,6 +21,8 @@ pub struct Spares {
     #[serde(default)]
     pub unreachable: Vec<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Spares>("spares");
 
 impl Condition for Spares {
     fn text(&self, _site: &Site<'_>) -> String {

@@ -1,10 +1,9 @@
-//! `strangers`: there are not enough unmanaged voters to keep serving next to a restored cluster. Voters without a host in the inventory, or
-//! without a unit, cannot be stopped or fenced.
+//! The condition `strangers`. Voters without a host in the inventory, or without a unit, cannot be stopped or fenced.
 
 use serde::{Deserialize, Serialize};
 
 use super::newest::{Copies, CopiesRead, GONE_HINT, UNIT_HINT};
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -13,6 +12,8 @@ use crate::cluster::observed::Remembered;
 use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault, Observations};
 
+/// No unmanaged voters could keep serving next to the restored cluster. Can be accepted only if just the backup knows them: they belong to
+/// another cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Strangers {
@@ -32,6 +33,8 @@ pub struct Strangers {
     #[serde(default)]
     pub revision: u64,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Strangers>("strangers").acceptable();
 
 /// The voters that can be neither stopped nor fenced.
 #[derive(Debug, Default, PartialEq, Eq)]

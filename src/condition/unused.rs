@@ -1,17 +1,20 @@
-//! `unused`: hosts have no data of clients, at most what etcd creates when a package starts it.
+//! The condition `unused`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Verdict, refuse};
+use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::op::Observations;
 
+/// Hosts hold no data that clients have written, only what a package's etcd made when it was installed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Unused {
     /// The output of `etcd.survey` for them, as `${{ facts.….all }}`.
     pub found: Vec<HostData>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Unused>("unused");
 
 /// The data on a host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -1,12 +1,13 @@
-//! `v2_data`: the backup loses no data of etcd's old API. Snapshots never contain such data.
+//! The condition `v2_data`. Snapshots never contain data of etcd's old API.
 
 use serde::{Deserialize, Serialize};
 
 use super::newest::CopiesRead;
-use super::{Condition, Unmet, Verdict, refuse};
+use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::op::Observations;
 
+/// The hosts have no data of the v2 API that a backup lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct V2Data {
@@ -16,6 +17,8 @@ pub struct V2Data {
     /// The backup that takes their place.
     pub backup: String,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<V2Data>("v2_data").acceptable();
 
 impl Condition for V2Data {
     fn text(&self, _site: &Site<'_>) -> String {

@@ -1,14 +1,15 @@
-//! `version`: the etcd that a host has.
+//! The condition `version`.
 
 use serde::{Deserialize, Serialize};
 
 use super::service::no_unit;
-use super::{Condition, Unmet, Verdict, refuse, refuse_without_hint};
+use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::action::Site;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::Observations;
 
+/// The etcd on a host has a version that may join the cluster, or is new enough.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct VersionIs {
@@ -22,6 +23,9 @@ pub struct VersionIs {
     /// Lower than this one.
     pub below: Option<String>,
 }
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<VersionIs>("version").acceptable().asks_steps_host(HostParameter::One("of"));
 
 impl VersionIs {
     fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {

@@ -313,7 +313,7 @@ mod tests {
 
     #[test]
     fn a_host_is_its_name_also_beside_the_output_of_an_earlier_step() {
-        let around = ValueSources {
+        let sources = ValueSources {
             config: &ClusterEntry::empty("c").config,
             observed: &Observed::default(),
             library: Ok(&NO_LIBRARY),
@@ -321,7 +321,7 @@ mod tests {
             dead: &[],
             remembered: &Remembered::default(),
         };
-        let cache = Rc::new(ExpressionCache::new(around, Model::default()));
+        let cache = Rc::new(ExpressionCache::new(sources, Model::default()));
         let place = BTreeMap::from([("place".to_owned(), "${{ steps.take.path }} of ${{ host }}".to_owned())]);
         let mut scope = Scope::new(cache, Roots::new(), &place);
         scope.set("host", entity("etcd-1", json!({ "up": true }).as_object().unwrap().clone()).into());

@@ -237,7 +237,7 @@ impl<'a> Builder<'a> {
         if let Some(cache) = self.expression_cache.as_ref().filter(|cache| cache.model == self.model) {
             return Rc::clone(cache);
         }
-        let around = ValueSources {
+        let sources = ValueSources {
             config: self.request.cluster,
             observed: self.observed,
             library: self.library,
@@ -245,7 +245,7 @@ impl<'a> Builder<'a> {
             dead: self.request.dead,
             remembered: self.request.remembered,
         };
-        let cache = Rc::new(ExpressionCache::new(around, self.model.clone()));
+        let cache = Rc::new(ExpressionCache::new(sources, self.model.clone()));
         self.expression_cache = Some(Rc::clone(&cache));
         cache
     }

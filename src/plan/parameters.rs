@@ -144,7 +144,7 @@ fn as_list(value: Value) -> Value {
 }
 
 fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
-    let (config, model) = (cache.around.config, &cache.model);
+    let (config, model) = (cache.sources.config, &cache.model);
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let wrong = |what: &str| Err(format!("parameter `{name}`: `{text}` is not {what}").into());
     match parameter.kind {
@@ -195,11 +195,11 @@ fn secret(name: &str, text: &str) -> Result<Value, Refusal> {
 }
 
 fn no_backup(name: &str, cache: &ExpressionCache<'_>) -> String {
-    if let Err(why) = cache.around.library {
+    if let Err(why) = cache.sources.library {
         return format!("parameter `{name}`: the backup library cannot be read: {why}");
     }
-    let library = cache.around.library();
-    let newest = library.newest_verified(None, cache.around.now());
+    let library = cache.sources.library();
+    let newest = library.newest_verified(None, cache.sources.run.reference_time());
     let damaged = library.backups.iter().find_map(|kept| {
         let damage = kept.manifest.damage.as_ref()?;
         Some(format!("; {} is damaged: {damage}", kept.manifest.name))
@@ -218,19 +218,19 @@ fn no_backup(name: &str, cache: &ExpressionCache<'_>) -> String {
 }
 
 fn known_backup(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Value, String> {
-    if cache.around.library().find(text).is_some() {
+    if cache.sources.library().find(text).is_some() {
         return Ok(Value::String(text.to_owned()));
     }
-    if cache.around.library.is_err() {
+    if cache.sources.library.is_err() {
         return Err(no_backup(name, cache));
     }
-    let names = cache.around.library().backups.iter().map(|kept| kept.manifest.name.as_str());
+    let names = cache.sources.library().backups.iter().map(|kept| kept.manifest.name.as_str());
     Err(no_such(format!("parameter `{name}`: there is no backup `{text}`"), text, names, ": etcdops backups list"))
 }
 
 /// Finds a host by its name, or by that of its member.
 fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
-    let config = cache.around.config;
+    let config = cache.sources.config;
     if config.host(text).is_some() {
         return Ok(Value::String(text.to_owned()));
     }
@@ -300,7 +300,7 @@ mod tests {
         };
         let members = vec![member("etcd-2", Some("10.0.0.2")), member("etcd-3", None), member("", None)];
         let model = Model { members, ..Model::default() };
-        let around = ValueSources {
+        let sources = ValueSources {
             config: &config,
             observed: &Observed::default(),
             library: Ok(&NO_LIBRARY),
@@ -308,7 +308,7 @@ mod tests {
             dead: &[],
             remembered: &Remembered::default(),
         };
-        let cache = ExpressionCache::new(around, model);
+        let cache = ExpressionCache::new(sources, model);
         let found = |text: &str| known_host("hosts", text, &cache);
         assert_eq!(found("etcd-2"), Ok("10.0.0.2".into()));
         assert_eq!(found("10.0.0.2"), Ok("10.0.0.2".into()));

@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::base::expr::EngineValue;
@@ -38,16 +37,11 @@ impl ValueSources<'_> {
     pub fn library(&self) -> &Shelf {
         self.library.unwrap_or(&NO_LIBRARY)
     }
-
-    /// The time at which the plan was begun, so that ages do not change when it is built again.
-    pub fn now(&self) -> Timestamp {
-        self.run.begun_by().unwrap_or(Timestamp::MAX)
-    }
 }
 
 /// The values that expressions read from one model. Each is computed on first use.
 pub struct ExpressionCache<'a> {
-    pub(super) around: ValueSources<'a>,
+    pub(super) sources: ValueSources<'a>,
     pub(super) model: Model,
     /// The cluster as it is, or else as it was seen last.
     known: Remembered,
@@ -56,9 +50,9 @@ pub struct ExpressionCache<'a> {
 }
 
 impl<'a> ExpressionCache<'a> {
-    pub fn new(around: ValueSources<'a>, model: Model) -> Self {
-        let known = around.observed.or_remembered(around.remembered);
-        Self { around, model, known, roots: RefCell::default(), hosts: RefCell::default() }
+    pub fn new(sources: ValueSources<'a>, model: Model) -> Self {
+        let known = sources.observed.or_remembered(sources.remembered);
+        Self { sources, model, known, roots: RefCell::default(), hosts: RefCell::default() }
     }
 
     pub fn root(&self, name: &str) -> Option<EngineValue> {
@@ -98,8 +92,8 @@ impl ExpressionCache<'_> {
             "inventory" => self.inventory(),
             "backups" => self.backups(),
             "run" => json!({
-                "id": self.around.run.as_str(),
-                "dead": self.around.dead,
+                "id": self.sources.run.as_str(),
+                "dead": self.sources.dead,
                 "dead_quorum": self.dead_quorum(&self.known.members),
             }),
             _ => return None,
@@ -112,15 +106,15 @@ impl ExpressionCache<'_> {
         let leader = self.model.members.iter().find(|member| self.leads(member));
         let tolerates = self.model.tolerates().map_or(-1, |count| i64::try_from(count).unwrap_or(i64::MAX));
         json!({
-            "name": self.around.config.name,
+            "name": self.sources.config.name,
             "id": self.model.cluster_id,
             "known": self.known,
             "known_id": self.known.cluster_id,
             "known_members": known,
             "known_peer_urls": known.iter().flat_map(|member| &member.peer_urls).collect::<Vec<_>>(),
             "known_member_ids": known.iter().map(|member| member.id.to_string()).collect::<Vec<_>>(),
-            "login": self.around.config.auth.user,
-            "endpoints": self.around.config.endpoints,
+            "login": self.sources.config.auth.user,
+            "endpoints": self.sources.config.endpoints,
             "members": self.members(|_| true),
             "voters": self.members(|member| !member.learner),
             "learners": self.members(|member| member.learner),
@@ -136,7 +130,7 @@ impl ExpressionCache<'_> {
             "named_peers": self.named_peers(),
             "revision": self.known.revision,
             "alarms": self.alarms(),
-            "db_size": self.around.observed.members.iter().filter_map(|seen| seen.db_size).max().unwrap_or(0),
+            "db_size": self.sources.observed.members.iter().filter_map(|seen| seen.db_size).max().unwrap_or(0),
         })
     }
 
@@ -155,19 +149,19 @@ impl ExpressionCache<'_> {
     }
 
     fn alarms(&self) -> std::collections::BTreeSet<&String> {
-        let members = self.around.observed.members.iter();
+        let members = self.sources.observed.members.iter();
         members.filter_map(|seen| seen.alarms.as_ref()).flatten().collect()
     }
 
     /// Whether the members on dead hosts make a quorum of their own.
     fn dead_quorum<'m>(&self, members: impl IntoIterator<Item = &'m Member>) -> bool {
         let voters = members.into_iter().filter(|member| !member.learner);
-        self.around.config.quorum_on(voters, self.around.dead)
+        self.sources.config.quorum_on(voters, self.sources.dead)
     }
 
     /// The URLs of all members before the first step.
     fn listed(&self, urls: fn(&Member) -> &Vec<String>) -> Vec<&String> {
-        let members = self.around.observed.members.iter().filter_map(|seen| seen.member.as_ref());
+        let members = self.sources.observed.members.iter().filter_map(|seen| seen.member.as_ref());
         let mut found: Vec<&String> = members.flat_map(urls).collect();
         found.sort();
         found
@@ -175,22 +169,23 @@ impl ExpressionCache<'_> {
 
     fn inventory(&self) -> Value {
         let member_hosts = self.member_hosts();
-        let is_alive =
-            |host: &&Value| host["name"].as_str().is_some_and(|name| !self.around.dead.iter().any(|dead| dead == name));
+        let is_alive = |host: &&Value| {
+            host["name"].as_str().is_some_and(|name| !self.sources.dead.iter().any(|dead| dead == name))
+        };
         json!({
             "alive_members": member_hosts.iter().filter(is_alive).collect::<Vec<_>>(),
             "hosts": self.hosts(|_| true),
             "alive": self.hosts(|host| self.is_alive(host)),
             "spare_hosts": self.hosts(|host| self.model.on_host(&host.name).is_none()),
             "member_hosts": member_hosts,
-            "has_retention": self.around.config.backups.keep != Keep::default(),
-            "has_copies": !self.around.config.backups.copies.is_empty(),
-            "has_clients": self.around.config.clients.is_some(),
+            "has_retention": self.sources.config.backups.keep != Keep::default(),
+            "has_copies": !self.sources.config.backups.copies.is_empty(),
+            "has_clients": self.sources.config.clients.is_some(),
         })
     }
 
     fn is_alive(&self, host: &Host) -> bool {
-        !self.around.dead.contains(&host.name)
+        !self.sources.dead.contains(&host.name)
     }
 
     /// The host's peer URL from the inventory, or else from the member list.
@@ -201,7 +196,7 @@ impl ExpressionCache<'_> {
 
     /// The hosts of known members; if these are unknown, the hosts in `endpoints`, or else all.
     fn member_hosts(&self) -> Vec<Value> {
-        let config = self.around.config;
+        let config = self.sources.config;
         let homes = self.known.members.iter().map(|member| Some(config.host_of_member(member)?.name.as_str()));
         let homes: Option<Vec<&str>> = homes.collect();
         let homes = homes.unwrap_or_default();
@@ -238,7 +233,7 @@ impl ExpressionCache<'_> {
     }
 
     fn member(&self, member: &ModelMember) -> Value {
-        let seen = member.id.and_then(|id| self.around.observed.by_id(id));
+        let seen = member.id.and_then(|id| self.sources.observed.by_id(id));
         let fields = json!({
             "is_member": true,
             "id": member.id,
@@ -259,16 +254,16 @@ impl ExpressionCache<'_> {
 
     /// A member that etcd no longer lists.
     fn gone(&self, word: &str) -> Value {
-        let host = self.around.config.host(word).map(|host| host.name.clone());
+        let host = self.sources.config.host(word).map(|host| host.name.clone());
         let mut gone = self.member(&ModelMember { name: word.to_owned(), host, ..ModelMember::default() });
         gone["is_member"] = Value::Bool(false);
         gone
     }
 
     fn backups(&self) -> Value {
-        let library = self.around.library();
+        let library = self.sources.library();
         let all: Vec<Value> = library.backups.iter().map(|kept| self.backup(kept)).collect();
-        let (id, now) = (self.known.cluster_id, self.around.now());
+        let (id, now) = (self.known.cluster_id, self.sources.run.reference_time());
         let verified = library.newest_verified(id, now);
         let v2 = library.newest_v2(id, now);
         json!({
@@ -286,11 +281,11 @@ impl ExpressionCache<'_> {
     }
 
     fn hosts(&self, wanted: impl Fn(&Host) -> bool) -> Vec<Value> {
-        self.around.config.hosts.iter().filter(|host| wanted(host)).map(|host| self.host_value(host)).collect()
+        self.sources.config.hosts.iter().filter(|host| wanted(host)).map(|host| self.host_value(host)).collect()
     }
 
     fn leads(&self, member: &ModelMember) -> bool {
-        self.around.observed.leader.is_some() && member.id == self.around.observed.leader
+        self.sources.observed.leader.is_some() && member.id == self.sources.observed.leader
     }
 
     /// A bound parameter as expressions see it: hosts, members and backups with their fields.
@@ -298,7 +293,7 @@ impl ExpressionCache<'_> {
         match (kind, value) {
             (_, Value::Array(items)) => Value::Array(items.iter().map(|item| self.parameter(kind, item)).collect()),
             (ParameterType::Host, Value::String(name)) => {
-                self.around.config.host(name).map_or_else(|| value.clone(), |host| self.host_value(host))
+                self.sources.config.host(name).map_or_else(|| value.clone(), |host| self.host_value(host))
             }
             (ParameterType::Member, Value::String(name)) => match self.model.find(name) {
                 Ok(Some(member)) => self.member(member),
@@ -306,7 +301,7 @@ impl ExpressionCache<'_> {
                 Err(_) => value.clone(),
             },
             (ParameterType::Backup, Value::String(name)) => {
-                let found = self.around.library().find(name);
+                let found = self.sources.library().find(name);
                 found.map_or_else(|| value.clone(), |kept| self.backup(kept))
             }
             _ => value.clone(),
@@ -329,14 +324,14 @@ impl ExpressionCache<'_> {
             "version": manifest.source.version,
             "storage_version": manifest.content.storage_version,
             "taken": crate::base::clock::rfc3339(manifest.taken),
-            "age": manifest.age(self.around.now()),
+            "age": manifest.age(self.sources.run.reference_time()),
             "verified": manifest.is_good(),
             "peer_urls": manifest.content.peer_urls().collect::<Vec<_>>(),
-            "member_hosts": restored_hosts(self.around.config, &self.known.members, &manifest.content.members),
+            "member_hosts": restored_hosts(self.sources.config, &self.known.members, &manifest.content.members),
             "alarms": manifest.content.alarms,
             "auth": manifest.content.auth,
             "v2_data": manifest.v2_data,
-            "fell": self.around.library().key_loss_warning(kept).unwrap_or_default(),
+            "fell": self.sources.library().key_loss_warning(kept).unwrap_or_default(),
             "lacks": manifest.lacks().unwrap_or_default(),
             "dead_quorum": self.dead_quorum(&manifest.content.members),
             "forced_member": forced.map(|forced| forced.member_id.to_string()).unwrap_or_default(),

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::scope::Type;
 use super::shape::{fixed_texts, is_span, word_for};
-use crate::action::Kind;
 use crate::action::registry::ActionKind;
+use crate::action::{Output, OutputType};
 use crate::condition::registry::ConditionKind;
 
 /// One action or condition.
@@ -16,7 +16,7 @@ pub struct ReferencePage {
     pub name: &'static str,
     /// `action` or `condition`.
     pub sort: &'static str,
-    pub doc: &'static str,
+    pub doc: String,
     /// Needs `hosts:`; actions only.
     pub on_hosts: bool,
     /// Allowed under `hold:`; actions only.
@@ -42,6 +42,7 @@ pub struct ParameterPage {
 pub struct OutputPage {
     pub name: &'static str,
     pub gives: &'static str,
+    pub doc: &'static str,
 }
 
 /// The page of an action.
@@ -49,11 +50,11 @@ pub fn of_action(kind: &ActionKind) -> ReferencePage {
     ReferencePage {
         name: kind.name,
         sort: "action",
-        doc: kind.doc,
+        doc: kind.doc(),
         on_hosts: kind.on_hosts,
         holds: kind.holds,
         parameters: parameters((kind.schema)()),
-        output: kind.output.iter().map(|(name, kind)| OutputPage { name, gives: words(*kind) }).collect(),
+        output: kind.output.iter().map(output).collect(),
     }
 }
 
@@ -62,7 +63,7 @@ pub fn of_condition(kind: &ConditionKind) -> ReferencePage {
     ReferencePage {
         name: kind.name,
         sort: "condition",
-        doc: kind.doc,
+        doc: kind.doc(),
         on_hosts: false,
         holds: false,
         parameters: parameters((kind.schema)()),
@@ -70,8 +71,9 @@ pub fn of_condition(kind: &ConditionKind) -> ReferencePage {
     }
 }
 
-fn words(kind: Kind) -> &'static str {
-    if kind == Kind::Object { "an object" } else { Type::of_output(kind).words() }
+fn output(field: &Output) -> OutputPage {
+    let gives = if field.of == OutputType::Object { "an object" } else { Type::of_output(field.of).words() };
+    OutputPage { name: field.name, gives, doc: field.doc }
 }
 
 fn parameters(schema: Schema) -> Vec<ParameterPage> {
@@ -174,5 +176,9 @@ mod tests {
             })
             .collect();
         assert!(bare.is_empty(), "parameters without a doc comment: {}", bare.join(", "));
+        for page in ACTIONS.iter().map(of_action).chain(CONDITIONS.iter().map(of_condition)) {
+            assert!(page.doc.ends_with('.') && !page.doc.contains('\n'), "{}: {:?}", page.name, page.doc);
+            assert!(page.output.iter().all(|field| field.doc.ends_with('.')), "{}", page.name);
+        }
     }
 }

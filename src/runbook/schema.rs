@@ -12,10 +12,10 @@ pub fn json_schema() -> Value {
     let mut definitions =
         schema.get_mut("$defs").and_then(Value::as_object_mut).map(std::mem::take).unwrap_or_default();
     for kind in ACTIONS {
-        define(&format!("action.{}", kind.name), kind.doc, (kind.schema)().to_value(), &mut definitions);
+        define(&format!("action.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
     }
     for kind in CONDITIONS {
-        define(&format!("condition.{}", kind.name), kind.doc, (kind.schema)().to_value(), &mut definitions);
+        define(&format!("condition.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
     }
     let holds = ACTIONS.iter().filter(|kind| kind.holds);
     definitions.insert("action".to_owned(), one_of("action", ACTIONS.iter().map(|kind| kind.name)));
@@ -78,7 +78,7 @@ fn one_of(what: &str, names: impl Iterator<Item = &'static str>) -> Value {
 }
 
 /// Moves one schema with all that it needs under the definitions of the whole.
-fn define(place: &str, doc: &str, mut schema: Value, definitions: &mut Map<String, Value>) {
+fn define(place: &str, doc: String, mut schema: Value, definitions: &mut Map<String, Value>) {
     let inner = schema.get_mut("$defs").and_then(Value::as_object_mut).map(std::mem::take);
     for (name, mut definition) in inner.unwrap_or_default() {
         rename(&mut definition, place);
@@ -90,7 +90,7 @@ fn define(place: &str, doc: &str, mut schema: Value, definitions: &mut Map<Strin
         for name in ["$schema", "$defs", "title"] {
             fields.remove(name);
         }
-        fields.insert("description".to_owned(), Value::String(doc.to_owned()));
+        fields.insert("description".to_owned(), Value::String(doc));
     }
     definitions.insert(place.to_owned(), schema);
 }

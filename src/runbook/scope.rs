@@ -13,7 +13,7 @@ mod tables;
 mod values;
 
 use super::types::ParameterType;
-use crate::action::Kind;
+use crate::action::OutputType;
 
 use tables::{ANY_LIST, BACKUPS, HOSTS, MEMBERS, TEXTS};
 pub use tables::{BACKUP, HOST, MEMBER, ROOTS};
@@ -136,13 +136,13 @@ impl Type {
     }
 
     /// The type of an output's field.
-    pub fn of_output(kind: Kind) -> Self {
+    pub fn of_output(kind: OutputType) -> Self {
         match kind {
-            Kind::Text => Self::Text,
-            Kind::Number => Self::Number,
-            Kind::Bool => Self::Bool,
-            Kind::List => ANY_LIST,
-            Kind::Object | Kind::Any => Self::Any,
+            OutputType::Text => Self::Text,
+            OutputType::Number => Self::Number,
+            OutputType::Bool => Self::Bool,
+            OutputType::List => ANY_LIST,
+            OutputType::Object => Self::Any,
         }
     }
 }

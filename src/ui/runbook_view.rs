@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::table::{Cell, Column, Table};
 use super::{Ui, text};
 use crate::runbook::catalogue::{CatalogueEntry, RunbookOrigin};
+use crate::runbook::embedded::is_part;
 use crate::runbook::reference::ReferencePage;
 use crate::runbook::types::{Parameter, Runbook};
 
@@ -112,7 +113,8 @@ impl Ui {
         self.say(&text::wrap("", &format!("{} ({})", entry.name, entry.origin), width));
         self.say(&text::wrap("  ", &flowing(&runbook.description), width));
         for (name, parameter) in &runbook.parameters {
-            self.say(&text::wrap(&format!("  --set {name}=… "), &parameter_words(parameter), width));
+            let given = if is_part(&entry.name) { format!("  {name}: … ") } else { format!("  --set {name}=… ") };
+            self.say(&text::wrap(&given, &parameter_words(parameter), width));
         }
         self.data(entry.source.text.trim_end());
     }
@@ -131,7 +133,7 @@ impl Ui {
     fn page(&self, page: &ReferencePage, width: usize) -> String {
         let paint = self.paint();
         let mut lines = vec![format!("{}  {}", paint.bold(page.name), page.sort)];
-        lines.push(text::wrap("  ", page.doc, width));
+        lines.push(text::wrap("  ", &page.doc, width));
         if page.on_hosts {
             lines.push("  Is done on hosts: the step needs `hosts:`.".to_owned());
         }
@@ -151,9 +153,10 @@ impl Ui {
             lines.push(text::wrap("    ", &format!("{}: {said}{}", parameter.name, parameter.doc), width));
         }
         if !page.output.is_empty() {
-            let fields: Vec<String> =
-                page.output.iter().map(|field| format!("{} ({})", field.name, field.gives)).collect();
-            lines.push(text::wrap("  ", &format!("Output: {}", fields.join(", ")), width));
+            lines.push("  Output:".to_owned());
+        }
+        for field in &page.output {
+            lines.push(text::wrap("    ", &format!("{}: {}. {}", field.name, field.gives, field.doc), width));
         }
         lines.join("\n")
     }

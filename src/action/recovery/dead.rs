@@ -1,14 +1,15 @@
-//! `recovery.dead`: what all sources know about the hosts that are declared dead.
+//! The action `recovery.dead`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, Kind, Probe, Risk, Site};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Remembered;
 use crate::op::{self, CopySeen, Observations};
 use crate::snapshot::StoredBackup;
 
+/// Finds the members of hosts that are declared dead, and whether they alone would have a quorum. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryDead {
@@ -23,9 +24,15 @@ pub struct RecoveryDead {
     pub known: Remembered,
 }
 
-/// `members`: those of every copy and those seen last; they have the addresses of dead hosts if the inventory lacks them. `quorum`: the dead
-/// alone would have a quorum, according to any source.
-pub const OUTPUT: &[(&str, Kind)] = &[("members", Kind::List), ("quorum", Kind::Bool)];
+pub const KIND: ActionKind = ActionKind::of::<RecoveryDead>("recovery.dead").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list(
+        "members",
+        "The members of every copy and those seen last: they have the addresses of dead hosts that the inventory lacks.",
+    ),
+    Output::bool("quorum", "The dead hosts alone would have a quorum, according to any source."),
+];
 
 impl Action for RecoveryDead {
     fn risk(&self) -> Risk {

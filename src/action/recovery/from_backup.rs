@@ -1,4 +1,4 @@
-//! `recovery.from_backup`: the part of each host in a restore, and what the restore loses.
+//! The action `recovery.from_backup`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -9,13 +9,14 @@ use super::revisions::Revisions;
 use super::sentences::Sentences;
 use crate::action::etcd_restore::tool;
 use crate::action::service_inspect::member::{advertised, as_member};
-use crate::action::{Action, Kind, Probe, Risk, Site, conflict};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
 use crate::service::ServiceSeen;
 use crate::snapshot::StoredBackup;
 
+/// Finds the part of each host in a restore, and says what the restore loses. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryFromBackup {
@@ -41,23 +42,22 @@ pub struct RecoveryFromBackup {
     pub known: Remembered,
 }
 
-/// `stopped`: the members, and other hosts that could serve old data; `other_data` and `other_logs`: those others that have such a directory.
-/// `leaving`: members whose old data moves. `able`: members that restore for themselves; `helper`: the host that restores for the rest; `lent`:
-/// no host has the tool, and this machine lends its own. `newcomers`: members that must be configured. `revision`: the one after the restore.
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("stopped", Kind::List),
-    ("other_data", Kind::List),
-    ("other_logs", Kind::List),
-    ("leaving", Kind::List),
-    ("able", Kind::List),
-    ("helper", Kind::Text),
-    ("lent", Kind::Bool),
-    ("newcomers", Kind::List),
-    ("initial_cluster", Kind::Text),
-    ("bump", Kind::Number),
-    ("revision", Kind::Number),
-    ("loss", Kind::Text),
-    ("afterwards", Kind::Text),
+pub const KIND: ActionKind = ActionKind::of::<RecoveryFromBackup>("recovery.from_backup").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("stopped", "The new members, and other hosts that could serve old data."),
+    Output::list("other_data", "Those other hosts that have a data directory."),
+    Output::list("other_logs", "Those other hosts that have a separate log."),
+    Output::list("leaving", "The members whose old data moves to another host."),
+    Output::list("able", "The members that restore for themselves."),
+    Output::text("helper", "The host that restores for the rest."),
+    Output::bool("lent", "No host has the tool, so this machine lends its own."),
+    Output::list("newcomers", "The members that must be configured."),
+    Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
+    Output::number("bump", "The amount by which the restore raises the revision."),
+    Output::number("revision", "The revision after the restore."),
+    Output::text("loss", "What the restore loses, in words."),
+    Output::text("afterwards", "What the operator must know afterwards, in words."),
 ];
 
 impl Action for RecoveryFromBackup {
@@ -169,7 +169,7 @@ impl Restoration<'_> {
 
     /// When the backup was taken, and its age.
     fn time(&self) -> (String, String) {
-        (rfc3339(self.backup.manifest.taken), self.backup.manifest.age(self.site.began()))
+        (rfc3339(self.backup.manifest.taken), self.backup.manifest.age(self.site.run.reference_time()))
     }
 
     fn loss(&self, lent: bool) -> String {
@@ -187,7 +187,10 @@ impl Restoration<'_> {
         // A disk that is mounted later would hide the restored data.
         text.about(&self.emptied(), "Beware: no data was found on {}; if a disk is not mounted there, mount it first.");
         text.gaps(&self.remains, self.backup);
-        let v2 = self.remains.library.and_then(|all| all.newest_v2(self.wanted.known.cluster_id, self.site.began()));
+        let v2 = self
+            .remains
+            .library
+            .and_then(|all| all.newest_v2(self.wanted.known.cluster_id, self.site.run.reference_time()));
         if let Some(v2) = v2 {
             text.say(format!("It does not bring data of the v2 API back; backup {} has some.", v2.manifest.name));
         }

@@ -1,4 +1,4 @@
-//! `recovery.from_survivor`: the copy from which the cluster is rebuilt, the part of each other host, and what is lost.
+//! The action `recovery.from_survivor`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -7,13 +7,14 @@ use super::dead;
 use super::remains::{HostRemains, Remains};
 use super::sentences::Sentences;
 use super::start::without_blank;
-use crate::action::{Action, Kind, Probe, Risk, Site, backup_copy, conflict};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, backup_copy, conflict};
 use crate::cluster::observed::Remembered;
 use crate::op::{CopySeen, MemberRole, Observations};
 
 /// The room for what a run notes on a host, in bytes.
 const NOTES: u64 = 1 << 20;
 
+/// Finds the newest copy and the part of each other host, and says what a recovery from it loses. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryFromSurvivor {
@@ -31,22 +32,21 @@ pub struct RecoveryFromSurvivor {
     pub known: Remembered,
 }
 
-/// `joiners`: the hosts that join the survivor, in order; `next`: for each of them the one after it, as a list. `empty`: hosts without data.
-/// `latest`: the highest known revision under any cluster ID; `missing`: how many revisions that clients have seen the copy lacks. `size`: bytes of
-/// its database; `copy_size`: the room for a cold copy. `log_may_be_short`: its database may have entries that its log does not mark as committed.
-pub const OUTPUT: &[(&str, Kind)] = &[
-    ("survivor", Kind::Text),
-    ("stopped", Kind::List),
-    ("joiners", Kind::List),
-    ("next", Kind::Object),
-    ("empty", Kind::List),
-    ("latest", Kind::Number),
-    ("missing", Kind::Number),
-    ("size", Kind::Number),
-    ("copy_size", Kind::Number),
-    ("log_may_be_short", Kind::Bool),
-    ("loss", Kind::Text),
-    ("afterwards", Kind::Text),
+pub const KIND: ActionKind = ActionKind::of::<RecoveryFromSurvivor>("recovery.from_survivor").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("survivor", "The host with the copy from which the cluster is rebuilt."),
+    Output::list("stopped", "The hosts on which etcd is stopped."),
+    Output::list("joiners", "The hosts that join the survivor, in order."),
+    Output::object("next", "For each of them the one after it, as a list."),
+    Output::list("empty", "The hosts without data."),
+    Output::number("latest", "The highest known revision under any cluster ID."),
+    Output::number("missing", "How many revisions that clients have seen the copy lacks."),
+    Output::number("size", "The size of its database in bytes."),
+    Output::number("copy_size", "The bytes that a cold copy of it needs."),
+    Output::bool("log_may_be_short", "Its database may have entries that its log does not mark as committed."),
+    Output::text("loss", "What the recovery loses, in words."),
+    Output::text("afterwards", "What the operator must know afterwards, in words."),
 ];
 
 impl Action for RecoveryFromSurvivor {
@@ -114,7 +114,8 @@ impl<'a> Rebuild<'a> {
         let members = stopped.iter().copied().filter(|host| homes.contains(host) && *host != survivor.name).collect();
 
         let known = &wanted.known;
-        let backup = remains.library.and_then(|library| library.newest_verified(known.cluster_id, site.began()));
+        let backup =
+            remains.library.and_then(|library| library.newest_verified(known.cluster_id, site.run.reference_time()));
         let backup = backup.map(|kept| (kept.manifest.source.cluster_id, kept.manifest.content.store_revision()));
         let all = remains.copies().map(|other| (other.cluster, other.revision)).chain(backup);
         let own = all.filter(|(cluster, _)| *cluster == copy.cluster).map(|(_, revision)| revision);

@@ -1,4 +1,4 @@
-//! `recovery.from_v2_backup`: the part of each host when data of the v2 API comes back, and what that loses.
+//! The action `recovery.from_v2_backup`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -6,12 +6,13 @@ use serde_json::{Value, json};
 use super::dead;
 use super::remains::Remains;
 use super::sentences::Sentences;
-use crate::action::{Action, Kind, Probe, Risk, Site, conflict};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
 use crate::snapshot::{Form, StoredBackup};
 
+/// Finds the part of each host when data of the v2 API comes back, and says what that loses. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryFromV2Backup {
@@ -28,9 +29,14 @@ pub struct RecoveryFromV2Backup {
     pub known: Remembered,
 }
 
-/// `stopped`: the new members, and other hosts that could serve old data. `joiners`: those that join the first member.
-pub const OUTPUT: &[(&str, Kind)] =
-    &[("stopped", Kind::List), ("joiners", Kind::List), ("loss", Kind::Text), ("afterwards", Kind::Text)];
+pub const KIND: ActionKind = ActionKind::of::<RecoveryFromV2Backup>("recovery.from_v2_backup").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("stopped", "The new members, and other hosts that could serve old data."),
+    Output::list("joiners", "The hosts that join the first member."),
+    Output::text("loss", "What the recovery loses, in words."),
+    Output::text("afterwards", "What the operator must know afterwards, in words."),
+];
 
 impl Action for RecoveryFromV2Backup {
     fn risk(&self) -> Risk {
@@ -79,7 +85,7 @@ impl RecoveryFromV2Backup {
     }
 
     fn afterwards(&self, site: &Site<'_>, remains: &Remains<'_>, backup: &StoredBackup) -> String {
-        let (taken, age) = (rfc3339(backup.manifest.taken), backup.manifest.age(site.began()));
+        let (taken, age) = (rfc3339(backup.manifest.taken), backup.manifest.age(site.run.reference_time()));
         let mut text = Sentences::default();
         text.say(format!("Lost: everything written after {taken}, {age} before this run, through either API."));
         if backup.manifest.form != Form::DataDir {

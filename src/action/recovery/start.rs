@@ -1,11 +1,12 @@
-//! `recovery.start`: the hosts on which etcd can be started without a loss.
+//! The action `recovery.start`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, Kind, Probe, Risk, Site};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site};
 use crate::op::{self, CopySeen, MemberRole, Observations};
 
+/// Finds the hosts on which etcd can be started without a loss. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryStart {
@@ -14,8 +15,12 @@ pub struct RecoveryStart {
     pub among: Vec<String>,
 }
 
-/// `started`: hosts with intact data. `unfenced`: those of them whose fence is lifted for it.
-pub const OUTPUT: &[(&str, Kind)] = &[("started", Kind::List), ("unfenced", Kind::List)];
+pub const KIND: ActionKind = ActionKind::of::<RecoveryStart>("recovery.start").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("started", "The hosts with intact data."),
+    Output::list("unfenced", "Those of them whose fence is lifted."),
+];
 
 impl Action for RecoveryStart {
     fn risk(&self) -> Risk {

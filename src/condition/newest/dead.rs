@@ -1,4 +1,4 @@
-//! Checks hosts that the operator declared dead: nothing on them may answer, neither to the bastion nor to other hosts.
+//! The condition `dead`.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use crate::action::Site;
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
-use crate::condition::{Condition, Verdict, refuse};
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::host::Command;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, CallError, Fault, Observations};
@@ -17,7 +17,7 @@ use crate::op::{self, Answered, CallError, Fault, Observations};
 /// Seconds that one attempt from another host may take.
 const PATIENCE: &str = "4";
 
-/// Hosts that the operator declared dead.
+/// Nothing answers on the hosts that were declared dead, neither the bastion nor other hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dead {
@@ -35,6 +35,8 @@ pub struct Dead {
     #[schemars(with = "Vec<serde_json::Value>")]
     pub members: Vec<Member>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Dead>("dead");
 
 impl Condition for Dead {
     fn text(&self, _site: &Site<'_>) -> String {

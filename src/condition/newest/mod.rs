@@ -1,15 +1,15 @@
-//! `newest`: no copy of the data is newer than the survivor's, and no quorum could be started instead.
+//! The condition `newest`.
 
-mod dead;
+pub mod dead;
 mod ranking;
 mod set_aside;
-mod startable;
+pub mod startable;
 #[cfg(test)]
 mod tests;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Unmet, Verdict, refuse};
+use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::base::quote::quote;
 use crate::cluster::member::Member;
@@ -17,11 +17,11 @@ use crate::cluster::model;
 use crate::op::copy::{CopySeen, discount_blank};
 use crate::op::{self, CallError, Observations};
 
-pub use dead::Dead;
+use dead::Dead;
 pub use ranking::{Absent, Copies, GONE_HINT, UNIT_HINT, could_elect, peer_urls_gone, several};
-pub use startable::Startable;
 
-/// A survivor against all other copies.
+/// No other copy of the data is newer than a survivor's, no quorum can come back without it, and nothing answers on the hosts that were
+/// declared dead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Newest {
@@ -55,6 +55,8 @@ pub struct Newest {
     #[serde(default)]
     pub forced: bool,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Newest>("newest");
 
 impl Newest {
     /// The hosts whose copies are read.

@@ -1,14 +1,14 @@
-//! `startable`: starting the stopped members is enough to restore the quorum. Some may be fenced by an abandoned recovery.
+//! The condition `startable`. Some members may be fenced by an abandoned recovery.
 
 use serde::{Deserialize, Serialize};
 
 use super::{CopiesRead, could_elect, peer_urls_gone, several, unfit};
 use crate::action::Site;
 use crate::cluster::model;
-use crate::condition::{Condition, Verdict, refuse};
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
 
-/// Enough intact voters on these hosts.
+/// Enough voters have intact data on these hosts to make a quorum by being started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Startable {
@@ -22,6 +22,8 @@ pub struct Startable {
     #[serde(default)]
     pub of_cluster: Option<String>,
 }
+
+pub const KIND: ConditionKind = ConditionKind::of::<Startable>("startable");
 
 impl Condition for Startable {
     fn text(&self, _site: &Site<'_>) -> String {

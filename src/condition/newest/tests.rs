@@ -3,7 +3,9 @@
 mod blank;
 mod dead;
 
-use super::{Copies, Dead, Newest, Startable};
+use super::dead::Dead;
+use super::startable::Startable;
+use super::{Copies, Newest};
 use crate::action::Site;
 use crate::action::membership::tests::{observed, site_of, three};
 use crate::cluster::host::{ClusterConfig, Host};

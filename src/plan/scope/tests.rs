@@ -17,7 +17,7 @@ fn spare_hosts_are_left_out_also_if_no_member_answers() {
         ..crate::cluster::inventory::ClusterEntry::empty("c").config
     };
     let names = |config: &ClusterConfig| -> Vec<String> {
-        let around = ValueSources {
+        let sources = ValueSources {
             config,
             observed: &Observed::default(),
             library: Ok(&NO_LIBRARY),
@@ -25,7 +25,7 @@ fn spare_hosts_are_left_out_also_if_no_member_answers() {
             dead: &[],
             remembered: &Remembered::default(),
         };
-        let hosts = ExpressionCache::new(around, Model::default()).member_hosts();
+        let hosts = ExpressionCache::new(sources, Model::default()).member_hosts();
         hosts.iter().map(|host| host["name"].as_str().unwrap().to_owned()).collect()
     };
     assert_eq!(names(&config), ["etcd-1", "etcd-2"]);
@@ -54,7 +54,7 @@ fn every_value_has_the_fields_and_types_of_the_table() {
     let model = Model { cluster_id: None, members: vec![member], ..Model::default() };
     let run = crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1);
     let observed = Observed::default();
-    let around = ValueSources {
+    let sources = ValueSources {
         config: &config,
         observed: &observed,
         library: Ok(&NO_LIBRARY),
@@ -62,7 +62,7 @@ fn every_value_has_the_fields_and_types_of_the_table() {
         dead: &[],
         remembered: &Remembered::default(),
     };
-    let cache = ExpressionCache::new(around, model);
+    let cache = ExpressionCache::new(sources, model);
     let value = |name: &str| cache.root_value(name).unwrap();
     let found: Vec<String> = ROOTS.iter().flat_map(|root| differences(&value(root.name), root.of, root.name)).collect();
     assert_eq!(found, Vec::<String>::new());

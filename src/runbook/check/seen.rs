@@ -240,11 +240,11 @@ pub(super) fn single<'t>(text: &str, template: &'t Template) -> Option<&'t Expr>
 }
 
 fn output_field(kind: &'static ActionKind, rest: &[&str], path: &str) -> Result<Type, NoReference> {
-    let names: Vec<&str> = kind.output.iter().map(|(name, _)| *name).collect();
+    let names: Vec<&str> = kind.output.iter().map(|output| output.name).collect();
     let [field, below @ ..] = rest else {
         return Err(NoReference::new(format!("`{path}` names no field")).near("", &names));
     };
-    let Some((_, of)) = kind.output.iter().find(|(name, _)| name == field) else {
+    let Some(output) = kind.output.iter().find(|output| output.name == *field) else {
         let message = if names.is_empty() {
             format!("`{}` has no output", kind.name)
         } else {
@@ -252,7 +252,7 @@ fn output_field(kind: &'static ActionKind, rest: &[&str], path: &str) -> Result<
         };
         return Err(NoReference::new(message).near(field, &names));
     };
-    fields(Type::of_output(*of), below, format!("`{field}`"))
+    fields(Type::of_output(output.of), below, format!("`{field}`"))
 }
 
 /// The type of a path below a value. `owner`: that value, for messages.

@@ -140,7 +140,7 @@ mod tests {
         for kind in ACTIONS {
             let name = kind.name;
             let is_look =
-                kind.doc.contains("A look: for `facts`") || name.ends_with("inspect") || name == "etcd.survey";
+                kind.doc().contains("A look: for `facts`") || name.ends_with("inspect") || name == "etcd.survey";
             let has_words = WORDS.iter().any(|(known, _)| *known == name);
             assert!(is_look || has_words != DESCRIBED.contains(&name), "{name}");
         }

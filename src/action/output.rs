@@ -1,0 +1,46 @@
+//! The fields of an action's output, which expressions read as `facts.NAME.FIELD` or `steps.ID.FIELD`.
+
+/// The field that is shown to people when its step has ended.
+pub const SAYS: &str = "says";
+
+/// One field. `runbooks check` refuses the names that are not declared.
+#[derive(Clone, Copy, Debug)]
+pub struct Output {
+    pub name: &'static str,
+    pub of: OutputType,
+    /// For the reference.
+    pub doc: &'static str,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutputType {
+    Text,
+    Number,
+    Bool,
+    List,
+    Object,
+}
+
+impl Output {
+    pub const SAYS: Self = Self::text(SAYS, "The result in words, as the operator sees it.");
+
+    pub const fn text(name: &'static str, doc: &'static str) -> Self {
+        Self { name, of: OutputType::Text, doc }
+    }
+
+    pub const fn number(name: &'static str, doc: &'static str) -> Self {
+        Self { name, of: OutputType::Number, doc }
+    }
+
+    pub const fn bool(name: &'static str, doc: &'static str) -> Self {
+        Self { name, of: OutputType::Bool, doc }
+    }
+
+    pub const fn list(name: &'static str, doc: &'static str) -> Self {
+        Self { name, of: OutputType::List, doc }
+    }
+
+    pub const fn object(name: &'static str, doc: &'static str) -> Self {
+        Self { name, of: OutputType::Object, doc }
+    }
+}
