@@ -5,10 +5,10 @@ ETCDOPS = $${CARGO_TARGET_DIR:-target}/debug/etcdops
 
 .PHONY: try test test-pods check soak bench lab dist
 
-# A local cluster of three members, and its health.
+# A local cluster of three members, and its health. The build leaves out what only a developer needs.
 try:
 	tests/setup try
-	cargo build
+	CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=none cargo build
 	$(ETCDOPS) playground up
 	$(ETCDOPS) health --timeout 30s
 	@echo
