@@ -10,12 +10,22 @@ use crate::op::{self, Look, Observation};
 
 /// A host listens at most this many times for one proof, 5 s each.
 const MOST_LISTENERS: u32 = 12;
+/// A host tries at most this many times to reach a listener that is late, 11 s each.
+const MOST_ATTEMPTS: u32 = 4;
+
+/// How far a listener has got.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ListenerState {
+    /// It has listened so many times to the end, and listens again.
+    Rounds(u32),
+    Ended,
+}
 
 /// Carries out all looks in parallel, each by `one`; equal looks are carried out once.
 ///
 /// A host that listens to test its peer port may be unable to count the connections. It is not waited for after all other hosts have
 /// connected: its answer follows from theirs. Until then it listens again whenever its few seconds are over, because a host under load
-/// may begin late.
+/// may begin late. The listener may be late too: a host that was refused tries again if the listener has not ended a round meanwhile.
 pub async fn together<'a, F>(looks: &'a [Look], one: impl Fn(&'a Look) -> F) -> Vec<Observation>
 where
     F: Future<Output = Observation>,
@@ -25,19 +35,36 @@ where
     let distinct = (0..looks.len()).filter(|place| places[*place] == Some(*place));
     let (listeners, others): (Vec<usize>, Vec<usize>) = distinct.partition(|place| listens_without_end(&looks[*place]));
     let have_answered = Cell::new(false);
-    let listen = async |look: &'a Look| {
+    let states: Vec<(&Look, Cell<ListenerState>)> =
+        listeners.iter().map(|place| (&looks[*place], Cell::new(ListenerState::Rounds(0)))).collect();
+    let listen = async |look: &'a Look, state: &Cell<ListenerState>| {
         let mut answer = one(look).await;
-        for _ in 1..MOST_LISTENERS {
+        for round in 1..MOST_LISTENERS {
             if have_answered.get() || !has_listened(&answer) {
                 break;
             }
+            state.set(ListenerState::Rounds(round));
             answer = one(look).await;
         }
+        state.set(ListenerState::Ended);
         answer
     };
-    let listening = Box::pin(join_all(listeners.iter().map(|place| listen(&looks[*place]))));
+    let ask = async |look: &'a Look| {
+        let listener = states.iter().find(|(listener, _)| connects_to(look, listener));
+        let state = || listener.map_or(ListenerState::Ended, |(_, state)| state.get());
+        let mut attempts = 1;
+        loop {
+            let (before, answer) = (state(), one(look).await);
+            let is_late = before != ListenerState::Ended && before == state();
+            if !is_late || !was_refused(&answer) || attempts == MOST_ATTEMPTS {
+                return answer;
+            }
+            attempts += 1;
+        }
+    };
+    let listening = Box::pin(join_all(states.iter().map(|(look, state)| listen(look, state))));
     let asking = Box::pin(async {
-        let answers = join_all(others.iter().map(|place| one(&looks[*place]))).await;
+        let answers = join_all(others.iter().map(|place| ask(&looks[*place]))).await;
         have_answered.set(true);
         answers
     });
@@ -64,6 +91,19 @@ where
 fn listens_without_end(look: &Look) -> bool {
     let Look::Host { op, .. } = look else { return false };
     matches!(op, HostOp::PeerListen(op::PeerListen { connections: None, .. }))
+}
+
+fn connects_to(look: &Look, listener: &Look) -> bool {
+    match (look, listener) {
+        (Look::Host { op: HostOp::PeerReach(reach), .. }, Look::Host { op: HostOp::PeerListen(listen), .. }) => {
+            reach.patient && (&reach.address, reach.port) == (&listen.address, listen.port)
+        }
+        _ => false,
+    }
+}
+
+fn was_refused(answer: &Observation) -> bool {
+    matches!(answer.read(), Ok(PeerSeen { refused: true, .. }))
 }
 
 /// Whether our own listener had the port, and has ended by its time limit.
@@ -181,5 +221,41 @@ mod tests {
         });
         assert_eq!(seen.await, [peer(PeerProof::Tcp, None), peer(PeerProof::Tcp, None)]);
         assert_eq!(listeners.get(), 4);
+    }
+
+    /// The answer of a host that tries for 11 turns, and the number of its attempts. The listener is there from this turn on.
+    async fn reached(listens_from: u32, is_blocked: bool) -> (Observation, u32) {
+        let looks = [listen(), reach("a")];
+        let (is_listening, attempts, delay) = (Cell::new(false), Cell::new(0), Cell::new(listens_from));
+        let mut seen = together(&looks, async |look| {
+            if listens_without_end(look) {
+                let delay = delay.take();
+                for turn in 0..delay + 5 {
+                    is_listening.set(turn >= delay);
+                    tokio::task::yield_now().await;
+                }
+                return peer(PeerProof::Tcp, None);
+            }
+            attempts.set(attempts.get() + 1);
+            for _ in 0..11 {
+                if is_listening.get() && !is_blocked {
+                    return peer(PeerProof::Tcp, None);
+                }
+                tokio::task::yield_now().await;
+            }
+            let trouble = Some("Connection refused".to_owned());
+            Observation::Host(HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, refused: true, trouble }))
+        })
+        .await;
+        (seen.remove(1), attempts.get())
+    }
+
+    #[tokio::test]
+    async fn a_host_tries_again_only_while_the_listener_is_late() {
+        assert_eq!(reached(15, false).await, (peer(PeerProof::Tcp, None), 2));
+        for (listens_from, is_blocked, expected) in [(0, true, 1), (500, false, MOST_ATTEMPTS)] {
+            let (answer, attempts) = reached(listens_from, is_blocked).await;
+            assert_eq!((was_refused(&answer), attempts), (true, expected));
+        }
     }
 }
