@@ -43,7 +43,7 @@ bench:
 	tests/bench/defrag
 	tests/bench/pods
 
-# What is published of a version, in target/dist: a static program, a Debian package, the list of parts, checksums. 13 CPU minutes.
+# What is published of a version, in target/dist: a static program, a Debian package, the list of parts, checksums. 11 CPU minutes.
 dist:
 	tests/setup build
 	packaging/dist
