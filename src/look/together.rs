@@ -4,14 +4,21 @@ use std::cell::Cell;
 use std::future::Future;
 
 use futures_util::future::{Either, join_all, select};
+use jiff::{SignedDuration, Timestamp};
 
+use super::see;
+use crate::base::duration::Span;
+use crate::cluster::host::ClusterConfig;
 use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerSeen};
 use crate::op::{self, Look, Observation};
+use crate::transport::Transport;
 
 /// A host listens at most this many times for one proof, 5 s each.
 const MOST_LISTENERS: u32 = 12;
 /// A host tries at most this many times to reach a listener that is late, 11 s each.
 const MOST_ATTEMPTS: u32 = 4;
+/// A listener that counts waits 14 s, and a host tries for 11 s. If they end further apart than this, they may have missed each other.
+const FURTHEST_APART: SignedDuration = SignedDuration::from_secs(7);
 
 /// How far a listener has got.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -21,12 +28,34 @@ enum ListenerState {
     Ended,
 }
 
-/// Carries out all looks in parallel, each by `one`; equal looks are carried out once.
+/// A look with its answer, and the time of that.
+struct Ended<'a> {
+    look: &'a Look,
+    answer: Observation,
+    at: Timestamp,
+}
+
+/// Carries out all looks in parallel; equal looks are carried out once.
+pub async fn together(
+    looks: &[Look],
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    time_limit: Span,
+) -> Vec<Observation> {
+    in_parallel(looks, || transport.now(), |look| see(look, cluster, transport, time_limit)).await
+}
+
+/// Carries out each look by `one`.
 ///
 /// A host that listens to test its peer port may be unable to count the connections. It is not waited for after all other hosts have
 /// connected: its answer follows from theirs. Until then it listens again whenever its few seconds are over, because a host under load
 /// may begin late. The listener may be late too: a host that was refused tries again if the listener has not ended a round meanwhile.
-pub async fn together<'a, F>(looks: &'a [Look], one: impl Fn(&'a Look) -> F) -> Vec<Observation>
+/// A listener that counts cannot start over alone: if it and a refused host may have missed each other, the looks are repeated.
+async fn in_parallel<'a, F>(
+    looks: &'a [Look],
+    now: impl Fn() -> Timestamp,
+    one: impl Fn(&'a Look) -> F,
+) -> Vec<Observation>
 where
     F: Future<Output = Observation>,
 {
@@ -64,9 +93,16 @@ where
     };
     let listening = Box::pin(join_all(states.iter().map(|(look, state)| listen(look, state))));
     let asking = Box::pin(async {
-        let answers = join_all(others.iter().map(|place| ask(&looks[*place]))).await;
-        have_answered.set(true);
-        answers
+        let timed = async |look: &'a Look| Ended { look, answer: ask(look).await, at: now() };
+        let mut attempts = 1;
+        loop {
+            let ended = join_all(others.iter().map(|place| timed(&looks[*place]))).await;
+            if attempts == MOST_ATTEMPTS || !may_have_missed(&ended) {
+                have_answered.set(true);
+                return ended.into_iter().map(|ended| ended.answer).collect::<Vec<_>>();
+            }
+            attempts += 1;
+        }
     });
     let (heard, answers) = match select(listening, asking).await {
         Either::Left((heard, answers)) => (heard, answers.await),
@@ -100,6 +136,16 @@ fn connects_to(look: &Look, listener: &Look) -> bool {
         }
         _ => false,
     }
+}
+
+/// Whether a host was refused, and the listener for it was there at another time.
+fn may_have_missed(all: &[Ended<'_>]) -> bool {
+    all.iter().filter(|host| was_refused(&host.answer)).any(|host| {
+        let mut listeners = all.iter().filter(|other| connects_to(host.look, other.look));
+        listeners.any(|listener| {
+            has_listened(&listener.answer) && listener.at.duration_since(host.at).abs() > FURTHEST_APART
+        })
+    })
 }
 
 fn was_refused(answer: &Observation) -> bool {
@@ -172,7 +218,7 @@ mod tests {
     fn equal_looks_are_carried_out_once() {
         let looks = [reach("a"), reach("b"), reach("a")];
         let times = std::cell::Cell::new(0);
-        let all = together(&looks, |look| {
+        let all = in_parallel(&looks, Timestamp::default, |look| {
             times.set(times.get() + 1);
             reported(look, None, std::future::pending())
         });
@@ -184,7 +230,7 @@ mod tests {
     #[test]
     fn a_listener_ends_with_the_last_connection() {
         let looks = [reach("a"), listen(), reach("b")];
-        let all = together(&looks, |look| reported(look, None, std::future::pending()));
+        let all = in_parallel(&looks, Timestamp::default, |look| reported(look, None, std::future::pending()));
         let expected = [peer(PeerProof::Tcp, None), peer(PeerProof::Tls, None), peer(PeerProof::Tls, None)];
         assert_eq!(all.now_or_never().expect("the listener still waits"), expected);
     }
@@ -193,9 +239,10 @@ mod tests {
     async fn a_listener_is_waited_for_if_a_host_did_not_connect_or_there_is_none() {
         let looks = [listen(), reach("b")];
         let why = Some("no answer in time");
-        let seen = together(&looks, |look| reported(look, why, tokio::task::yield_now())).await;
+        let seen = in_parallel(&looks, Timestamp::default, |look| reported(look, why, tokio::task::yield_now())).await;
         assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words")), peer(PeerProof::Tls, why)]);
-        let seen = together(&looks[..1], |look| reported(look, None, tokio::task::yield_now())).await;
+        let seen =
+            in_parallel(&looks[..1], Timestamp::default, |look| reported(look, None, tokio::task::yield_now())).await;
         assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words"))]);
     }
 
@@ -208,7 +255,7 @@ mod tests {
             }
         };
         let (is_listening, listeners) = (Cell::new(false), Cell::new(0));
-        let seen = together(&looks, async |look| {
+        let seen = in_parallel(&looks, Timestamp::default, async |look| {
             if !listens_without_end(look) {
                 pass(17).await;
                 return peer(PeerProof::Tcp, (!is_listening.get()).then_some("Connection refused"));
@@ -227,7 +274,7 @@ mod tests {
     async fn reached(listens_from: u32, is_blocked: bool) -> (Observation, u32) {
         let looks = [listen(), reach("a")];
         let (is_listening, attempts, delay) = (Cell::new(false), Cell::new(0), Cell::new(listens_from));
-        let mut seen = together(&looks, async |look| {
+        let mut seen = in_parallel(&looks, Timestamp::default, async |look| {
             if listens_without_end(look) {
                 let delay = delay.take();
                 for turn in 0..delay + 5 {
@@ -257,5 +304,53 @@ mod tests {
             let (answer, attempts) = reached(listens_from, is_blocked).await;
             assert_eq!((was_refused(&answer), attempts), (true, expected));
         }
+    }
+
+    /// Whether a host reaches a listener that counts, and how often it tries. In the first attempt they begin after so many seconds.
+    async fn counted(delays: [i64; 2], is_blocked: bool) -> (bool, u32) {
+        let op = op::PeerListen { address: "new".to_owned(), port: 2380, connections: Some(1), tls: true };
+        let looks = [on("new", op.into()), reach("a")];
+        let (seconds, attempts, delays) = (Cell::new(0), Cell::new(0), delays.map(Cell::new));
+        let is_listening = Cell::new(false);
+        let now = || Timestamp::from_second(seconds.get()).unwrap();
+        let all = in_parallel(&looks, now, async |look| {
+            let is_listener = *look == looks[0];
+            for _ in 0..delays[usize::from(!is_listener)].take() {
+                tokio::task::yield_now().await;
+            }
+            if is_listener {
+                is_listening.set(true);
+                let until = seconds.get() + 14;
+                while is_listening.get() && seconds.get() < until {
+                    tokio::task::yield_now().await;
+                }
+                is_listening.set(false);
+                return peer(PeerProof::Tcp, None);
+            }
+            attempts.set(attempts.get() + 1);
+            for _ in 0..11 {
+                if !is_blocked && is_listening.replace(false) {
+                    return peer(PeerProof::Tcp, None);
+                }
+                tokio::task::yield_now().await;
+            }
+            Observation::Host(HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, refused: true, trouble: None }))
+        });
+        let clock = async {
+            loop {
+                tokio::task::yield_now().await;
+                seconds.set(seconds.get() + 1);
+            }
+        };
+        let seen: Vec<Observation> = select(Box::pin(all), Box::pin(clock)).await.factor_first().0;
+        (!was_refused(&seen[1]), attempts.get())
+    }
+
+    #[tokio::test]
+    async fn a_listener_that_counts_starts_over_only_if_it_may_have_missed_a_host() {
+        assert_eq!(counted([3, 0], false).await, (true, 1));
+        assert_eq!(counted([13, 0], false).await, (true, 2), "the listener is late");
+        assert_eq!(counted([0, 16], false).await, (true, 2), "the host is late");
+        assert_eq!(counted([1, 0], true).await, (false, 1), "a firewall refuses");
     }
 }

@@ -121,7 +121,7 @@ impl<'a> Gathering<'a> {
         self.is_proving = true;
         self.asked.extend(proofs.iter().cloned());
         self.pending.push(Box::pin(async move {
-            let seen = together(&proofs, |one| see(one, cluster, transport, time_limit)).await;
+            let seen = together(&proofs, cluster, transport, time_limit).await;
             Gathered::For(proofs.into_iter().zip(seen).collect())
         }));
     }

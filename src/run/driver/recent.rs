@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use jiff::{SignedDuration, Timestamp};
 
 use super::Driver;
-use crate::look::{self, together::together};
+use crate::look::together::together;
 use crate::op::host::HostOp;
 use crate::op::{Call, Look, Observation, Observations, To};
 use crate::run::lock::LockLost;
@@ -50,7 +50,7 @@ impl Driver<'_, '_> {
     /// Makes all looks in parallel.
     pub(in crate::run) async fn see(&self, looks: &[Look]) -> Vec<Observation> {
         let (cluster, began) = (&self.plan.cluster, self.transport.now());
-        let seen = together(looks, |one| look::see(one, cluster, self.transport, cluster.call_timeout)).await;
+        let seen = together(looks, cluster, self.transport, cluster.call_timeout).await;
         let units = looks.iter().zip(&seen).filter_map(|(look, observation)| Some((unit(look)?, observation)));
         let answered = units.filter(|(_, observation)| !matches!(observation, Observation::Blind(_)));
         self.recent.units().extend(answered.map(|(host, observation)| (host.clone(), (began, observation.clone()))));

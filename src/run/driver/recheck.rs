@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use super::{Driver, Halt};
 use crate::action::Undone;
 use crate::event::EventKind;
-use crate::look::{self, together::together};
+use crate::look::together::together;
 use crate::op::host::HostAnswer;
 use crate::op::{Look, Observation};
 use crate::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
@@ -25,7 +25,7 @@ pub async fn undone_services<'p>(
 ) -> Vec<(&'p PlannedStep, &'p PlannedCall, String)> {
     let doubtful = doubtful_services(plan, state);
     let looks: Vec<Look> = doubtful.iter().filter_map(|(_, call)| call.host.as_deref().map(Look::service)).collect();
-    let seen = together(&looks, |one| look::see(one, &plan.cluster, transport, plan.cluster.call_timeout)).await;
+    let seen = together(&looks, &plan.cluster, transport, plan.cluster.call_timeout).await;
     let mut undone = Vec::new();
     for ((step, call), seen) in doubtful.into_iter().zip(seen) {
         let Observation::Host(HostAnswer::Service(service)) = seen else { continue };
