@@ -17,7 +17,7 @@ use crate::op::{self, Answered, CallError, Fault, Observations};
 /// Seconds that one attempt from another host may take.
 const PATIENCE: &str = "4";
 
-/// Nothing answers on the hosts that were declared dead, neither the bastion nor other hosts.
+/// Nothing answers on the hosts that were declared dead, neither to the bastion nor to other hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dead {
