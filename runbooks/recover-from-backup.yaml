@@ -145,8 +145,18 @@ steps:
                 state: new
                 name: "${{ facts.etcd.name }}"
                 token: "etcdops-${{ run.id }}"
-          # One after another: members that compare their data at the start, as kubeadm's do, would wait 7 s for each other that starts as well.
-          - {id: start, hosts: "${{ members }}", at_once: 1, do: {service.start: {enable: true, unfence: true}}, within: 2m}
+          - id: start
+            when: not facts.restore.in_turn
+            hosts: ${{ members }}
+            do: {service.start: {enable: true, unfence: true}}
+            within: 2m
+          # Members that compare their data at the start, as kubeadm's do, would wait 7 s for each other that starts as well.
+          - id: start_in_turn
+            when: facts.restore.in_turn
+            hosts: ${{ members }}
+            at_once: 1
+            do: {service.start: {enable: true, unfence: true}}
+            within: 2m
           - id: agreed
             title: Before clients come back
             do: {wait: {}}

@@ -148,7 +148,7 @@ pub fn judge(config: &ConfigSeen, ground: &Ground, around: &KnownCluster) -> Nex
 }
 
 /// etcd parses flags and variables with Go's `strconv.ParseBool`, and its config file as YAML.
-fn is_true(value: &str, from: &SettingFrom) -> bool {
+pub(super) fn is_true(value: &str, from: &SettingFrom) -> bool {
     let words: &[&str] = match from {
         SettingFrom::ConfigFile(_) => &["true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON", "y", "Y"],
         _ => &["1", "t", "T", "true", "True", "TRUE"],

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use super::next_start::is_true;
 use super::writer::{Edit, WantedSettings};
-use super::{ConfigSeen, Setting, variable_of};
+use super::{ConfigSeen, Setting, SettingFrom, variable_of};
 use crate::cluster::version::Version;
 
 const V3_5: Version = Version::new(3, 5, 0);
@@ -43,6 +44,14 @@ const WITHOUT_PREFIX: [&str; 16] = [
 
 const FEATURE_GATES: &str = "feature-gates";
 const EXPERIMENTAL: &str = "experimental-";
+
+/// Whether a feature gate is switched on, by its own name or by the experimental setting that it replaced.
+pub fn has_gate(seen: &ConfigSeen, gate: &str) -> bool {
+    let old = GATES.iter().find(|(_, known)| *known == gate).and_then(|(old, _)| seen.settings.get(*old));
+    let mut gates = seen.value(FEATURE_GATES).unwrap_or_default().split(',').filter_map(|gate| gate.split_once('='));
+    old.is_some_and(|setting| is_true(&setting.value, &setting.from))
+        || gates.any(|(name, value)| name.trim() == gate && is_true(value, &SettingFrom::Flag))
+}
 
 /// The changes that the settings need before this version starts with them.
 pub fn for_version(seen: &ConfigSeen, to: Version) -> WantedSettings {
@@ -126,7 +135,6 @@ pub fn after(seen: &ConfigSeen, wanted: &WantedSettings, edits: &[Edit]) -> Conf
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::SettingFrom;
 
     fn wanted(settings: &[(&str, &str)], to: &str) -> (Vec<String>, Vec<String>) {
         let from = SettingFrom::EnvFile("/etc/default/etcd".to_owned());

@@ -56,6 +56,31 @@ fn a_log_inside_the_data_directory_comes_back_with_it() {
 }
 
 #[test]
+fn restored_members_start_together_unless_one_compares_its_data_at_the_start() {
+    let starts = |world: &World, cluster: &ClusterConfig| {
+        let plan = recovered(world, cluster, "recover-from-backup", &[]);
+        let starts = plan.steps.iter().filter(|step| step.calls.iter().any(|call| call.action.name == "service.start"));
+        starts.map(|step| (step.calls.len(), step.at_once)).collect::<Vec<_>>()
+    };
+    for (version, setting, at_once) in [
+        ("3.5.35", "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=false", None),
+        ("3.5.35", "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true", Some(1)),
+        ("3.6.16", "ETCD_FEATURE_GATES=CompactHashCheck=true,InitialCorruptCheck=false", None),
+        ("3.6.16", "ETCD_FEATURE_GATES=CompactHashCheck=false,InitialCorruptCheck=true", Some(1)),
+    ] {
+        let (world, cluster) = World::of(version.parse().unwrap(), 3).build();
+        world.allow_quorum_loss();
+        world.take_backup("own");
+        world.write_file("etcd-2", ENV, &format!("{}{setting}\n", world.read_file("etcd-2", ENV).unwrap()));
+        assert_eq!(starts(&world, &cluster), [(3, at_once)], "{setting}");
+    }
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).static_pods().build();
+    world.allow_quorum_loss();
+    world.take_backup("own");
+    assert_eq!(starts(&world, &cluster), [(3, Some(1))], "static pods");
+}
+
+#[test]
 fn a_host_without_etcd_is_neither_stopped_nor_in_the_way() {
     let (world, cluster) = backed_up();
     // A machine that only has the tools.

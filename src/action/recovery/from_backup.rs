@@ -12,6 +12,7 @@ use crate::action::service_inspect::member::{advertised, as_member};
 use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Remembered;
+use crate::config::renamed::has_gate;
 use crate::op::Observations;
 use crate::service::ServiceSeen;
 use crate::snapshot::StoredBackup;
@@ -53,6 +54,7 @@ const OUTPUT: &[Output] = &[
     Output::text("helper", "The host that restores for the rest."),
     Output::bool("lent", "No host has the tool, so this machine lends its own."),
     Output::list("newcomers", "The members that must be configured."),
+    Output::bool("in_turn", "The members must start one after another."),
     Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
     Output::number("bump", "The amount by which the restore raises the revision."),
     Output::number("revision", "The revision after the restore."),
@@ -106,6 +108,7 @@ impl Restoration<'_> {
             "helper": able.iter().chain(&with_tool).next().filter(|_| !lacking.is_empty()),
             "lent": lent,
             "newcomers": self.newcomers(),
+            "in_turn": self.start_in_turn(),
             "initial_cluster": entries.collect::<Vec<_>>().join(","),
             "bump": self.revisions.bump,
             "revision": self.revisions.after,
@@ -153,6 +156,12 @@ impl Restoration<'_> {
         let unset = self.units().filter(|(service, site)| advertised(service, site).is_none());
         let unset = unset.filter_map(|(_, site)| Some(site.host?.name.as_str()));
         self.members().filter(|host| !is_recorded(host)).chain(unset.filter(|host| is_recorded(host))).collect()
+    }
+
+    /// A member that compares its data with the others' at its start waits 7 s for each that starts as well. kubeadm sets all up that way.
+    fn start_in_turn(&self) -> bool {
+        self.remains.has_static_pods()
+            || self.units().any(|(service, _)| has_gate(&service.config, "InitialCorruptCheck"))
     }
 
     /// The members whose old data moves. That of the host which keeps it stays next to the new data as usual.
