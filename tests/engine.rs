@@ -108,7 +108,8 @@ fn through(
     (name, parameters): (&str, &BTreeMap<String, Value>),
     accept: &[String],
 ) -> Prepared {
-    let catalogue = Catalogue::embedded();
+    let mut catalogue = Catalogue::embedded();
+    let name = &catalogue.find(name).unwrap().name.clone();
     let document = catalogue.load(name).unwrap();
     let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7);
     let includes =

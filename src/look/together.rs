@@ -124,6 +124,23 @@ where
     given.collect()
 }
 
+/// The earlier listeners that must listen again for these looks. They do not count: the hosts that connected earlier do not come back.
+pub fn listeners_again(looks: &[Look], earlier: &[Look]) -> Vec<Look> {
+    let mut again: Vec<Look> = Vec::new();
+    for look in looks {
+        if looks.iter().chain(&again).any(|listener| connects_to(look, listener)) {
+            continue;
+        }
+        if let Some(Look::Host { host, op: HostOp::PeerListen(listen) }) =
+            earlier.iter().rfind(|listener| connects_to(look, listener))
+        {
+            let op = op::PeerListen { connections: None, ..listen.clone() }.into();
+            again.push(Look::Host { host: host.clone(), op });
+        }
+    }
+    again
+}
+
 fn listens_without_end(look: &Look) -> bool {
     let Look::Host { op, .. } = look else { return false };
     matches!(op, HostOp::PeerListen(op::PeerListen { connections: None, .. }))

@@ -9,7 +9,8 @@ use futures_util::stream::FuturesUnordered;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
-use crate::look::{self, Depth, together::together};
+use crate::look::together::{listeners_again, together};
+use crate::look::{self, Depth};
 use crate::op::host::HostOp;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look, Observation, Observations};
@@ -103,7 +104,8 @@ impl<'a> Gathering<'a> {
     }
 
     /// Starts the looks that have not been started. All proofs of peer ports start together, because both sides must be there at the same
-    /// time, and no second proof starts meanwhile, because a port takes only one listener.
+    /// time, and no second proof starts meanwhile, because a port takes only one listener. A host that a later round adds to a proof needs the
+    /// listener once more.
     fn ask(&mut self, looks: Vec<Look>) {
         let (cluster, transport, time_limit) = (self.request.cluster, self.transport, self.time_limit);
         let new = looks.into_iter().filter(|look| !self.asked.contains(look));
@@ -119,9 +121,10 @@ impl<'a> Gathering<'a> {
             return;
         }
         self.is_proving = true;
+        let with_listeners = [proofs.clone(), listeners_again(&proofs, &self.asked)].concat();
         self.asked.extend(proofs.iter().cloned());
         self.pending.push(Box::pin(async move {
-            let seen = together(&proofs, cluster, transport, time_limit).await;
+            let seen = together(&with_listeners, cluster, transport, time_limit).await;
             Gathered::For(proofs.into_iter().zip(seen).collect())
         }));
     }

@@ -213,6 +213,36 @@ struct Deferred<'a> {
     tried: Mutex<Option<jiff::Timestamp>>,
 }
 
+/// Notes when each host began to listen on its peer port, and when another host began to connect to such a listener.
+struct PeerPorts<'a> {
+    inner: Deferred<'a>,
+    listened: Mutex<Vec<(String, jiff::Timestamp)>>,
+    connected: Mutex<Vec<(String, jiff::Timestamp)>>,
+}
+
+impl Transport for PeerPorts<'_> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
+        match &call.to {
+            To::Host { op: HostOp::PeerListen(listen), .. } => {
+                self.listened.lock().unwrap().push((listen.address.clone(), self.now()));
+            }
+            To::Host { op: HostOp::PeerReach(reach), .. } if reach.patient => {
+                self.connected.lock().unwrap().push((reach.address.clone(), self.now()));
+            }
+            _ => {}
+        }
+        self.inner.perform(call, watch)
+    }
+
+    fn now(&self) -> jiff::Timestamp {
+        self.inner.now()
+    }
+
+    fn pause<'a>(&'a self, how_long: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
+        self.inner.pause(how_long)
+    }
+}
+
 impl Transport for Deferred<'_> {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
         Box::pin(async move {
@@ -258,6 +288,25 @@ fn what_a_plan_asks_if_a_late_host_is_down_is_asked_while_it_is_waited_for() {
     let tried = seconds(late.tried.lock().unwrap().expect("the ways between peers were tried"));
     assert!(tried < 2.0, "after {tried} s");
     assert!(seconds(world.now()) >= 5.0, "the plan is made of what the host says");
+}
+
+/// The plan first guesses that the slow host is down, and tests the peer ports of the other new hosts without it.
+#[test]
+fn a_slow_host_that_joins_a_test_of_peer_ports_later_finds_a_listener() {
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).spare(3).build();
+    let inner = Deferred { world: &world, host: "etcd-4", takes: Duration::from_secs(3), tried: Mutex::default() };
+    let ports = PeerPorts { inner, listened: Mutex::default(), connected: Mutex::default() };
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/runbooks/examples/replace-hosts.yaml");
+    let prepared = through(&world, &ports, &cluster, (example, &BTreeMap::new()), &[]);
+    assert!(prepared.is_ok(), "{prepared:#?}");
+    let (listened, connected) = (ports.listened.into_inner().unwrap(), ports.connected.into_inner().unwrap());
+    assert!(connected.len() >= 9, "three members connect to each of three new hosts: {connected:?}");
+    for (host, at) in &connected {
+        let is_there = |(listener, since): &(String, jiff::Timestamp)| {
+            listener == host && at.duration_since(*since).abs().as_secs() == 0
+        };
+        assert!(listened.iter().any(is_there), "nothing listened on {host} at {at}: {listened:?}");
+    }
 }
 
 #[test]
