@@ -12,6 +12,7 @@ pub mod losses;
 pub mod next_start;
 pub mod off_site;
 pub mod old_copies;
+pub mod peer_ports;
 pub mod problems;
 pub mod record;
 pub mod recovery;

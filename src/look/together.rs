@@ -1,39 +1,10 @@
 //! Several looks at once.
 
-use std::cell::Cell;
-use std::future::Future;
-
-use futures_util::future::{Either, join_all, select};
-use jiff::{SignedDuration, Timestamp};
-
-use super::see;
+use super::{peer_ports, see};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerSeen};
-use crate::op::{self, Look, Observation};
+use crate::op::{Look, Observation};
 use crate::transport::Transport;
-
-/// A host listens at most this many times for one proof, 5 s each.
-const MOST_LISTENERS: u32 = 12;
-/// A host tries at most this many times to reach a listener that is late, 11 s each.
-const MOST_ATTEMPTS: u32 = 4;
-/// A listener that counts waits 14 s, and a host tries for 11 s. If they end further apart than this, they may have missed each other.
-const FURTHEST_APART: SignedDuration = SignedDuration::from_secs(7);
-
-/// How far a listener has got.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ListenerState {
-    /// It has listened so many times to the end, and listens again.
-    Rounds(u32),
-    Ended,
-}
-
-/// A look with its answer, and the time of that.
-struct Ended<'a> {
-    look: &'a Look,
-    answer: Observation,
-    at: Timestamp,
-}
 
 /// Carries out all looks in parallel; equal looks are carried out once.
 pub async fn together(
@@ -42,332 +13,43 @@ pub async fn together(
     transport: &dyn Transport,
     time_limit: Span,
 ) -> Vec<Observation> {
-    in_parallel(looks, || transport.now(), |look| see(look, cluster, transport, time_limit)).await
+    let (distinct, places) = distinct(looks);
+    let seen =
+        peer_ports::in_parallel(&distinct, || transport.now(), |look| see(look, cluster, transport, time_limit)).await;
+    spread(seen, &places)
 }
 
-/// Carries out each look by `one`.
-///
-/// A host that listens to test its peer port may be unable to count the connections. It is not waited for after all other hosts have
-/// connected: its answer follows from theirs. Until then it listens again whenever its few seconds are over, because a host under load
-/// may begin late. The listener may be late too: a host that was refused tries again if the listener has not ended a round meanwhile.
-/// A listener that counts cannot start over alone: if it and a refused host may have missed each other, the looks are repeated.
-async fn in_parallel<'a, F>(
-    looks: &'a [Look],
-    now: impl Fn() -> Timestamp,
-    one: impl Fn(&'a Look) -> F,
-) -> Vec<Observation>
-where
-    F: Future<Output = Observation>,
-{
-    let first = |look: &Look| looks.iter().position(|other| other == look);
-    let places: Vec<Option<usize>> = looks.iter().map(first).collect();
-    let distinct = (0..looks.len()).filter(|place| places[*place] == Some(*place));
-    let (listeners, others): (Vec<usize>, Vec<usize>) = distinct.partition(|place| listens_without_end(&looks[*place]));
-    let have_answered = Cell::new(false);
-    let states: Vec<(&Look, Cell<ListenerState>)> =
-        listeners.iter().map(|place| (&looks[*place], Cell::new(ListenerState::Rounds(0)))).collect();
-    let listen = async |look: &'a Look, state: &Cell<ListenerState>| {
-        let mut answer = one(look).await;
-        for round in 1..MOST_LISTENERS {
-            if have_answered.get() || !has_listened(&answer) {
-                break;
-            }
-            state.set(ListenerState::Rounds(round));
-            answer = one(look).await;
+/// The items without repetitions, and each item's place among them.
+fn distinct<T: Clone + PartialEq>(items: &[T]) -> (Vec<T>, Vec<usize>) {
+    let (mut distinct, mut places): (Vec<T>, Vec<usize>) = (Vec::new(), Vec::new());
+    for item in items {
+        let place = distinct.iter().position(|other| other == item);
+        places.push(place.unwrap_or(distinct.len()));
+        if place.is_none() {
+            distinct.push(item.clone());
         }
-        state.set(ListenerState::Ended);
-        answer
-    };
-    let ask = async |look: &'a Look| {
-        let listener = states.iter().find(|(listener, _)| connects_to(look, listener));
-        let state = || listener.map_or(ListenerState::Ended, |(_, state)| state.get());
-        let mut attempts = 1;
-        loop {
-            let (before, answer) = (state(), one(look).await);
-            let is_late = before != ListenerState::Ended && before == state();
-            if !is_late || !was_refused(&answer) || attempts == MOST_ATTEMPTS {
-                return answer;
-            }
-            attempts += 1;
-        }
-    };
-    let listening = Box::pin(join_all(states.iter().map(|(look, state)| listen(look, state))));
-    let asking = Box::pin(async {
-        let timed = async |look: &'a Look| Ended { look, answer: ask(look).await, at: now() };
-        let mut attempts = 1;
-        loop {
-            let ended = join_all(others.iter().map(|place| timed(&looks[*place]))).await;
-            if attempts == MOST_ATTEMPTS || !may_have_missed(&ended) {
-                have_answered.set(true);
-                return ended.into_iter().map(|ended| ended.answer).collect::<Vec<_>>();
-            }
-            attempts += 1;
-        }
-    });
-    let (heard, answers) = match select(listening, asking).await {
-        Either::Left((heard, answers)) => (heard, answers.await),
-        Either::Right((answers, heard)) => match answer_of_listener(looks, &others, &answers) {
-            Some(answer) => (vec![answer; listeners.len()], answers),
-            None => (heard.await, answers),
-        },
-    };
-    let mut seen: Vec<Option<Observation>> = vec![None; looks.len()];
-    for (place, answer) in listeners.into_iter().zip(heard).chain(others.into_iter().zip(answers)) {
-        seen[place] = Some(answer);
     }
-    // The last of equal looks takes the answer, the others get a copy.
-    let last = |at: usize| !places[at + 1..].contains(&places[at]);
+    (distinct, places)
+}
+
+/// The answer at each of the places. An answer may be large, so it is copied only if it is needed again.
+fn spread<T: Clone>(answers: Vec<T>, places: &[usize]) -> Vec<T> {
+    let mut answers: Vec<Option<T>> = answers.into_iter().map(Some).collect();
     let given = places.iter().enumerate().filter_map(|(at, place)| {
-        let answer = &mut seen[(*place)?];
-        if last(at) { answer.take() } else { answer.clone() }
+        let answer = &mut answers[*place];
+        if places[at + 1..].contains(place) { answer.clone() } else { answer.take() }
     });
     given.collect()
 }
 
-/// The earlier listeners that must listen again for these looks. They do not count: the hosts that connected earlier do not come back.
-pub fn listeners_again(looks: &[Look], earlier: &[Look]) -> Vec<Look> {
-    let mut again: Vec<Look> = Vec::new();
-    for look in looks {
-        if looks.iter().chain(&again).any(|listener| connects_to(look, listener)) {
-            continue;
-        }
-        if let Some(Look::Host { host, op: HostOp::PeerListen(listen) }) =
-            earlier.iter().rfind(|listener| connects_to(look, listener))
-        {
-            let op = op::PeerListen { connections: None, ..listen.clone() }.into();
-            again.push(Look::Host { host: host.clone(), op });
-        }
-    }
-    again
-}
-
-fn listens_without_end(look: &Look) -> bool {
-    let Look::Host { op, .. } = look else { return false };
-    matches!(op, HostOp::PeerListen(op::PeerListen { connections: None, .. }))
-}
-
-fn connects_to(look: &Look, listener: &Look) -> bool {
-    match (look, listener) {
-        (Look::Host { op: HostOp::PeerReach(reach), .. }, Look::Host { op: HostOp::PeerListen(listen), .. }) => {
-            reach.patient && (&reach.address, reach.port) == (&listen.address, listen.port)
-        }
-        _ => false,
-    }
-}
-
-/// Whether a host was refused, and the listener for it was there at another time.
-fn may_have_missed(all: &[Ended<'_>]) -> bool {
-    all.iter().filter(|host| was_refused(&host.answer)).any(|host| {
-        let mut listeners = all.iter().filter(|other| connects_to(host.look, other.look));
-        listeners.any(|listener| {
-            has_listened(&listener.answer) && listener.at.duration_since(host.at).abs() > FURTHEST_APART
-        })
-    })
-}
-
-fn was_refused(answer: &Observation) -> bool {
-    matches!(answer.read(), Ok(PeerSeen { refused: true, .. }))
-}
-
-/// Whether our own listener had the port, and has ended by its time limit.
-fn has_listened(answer: &Observation) -> bool {
-    matches!(answer.read(), Ok(PeerSeen { proof: PeerProof::Tcp | PeerProof::Tls, trouble: None, .. }))
-}
-
-/// The listener's answer, if all hosts have connected to it. `None`: at least one has not.
-fn answer_of_listener(looks: &[Look], places: &[usize], seen: &[Observation]) -> Option<Observation> {
-    let mut proof = None;
-    for (place, answer) in places.iter().zip(seen) {
-        let Look::Host { op, .. } = &looks[*place] else {
-            continue;
-        };
-        if !matches!(op, HostOp::PeerReach(op::PeerReach { patient: true, .. })) {
-            continue;
-        }
-        let Observation::Host(HostAnswer::Peer(PeerSeen { proof: found, trouble: None, .. })) = answer else {
-            return None;
-        };
-        if proof != Some(PeerProof::Tls) {
-            proof = Some(*found);
-        }
-    }
-    let proof = proof?;
-    Some(Observation::Host(HostAnswer::Peer(PeerSeen { proof, ..PeerSeen::default() })))
-}
-
 #[cfg(test)]
 mod tests {
-    use futures_util::FutureExt;
-
     use super::*;
 
-    fn on(host: &str, op: HostOp) -> Look {
-        Look::Host { host: host.to_owned(), op }
-    }
-
-    fn listen() -> Look {
-        let op = op::PeerListen { address: "new".to_owned(), port: 2380, connections: None, tls: true };
-        on("new", op.into())
-    }
-
-    fn reach(host: &str) -> Look {
-        let op = op::PeerReach { address: "new".to_owned(), port: 2380, tls: true, patient: true };
-        on(host, op.into())
-    }
-
-    fn peer(proof: PeerProof, trouble: Option<&str>) -> Observation {
-        Observation::Host(HostAnswer::Peer(PeerSeen { proof, refused: false, trouble: trouble.map(str::to_owned) }))
-    }
-
-    /// The answers of the hosts: this one for `b`, the requested one for the listener.
-    async fn reported(look: &Look, b: Option<&str>, listener: impl Future<Output = ()>) -> Observation {
-        match look {
-            look if listens_without_end(look) => {
-                listener.await;
-                peer(PeerProof::Tcp, Some("its own words"))
-            }
-            Look::Host { host, .. } if host == "b" => peer(PeerProof::Tls, b),
-            _ => peer(PeerProof::Tcp, None),
-        }
-    }
-
     #[test]
-    fn equal_looks_are_carried_out_once() {
-        let looks = [reach("a"), reach("b"), reach("a")];
-        let times = std::cell::Cell::new(0);
-        let all = in_parallel(&looks, Timestamp::default, |look| {
-            times.set(times.get() + 1);
-            reported(look, None, std::future::pending())
-        });
-        let [tcp, tls] = [PeerProof::Tcp, PeerProof::Tls].map(|proof| peer(proof, None));
-        assert_eq!(all.now_or_never().expect("a look still waits"), [tcp.clone(), tls, tcp]);
-        assert_eq!(times.get(), 2);
-    }
-
-    #[test]
-    fn a_listener_ends_with_the_last_connection() {
-        let looks = [reach("a"), listen(), reach("b")];
-        let all = in_parallel(&looks, Timestamp::default, |look| reported(look, None, std::future::pending()));
-        let expected = [peer(PeerProof::Tcp, None), peer(PeerProof::Tls, None), peer(PeerProof::Tls, None)];
-        assert_eq!(all.now_or_never().expect("the listener still waits"), expected);
-    }
-
-    #[tokio::test]
-    async fn a_listener_is_waited_for_if_a_host_did_not_connect_or_there_is_none() {
-        let looks = [listen(), reach("b")];
-        let why = Some("no answer in time");
-        let seen = in_parallel(&looks, Timestamp::default, |look| reported(look, why, tokio::task::yield_now())).await;
-        assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words")), peer(PeerProof::Tls, why)]);
-        let seen =
-            in_parallel(&looks[..1], Timestamp::default, |look| reported(look, None, tokio::task::yield_now())).await;
-        assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words"))]);
-    }
-
-    #[tokio::test]
-    async fn a_host_that_begins_late_still_finds_a_listener() {
-        let looks = [listen(), reach("a")];
-        let pass = async |seconds: u32| {
-            for _ in 0..seconds {
-                tokio::task::yield_now().await;
-            }
-        };
-        let (is_listening, listeners) = (Cell::new(false), Cell::new(0));
-        let seen = in_parallel(&looks, Timestamp::default, async |look| {
-            if !listens_without_end(look) {
-                pass(17).await;
-                return peer(PeerProof::Tcp, (!is_listening.get()).then_some("Connection refused"));
-            }
-            listeners.set(listeners.get() + 1);
-            is_listening.set(true);
-            pass(5).await;
-            is_listening.set(false);
-            peer(PeerProof::Tcp, None)
-        });
-        assert_eq!(seen.await, [peer(PeerProof::Tcp, None), peer(PeerProof::Tcp, None)]);
-        assert_eq!(listeners.get(), 4);
-    }
-
-    /// The answer of a host that tries for 11 turns, and the number of its attempts. The listener is there from this turn on.
-    async fn reached(listens_from: u32, is_blocked: bool) -> (Observation, u32) {
-        let looks = [listen(), reach("a")];
-        let (is_listening, attempts, delay) = (Cell::new(false), Cell::new(0), Cell::new(listens_from));
-        let mut seen = in_parallel(&looks, Timestamp::default, async |look| {
-            if listens_without_end(look) {
-                let delay = delay.take();
-                for turn in 0..delay + 5 {
-                    is_listening.set(turn >= delay);
-                    tokio::task::yield_now().await;
-                }
-                return peer(PeerProof::Tcp, None);
-            }
-            attempts.set(attempts.get() + 1);
-            for _ in 0..11 {
-                if is_listening.get() && !is_blocked {
-                    return peer(PeerProof::Tcp, None);
-                }
-                tokio::task::yield_now().await;
-            }
-            let trouble = Some("Connection refused".to_owned());
-            Observation::Host(HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, refused: true, trouble }))
-        })
-        .await;
-        (seen.remove(1), attempts.get())
-    }
-
-    #[tokio::test]
-    async fn a_host_tries_again_only_while_the_listener_is_late() {
-        assert_eq!(reached(15, false).await, (peer(PeerProof::Tcp, None), 2));
-        for (listens_from, is_blocked, expected) in [(0, true, 1), (500, false, MOST_ATTEMPTS)] {
-            let (answer, attempts) = reached(listens_from, is_blocked).await;
-            assert_eq!((was_refused(&answer), attempts), (true, expected));
-        }
-    }
-
-    /// Whether a host reaches a listener that counts, and how often it tries. In the first attempt they begin after so many seconds.
-    async fn counted(delays: [i64; 2], is_blocked: bool) -> (bool, u32) {
-        let op = op::PeerListen { address: "new".to_owned(), port: 2380, connections: Some(1), tls: true };
-        let looks = [on("new", op.into()), reach("a")];
-        let (seconds, attempts, delays) = (Cell::new(0), Cell::new(0), delays.map(Cell::new));
-        let is_listening = Cell::new(false);
-        let now = || Timestamp::from_second(seconds.get()).unwrap();
-        let all = in_parallel(&looks, now, async |look| {
-            let is_listener = *look == looks[0];
-            for _ in 0..delays[usize::from(!is_listener)].take() {
-                tokio::task::yield_now().await;
-            }
-            if is_listener {
-                is_listening.set(true);
-                let until = seconds.get() + 14;
-                while is_listening.get() && seconds.get() < until {
-                    tokio::task::yield_now().await;
-                }
-                is_listening.set(false);
-                return peer(PeerProof::Tcp, None);
-            }
-            attempts.set(attempts.get() + 1);
-            for _ in 0..11 {
-                if !is_blocked && is_listening.replace(false) {
-                    return peer(PeerProof::Tcp, None);
-                }
-                tokio::task::yield_now().await;
-            }
-            Observation::Host(HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, refused: true, trouble: None }))
-        });
-        let clock = async {
-            loop {
-                tokio::task::yield_now().await;
-                seconds.set(seconds.get() + 1);
-            }
-        };
-        let seen: Vec<Observation> = select(Box::pin(all), Box::pin(clock)).await.factor_first().0;
-        (!was_refused(&seen[1]), attempts.get())
-    }
-
-    #[tokio::test]
-    async fn a_listener_that_counts_starts_over_only_if_it_may_have_missed_a_host() {
-        assert_eq!(counted([3, 0], false).await, (true, 1));
-        assert_eq!(counted([13, 0], false).await, (true, 2), "the listener is late");
-        assert_eq!(counted([0, 16], false).await, (true, 2), "the host is late");
-        assert_eq!(counted([1, 0], true).await, (false, 1), "a firewall refuses");
+    fn equal_looks_are_carried_out_once_and_each_gets_the_answer() {
+        let (asked, places) = distinct(&["a", "b", "a", "c", "b"]);
+        assert_eq!(asked, ["a", "b", "c"]);
+        assert_eq!(spread(vec![1, 2, 3], &places), [1, 2, 1, 3, 2]);
     }
 }
