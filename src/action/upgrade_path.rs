@@ -137,7 +137,7 @@ impl UpgradePath {
     fn path(&self, site: &Site<'_>, seen: &Observations) -> Result<Value, String> {
         let to: WantedVersion =
             self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
-        let (units, observed) = (seen.ask_each(&self.hosts, &op::InspectService), seen.cluster());
+        let (units, observed) = (seen.ask_each(&self.hosts, &op::InspectForUpgrade), seen.cluster());
         let _asked = self.offers(site, seen);
         let old = || self.hosts.iter().filter(|_| self.old);
         let copies: Vec<&CopySeen> = old().filter_map(|host| seen.ask(host, op::ReadCopy).ok()).collect();

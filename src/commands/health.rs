@@ -169,7 +169,7 @@ async fn examine(
     let ((mut evidence, early), mut left, units, old_copies) = tokio::join!(
         look_and_ask(cluster, &others, transport, bound),
         leftovers::ask(&suspects, transport, bound),
-        next_start::ask(&next_start_hosts, transport, bound.0.min(patience)),
+        next_start::ask_for_problems(&next_start_hosts, transport, bound.0.min(patience)),
         old_copies::ask(&old_copies_hosts, transport, bound, false)
     );
     let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();

@@ -33,7 +33,7 @@ pub struct Ground {
     pub version: Option<Version>,
     /// A request of the v2 API in the log that keeps the installed version from starting.
     pub v2_request: Option<String>,
-    /// Such a request that would keep only the next minor version from starting.
+    /// Such a request that would keep only the next minor version from starting. `InspectForUpgrade` searches for it.
     pub v2_before_upgrade: Option<String>,
 }
 

@@ -13,7 +13,7 @@ use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::version::Version;
 use crate::condition::next_start::around;
 use crate::config::next_start::{KnownCluster, StartOutcome, StartTrouble};
-use crate::op;
+use crate::op::{self, CallError};
 use crate::plan::misplaced::{Homes, Misplaced};
 use crate::service::ServiceSeen;
 use crate::transport::Transport;
@@ -23,7 +23,15 @@ pub type UnitOnHost = (String, ServiceSeen);
 
 /// The units of these hosts, as far as they answer within the bound.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Duration) -> Vec<UnitOnHost> {
-    let answers = ask_hosts(hosts, op::InspectService, transport, Span(bound)).await;
+    answered(ask_hosts(hosts, op::InspectService, transport, Span(bound)).await)
+}
+
+/// The same with everything that `problems` reads.
+pub async fn ask_for_problems(hosts: &[&Host], transport: &dyn Transport, bound: Duration) -> Vec<UnitOnHost> {
+    answered(ask_hosts(hosts, op::InspectForUpgrade, transport, Span(bound)).await)
+}
+
+fn answered(answers: Vec<(String, Result<ServiceSeen, CallError>)>) -> Vec<UnitOnHost> {
     answers.into_iter().filter_map(|(host, service)| Some((host, service.ok()?))).collect()
 }
 

@@ -18,6 +18,7 @@ pub mod fence;
 pub mod find_authority;
 pub mod freeze;
 pub mod freeze_check;
+pub mod inspect_for_upgrade;
 pub mod inspect_service;
 pub mod issue_certificate;
 pub mod keep_files;
@@ -228,6 +229,7 @@ operations! {
         disk::Disk,
         find_authority::FindAuthority,
         freeze_check::FreezeCheck,
+        inspect_for_upgrade::InspectForUpgrade,
         inspect_service::InspectService,
         issue_certificate::IssueCertificate,
         leftovers::Leftovers,

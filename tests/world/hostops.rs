@@ -113,7 +113,12 @@ impl State {
     fn look(&self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
         let target = &self.hosts[host];
         Ok(match op {
-            HostOp::InspectService(_) => HostAnswer::Service(Box::new(self.inspect(host))),
+            HostOp::InspectService(_) => {
+                let mut seen = self.inspect(host);
+                seen.ground.v2_before_upgrade = None;
+                seen.into()
+            }
+            HostOp::InspectForUpgrade(_) => self.inspect(host).into(),
             HostOp::ReadConfig(_) => HostAnswer::Config(Box::new(self.read_config(host))),
             HostOp::Stat(op::Stat { path }) => HostAnswer::Stat(target.stat(path)),
             HostOp::Disk(op::Disk { path }) => target.space(path),

@@ -137,11 +137,11 @@ $(printf '%s\n' "$l" | sed -n 's/^ *\(data\|wal\)-dir: *["'\'']\{0,1\}\([^"'\'']
   unset IFS; set +f
 }
 # Requests of the v2 API in the log: from 3.6 on etcd does not start with all of them. Looked for if another program than the one that runs
-# will read the log, and in 3.5, which is upgraded to 3.6; not while etcd starts.
+# will read the log, or if $for_upgrade asks about the next version; not while etcd starts.
 v2_entries() {
   case $state in activating | deactivating | reloading) return 0 ;; esac
-  case $versions_then in
-    *'etcd Version: 3.'[56].*) ;;
+  case $for_upgrade.$versions_then in
+    yes.*'etcd Version: 3.'[56].*) ;;
     *'etcd Version: 3.'[6-9]* | *'etcd Version: 3.'[1-9][0-9]*) [ "${pid:-0}" = 0 ] || [ ! "/proc/$pid/exe" -ef "$binary" ] || return 0 ;;
     *) return 0 ;;
   esac

@@ -176,6 +176,10 @@ impl HostCall<'_> {
         self.inspected(PARALLEL).await
     }
 
+    pub(super) async fn inspect_for_upgrade(&self) -> Result<ServiceSeen, CallError> {
+        self.inspect_again(true).await
+    }
+
     /// The state of the service. The last inspection is reused if it started at most `max_age` before this call and nothing was changed
     /// since.
     async fn inspected(&self, max_age: Duration) -> Result<ServiceSeen, CallError> {
@@ -187,12 +191,12 @@ impl HostCall<'_> {
             return Ok(last.seen.clone());
         }
         let (started, changes) = (Instant::now(), changes.load(Ordering::Relaxed));
-        let seen = self.inspect_again().await?;
+        let seen = self.inspect_again(false).await?;
         *last = Some(LastInspection { started, changes, seen: seen.clone() });
         Ok(seen)
     }
 
-    async fn inspect_again(&self) -> Result<ServiceSeen, CallError> {
+    async fn inspect_again(&self, for_upgrade: bool) -> Result<ServiceSeen, CallError> {
         let host = &self.state.host;
         let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
         let functions = [manager(host).script(), FILE, inspect_service::FUNCTIONS];
@@ -200,6 +204,7 @@ impl HostCall<'_> {
             let known = lock(&self.state.programs).clone();
             let inspect = Script::new(&functions, "op_inspect")
                 .with("dirs", dirs.join("\n"))
+                .flag("for_upgrade", for_upgrade)
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
             let frame = self.look(&inspect).await?;

@@ -107,6 +107,29 @@ async fn an_unknown_data_directory_is_not_taken_for_an_empty_one() {
     }
 }
 
+#[tokio::test]
+async fn the_log_is_searched_only_for_a_start_or_an_upgrade() {
+    let request = b"\x10\x02\x18\x11\x22\x28\x08\x81\x01\x12\x04QGET\x1a\x07/health\0";
+    let found = || Some("QGET /health".to_owned());
+    for (version, query, expected) in [
+        ("3.5.35", HostOp::from(op::InspectService), [None, None]),
+        ("3.5.35", op::InspectForUpgrade.into(), [None, found()]),
+        ("3.6.16", op::InspectService.into(), [found(), found()]),
+    ] {
+        let world = World::new();
+        let (etcd, data) = (world.path("etcd"), world.path("data"));
+        write(world.path("script"), format!("#!/bin/sh\necho 'etcd Version: {version}'\n"));
+        // By another process: a child of another test could inherit the open file, and the kernel would not run it then.
+        let installed = std::process::Command::new("install").args([&world.path("script"), &etcd]).status();
+        assert!(installed.unwrap().success());
+        fs::create_dir_all(format!("{data}/member/wal")).unwrap();
+        write(format!("{data}/member/wal/0-0.wal"), request);
+        write(world.path("argv"), format!("{etcd}\n--data-dir={data}\n"));
+        let HostAnswer::Service(seen) = world.ask(query).await.unwrap() else { panic!("no service") };
+        assert_eq!([seen.ground.v2_request, seen.ground.v2_before_upgrade], expected, "{version}");
+    }
+}
+
 /// The output of systemd 252 for a masked unit.
 #[test]
 fn a_masked_unit_is_neither_missing_nor_without_data() {

@@ -1,0 +1,24 @@
+//! Inspects the service, and also searches its log for requests that the next minor version refuses.
+//!
+//! The search reads up to 128 MB. A run inspects a service many times while clients wait, so `InspectService` searches only for the sake of
+//! the next start.
+
+use super::{HostPrompt, InspectService, Op, Query};
+use crate::service::ServiceSeen;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct InspectForUpgrade;
+
+impl Op for InspectForUpgrade {
+    fn what(&self) -> String {
+        InspectService.what()
+    }
+
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+        InspectService.by_hand(prompt)
+    }
+}
+
+impl Query for InspectForUpgrade {
+    type Answer = ServiceSeen;
+}
