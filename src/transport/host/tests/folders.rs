@@ -7,6 +7,7 @@ use super::super::frame::Frame;
 use super::super::inspect;
 use super::*;
 use crate::base::hash::sha256_hex;
+use crate::base::quote::quote;
 use crate::op;
 use crate::service::ServiceSeen;
 
@@ -105,6 +106,35 @@ async fn an_unknown_data_directory_is_not_taken_for_an_empty_one() {
         let error = world.ask(op::ReadCopy.into()).await.unwrap_err();
         assert!(error.message.contains("etcd's data directory is unknown"), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_look_that_reads_the_database_is_not_taken_for_a_running_etcd() {
+    let world = World::new();
+    fs::create_dir_all(world.path("data/member/snap")).unwrap();
+    write(world.path("data/member/snap/db"), "keys");
+    let flags = [format!("--data-dir={}", world.path("data"))];
+    let folder = quote(&world.path(""));
+    let read = format!("cd {folder}; exec 4<data/member/snap/db; : >open; until [ -e done ]; do sleep 0.1; done");
+    let holders_during = async |reader: HostOp, tag: Option<&Tag>| {
+        let reading = world.hosts.perform("h", &reader, tag, BOUND, &Unwatched);
+        let inspecting = async {
+            while !fs::exists(world.path("open")).unwrap() {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            let holders = seen(&world, &flags).await.holders;
+            write(world.path("done"), "");
+            holders
+        };
+        let (read, holders) = tokio::join!(reading, tokio::time::timeout(BOUND, inspecting));
+        read.unwrap();
+        ["open", "done"].into_iter().for_each(|name| fs::remove_file(world.path(name)).unwrap());
+        holders.unwrap()
+    };
+    let look = op::RunLook { command: Command::Script(read.clone()), become_root: true };
+    assert_eq!(holders_during(look.into(), None).await, [""; 0]);
+    // A change may start anything, also an etcd.
+    assert_ne!(holders_during(run(&read), Some(&tag("read"))).await, [""; 0]);
 }
 
 #[tokio::test]
