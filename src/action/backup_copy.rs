@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_take::name;
+use super::service_stop::still_running;
 use super::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::size::bytes;
 use crate::cluster::version::Version;
@@ -46,7 +47,7 @@ impl Action for BackupCopy {
         }
         let service = service?;
         if !service.proved_stopped() {
-            return conflict("etcd runs: a copy of it would be torn");
+            return conflict(format!("a copy of the data could be torn: {}", still_running(service)));
         }
         if service.data_dir.is_none() {
             return conflict("etcd's data directory is unknown: name it with `data_dir` in the inventory");

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
+use super::service_stop::still_running;
 use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
@@ -44,9 +45,11 @@ impl Action for BackupFetch {
             return Ok(output(kept));
         }
         // A reboot of the host may have started etcd again.
-        let runs = || service.is_ok_and(|service| !service.proved_stopped());
-        if self.database_of.is_some() && runs() {
-            return conflict("etcd runs: a copy of its database would be torn");
+        if let Ok(service) = service
+            && self.database_of.is_some()
+            && !service.proved_stopped()
+        {
+            return conflict(format!("a copy of the database could be torn: {}", still_running(service)));
         }
         match stat?.kind.as_deref() {
             Some("file") => not_yet("not fetched yet"),

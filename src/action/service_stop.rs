@@ -150,7 +150,8 @@ impl Action for ServiceStop {
     }
 }
 
-fn still_running(service: &ServiceSeen) -> String {
+/// The evidence against a stop.
+pub(super) fn still_running(service: &ServiceSeen) -> String {
     if service.is_active() {
         return format!("unit is {} ({})", service.active, service.sub);
     }
