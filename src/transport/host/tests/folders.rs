@@ -117,18 +117,20 @@ async fn a_look_that_reads_the_database_is_not_taken_for_a_running_etcd() {
     let folder = quote(&world.path(""));
     let read = format!("cd {folder}; exec 4<data/member/snap/db; : >open; until [ -e done ]; do sleep 0.1; done");
     let holders_during = async |reader: HostOp, tag: Option<&Tag>| {
-        let reading = world.hosts.perform("h", &reader, tag, BOUND, &Unwatched);
+        let reading = Box::pin(world.hosts.perform("h", &reader, tag, BOUND, &Unwatched));
         let inspecting = async {
             while !fs::exists(world.path("open")).unwrap() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
-            let holders = seen(&world, &flags).await.holders;
+            let holders = Box::pin(seen(&world, &flags)).await.holders;
             write(world.path("done"), "");
             holders
         };
         let (read, holders) = tokio::join!(reading, tokio::time::timeout(BOUND, inspecting));
         read.unwrap();
-        ["open", "done"].into_iter().for_each(|name| fs::remove_file(world.path(name)).unwrap());
+        for name in ["open", "done"] {
+            fs::remove_file(world.path(name)).unwrap();
+        }
         holders.unwrap()
     };
     let look = op::RunLook { command: Command::Script(read.clone()), become_root: true };
@@ -150,8 +152,8 @@ async fn the_log_is_searched_only_for_a_start_or_an_upgrade() {
         let (etcd, data) = (world.path("etcd"), world.path("data"));
         write(world.path("script"), format!("#!/bin/sh\necho 'etcd Version: {version}'\n"));
         // By another process: a child of another test could inherit the open file, and the kernel would not run it then.
-        let installed = std::process::Command::new("install").args([&world.path("script"), &etcd]).status();
-        assert!(installed.unwrap().success());
+        let install = format!("install {} {}", quote(&world.path("script")), quote(&etcd));
+        world.change(run(&install), "install").await.unwrap();
         fs::create_dir_all(format!("{data}/member/wal")).unwrap();
         write(format!("{data}/member/wal/0-0.wal"), request);
         write(world.path("argv"), format!("{etcd}\n--data-dir={data}\n"));
