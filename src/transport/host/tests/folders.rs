@@ -108,35 +108,38 @@ async fn an_unknown_data_directory_is_not_taken_for_an_empty_one() {
     }
 }
 
-#[tokio::test]
-async fn a_look_that_reads_the_database_is_not_taken_for_a_running_etcd() {
+/// The holders that an inspection finds while a shell with the name `program` has the database open, in a look or in a change.
+async fn holders_while_read(program: &str, is_look: bool) -> Vec<String> {
     let world = World::new();
     fs::create_dir_all(world.path("data/member/snap")).unwrap();
     write(world.path("data/member/snap/db"), "keys");
     let flags = [format!("--data-dir={}", world.path("data"))];
-    let folder = quote(&world.path(""));
-    let read = format!("cd {folder}; exec 4<data/member/snap/db; : >open; until [ -e done ]; do sleep 0.1; done");
-    let holders_during = async |reader: HostOp, tag: Option<&Tag>| {
-        let reading = Box::pin(world.hosts.perform("h", &reader, tag, BOUND, &Unwatched));
-        let inspecting = async {
-            while !fs::exists(world.path("open")).unwrap() {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-            let holders = Box::pin(seen(&world, &flags)).await.holders;
-            write(world.path("done"), "");
-            holders
-        };
-        let (read, holders) = tokio::join!(reading, tokio::time::timeout(BOUND, inspecting));
-        read.unwrap();
-        for name in ["open", "done"] {
-            fs::remove_file(world.path(name)).unwrap();
-        }
-        holders.unwrap()
-    };
+    let hold = "exec 4<data/member/snap/db; : >open; read -r line <done || :";
+    let read = format!("cd {}; mkfifo done; cp /bin/sh {program}; ./{program} -c '{hold}'", quote(&world.path("")));
     let look = op::RunLook { command: Command::Script(read.clone()), become_root: true };
-    assert_eq!(holders_during(look.into(), None).await, [""; 0]);
-    // A change may start anything, also an etcd.
-    assert_ne!(holders_during(run(&read), Some(&tag("read"))).await, [""; 0]);
+    let (reader, tag) = if is_look { (look.into(), None) } else { (run(&read), Some(tag("read"))) };
+    let reading = world.hosts.perform("h", &reader, tag.as_ref(), BOUND, &Unwatched);
+    let inspecting = async {
+        while !fs::exists(world.path("open")).unwrap() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let holders = seen(&world, &flags).await.holders;
+        write(world.path("done"), "");
+        holders
+    };
+    let (read, holders) = tokio::join!(reading, tokio::time::timeout(BOUND, inspecting));
+    read.unwrap();
+    holders.unwrap()
+}
+
+#[tokio::test]
+async fn a_look_that_reads_the_database_is_not_taken_for_a_running_etcd() {
+    // A change may start anything, also an etcd. Only our reader is known by its name.
+    for (program, is_look, count) in [("digest", true, 0), ("etcdops-reader.a1b2c3d4", false, 0), ("digest", false, 1)]
+    {
+        let holders = Box::pin(holders_while_read(program, is_look)).await;
+        assert_eq!(holders.len(), count, "{program}: {holders:?}");
+    }
 }
 
 #[tokio::test]
