@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_take::name;
-use super::service_stop::still_running;
 use super::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::size::bytes;
 use crate::cluster::version::Version;
@@ -46,8 +45,8 @@ impl Action for BackupCopy {
             return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SAYS: says }));
         }
         let service = service?;
-        if !service.proved_stopped() {
-            return conflict(format!("a copy of the data could be torn: {}", still_running(service)));
+        if let Some(why) = service.why_not_stopped() {
+            return conflict(format!("a copy of the data could be torn: {why}"));
         }
         if service.data_dir.is_none() {
             return conflict("etcd's data directory is unknown: name it with `data_dir` in the inventory");

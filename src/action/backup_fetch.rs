@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
-use super::service_stop::still_running;
 use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
@@ -47,9 +46,9 @@ impl Action for BackupFetch {
         // A reboot of the host may have started etcd again.
         if let Ok(service) = service
             && self.database_of.is_some()
-            && !service.proved_stopped()
+            && let Some(why) = service.why_not_stopped()
         {
-            return conflict(format!("a copy of the database could be torn: {}", still_running(service)));
+            return conflict(format!("a copy of the database could be torn: {why}"));
         }
         match stat?.kind.as_deref() {
             Some("file") => not_yet("not fetched yet"),

@@ -47,8 +47,8 @@ impl Action for BackupSalvage {
         if let Some(kept) = kept? {
             return Ok(output(kept));
         }
-        match services?.iter().find(|(_, service)| !service.proved_stopped()) {
-            Some((host, _)) => conflict(format!("etcd runs on {host}: its data would change while it is read")),
+        match services?.iter().find_map(|(host, service)| Some((host, service.why_not_stopped()?))) {
+            Some((host, why)) => conflict(format!("the data on {host} could change while it is read: {why}")),
             None => not_yet("not read yet"),
         }
     }

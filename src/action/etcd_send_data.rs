@@ -43,8 +43,8 @@ pub(super) fn in_use(service: &ServiceSeen, data_dir: &str, wal_dir: Option<&str
     if !service.fenced {
         return Some("etcd is not fenced there".to_owned());
     }
-    if !service.proved_stopped() {
-        return Some(format!("etcd is not proved stopped there ({})", service.active));
+    if let Some(why) = service.why_not_stopped() {
+        return Some(format!("etcd is not proved stopped there: {why}"));
     }
     let same = |used: Option<&str>, given: Option<&str>| {
         used.map(|path| path.trim_end_matches('/')) == given.map(|path| path.trim_end_matches('/'))
@@ -160,7 +160,7 @@ mod tests {
             for (service, words) in [
                 (ServiceSeen { fenced: false, ..stopped.clone() }, "not fenced"),
                 (ServiceSeen { active: "active".to_owned(), ..stopped.clone() }, "not proved stopped"),
-                (ServiceSeen { holders: vec!["7 etcd".to_owned()], ..stopped.clone() }, "not proved stopped"),
+                (ServiceSeen { holders: vec!["7 etcd".to_owned()], ..stopped.clone() }, "held by 7 etcd"),
                 (ServiceSeen { data_dir: Some("/srv/etcd".to_owned()), ..stopped.clone() }, "another directory"),
                 (ServiceSeen { wal_dir: Some("/srv/wal".to_owned()), ..stopped.clone() }, "another directory"),
             ] {

@@ -94,8 +94,8 @@ impl Action for ServiceStop {
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let service = observation::unit(site, seen)?;
-        if !service.proved_stopped() {
-            return not_yet(still_running(service));
+        if let Some(why) = service.why_not_stopped() {
+            return not_yet(why);
         }
         if self.fence && !service.fenced {
             return not_yet("stopped, not fenced yet");
@@ -150,32 +150,17 @@ impl Action for ServiceStop {
     }
 }
 
-/// The evidence against a stop.
-pub(super) fn still_running(service: &ServiceSeen) -> String {
-    if service.is_active() {
-        return format!("unit is {} ({})", service.active, service.sub);
-    }
-    let mut found = Vec::new();
-    if let Some(pid) = service.main_pid {
-        found.push(format!("process {pid} still runs"));
-    }
-    if !service.holders.is_empty() {
-        found.push(format!("data directory held by {}", service.holders.join(", ")));
-    }
-    if !service.ports_open.is_empty() {
-        let ports: Vec<String> = service.ports_open.iter().map(u16::to_string).collect();
-        found.push(format!("port {} still answers", ports.join(", ")));
-    }
-    format!("unit is {}, but {}", service.active, found.join("; "))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{ServiceStop, still_running};
-    use crate::action::membership::tests::{WithAnswers, site_of};
-    use crate::action::{Site, Undone};
+    use super::ServiceStop;
+    use crate::action::backup_copy::BackupCopy;
+    use crate::action::backup_fetch::BackupFetch;
+    use crate::action::backup_salvage::BackupSalvage;
+    use crate::action::membership::tests::{WithAnswers, site_of, site_on};
+    use crate::action::{Deferred, Site, Undone};
     use crate::base::duration::Span;
-    use crate::op::host::{HostAnswer, HostOp};
+    use crate::op::host::{HostAnswer, HostOp, StatSeen};
+    use crate::op::library::LibraryAnswer;
     use crate::op::{self, Observation, To};
     use crate::service::ServiceSeen;
 
@@ -241,14 +226,28 @@ mod tests {
     }
 
     #[test]
-    fn an_inactive_unit_with_a_holder_is_not_stopped() {
-        let seen = ServiceSeen {
+    fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {
+        let service = Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
             exists: true,
             active: "inactive".to_owned(),
-            holders: vec!["4711 etcd".to_owned()],
+            holders: vec!["4711 rsync".to_owned()],
             ..ServiceSeen::default()
-        };
-        assert!(!seen.proved_stopped());
-        assert!(still_running(&seen).contains("4711 etcd"));
+        })));
+        let no_file = Observation::Host(StatSeen::default().into());
+        let no_backup = Observation::Library(LibraryAnswer::Found(None));
+        let fetch = BackupFetch { path: Deferred::Known("/db".to_owned()), database_of: Some("1".to_owned()) };
+        let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None };
+        let seen = "unit is inactive, but data directory held by 4711 rsync";
+        site_on("etcd-1", |site| {
+            let stop = ServiceStop::default().probed(site, None, std::slice::from_ref(&service));
+            assert!(matches!(&stop, Err(Undone::NotYet(why)) if why == seen), "{stop:?}");
+            for probe in [
+                BackupCopy {}.probed(site, None, &[service.clone(), no_file.clone()]),
+                fetch.probed(site, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
+                salvage.probed(site, None, &[no_backup.clone(), service.clone()]),
+            ] {
+                assert!(matches!(&probe, Err(Undone::Conflict(why)) if why.ends_with(seen)), "{probe:?}");
+            }
+        });
     }
 }

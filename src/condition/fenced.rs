@@ -49,9 +49,9 @@ impl Condition for Fenced {
         let (mut not_fenced, mut blind) = (Vec::new(), Vec::new());
         for (host, service) in seen.ask_each(hosts, &op::InspectService) {
             match service {
-                Ok(service) if service.fenced && service.proved_stopped() => {}
                 Ok(service) if service.fenced => {
-                    not_fenced.push(format!("{host} is fenced, but not proved stopped ({})", service.active));
+                    let why = service.why_not_stopped();
+                    not_fenced.extend(why.map(|why| format!("{host} is fenced, but not proved stopped: {why}")));
                 }
                 Ok(_) => not_fenced.push(format!("{host} is not fenced")),
                 Err(error) => blind.push(error.to_string()),

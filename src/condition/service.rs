@@ -91,11 +91,9 @@ impl Condition for ServiceIs {
             _ if self.may_begin && !service.exists => return no_unit(site, host, &service.config),
             _ => {}
         }
-        match self.running {
-            Some(true) if !service.is_active() => return not(format!("unit is {}", service.active)),
-            Some(false) if !service.proved_stopped() => {
-                return not(format!("unit is {}, not proved stopped", service.active));
-            }
+        match (self.running, service.why_not_stopped()) {
+            (Some(true), _) if !service.is_active() => return not(format!("unit is {}", service.active)),
+            (Some(false), Some(why)) => return not(format!("not proved stopped: {why}")),
             _ => {}
         }
         let empty = service.data_dir_empty || !service.data_dir_exists;

@@ -172,6 +172,25 @@ impl ServiceSeen {
     pub fn proved_stopped(&self) -> bool {
         !self.is_active() && self.main_pid.is_none() && self.holders.is_empty() && self.ports_open.is_empty()
     }
+
+    /// The evidence against a stop; `None`: etcd is proved stopped.
+    pub fn why_not_stopped(&self) -> Option<String> {
+        if self.is_active() {
+            return Some(format!("unit is {} ({})", self.active, self.sub));
+        }
+        let mut found = Vec::new();
+        if let Some(pid) = self.main_pid {
+            found.push(format!("process {pid} still runs"));
+        }
+        if !self.holders.is_empty() {
+            found.push(format!("data directory held by {}", self.holders.join(", ")));
+        }
+        if !self.ports_open.is_empty() {
+            let ports: Vec<String> = self.ports_open.iter().map(u16::to_string).collect();
+            found.push(format!("port {} still answers", ports.join(", ")));
+        }
+        (!self.proved_stopped()).then(|| format!("unit is {}, but {}", self.active, found.join("; ")))
+    }
 }
 
 /// The reason why a new override would have no effect: a later override already in place takes precedence. They apply in the order of
