@@ -1,5 +1,4 @@
-//! The parts of the program that are made when it is built: the list of its runbooks, the reader that it sends to hosts, and the order of its
-//! functions.
+//! The parts of the program that are made when it is built: the list of its runbooks, and the reader that it sends to hosts.
 
 #![expect(clippy::disallowed_methods, reason = "it runs before the program that has better ones")]
 
@@ -24,10 +23,6 @@ fn main() {
     list_runbooks("runbooks", "", "runbooks.rs");
     list_runbooks("runbooks/parts", "parts/", "parts.rs");
     println!("cargo::rerun-if-changed=runbooks");
-    if is_usual_release() {
-        order_functions();
-        pack_relocations();
-    }
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rustc-check-cfg=cfg(etcdops_reader)");
     if let Err(why) = build_reader() {
@@ -49,44 +44,6 @@ fn list_runbooks(folder: &str, prefix: &str, list: &str) {
     let text = format!("&[\n{}]\n", entries.collect::<String>());
     let output = PathBuf::from(var("OUT_DIR").expect("cargo sets it"));
     std::fs::write(output.join(list), text).expect("a writable output folder");
-}
-
-/// A release build for x86-64 with the default linker: not every linker understands the options below.
-fn is_usual_release() -> bool {
-    let flags = var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
-    let has_own_linker =
-        var("RUSTC_LINKER").is_ok() || ["linker", "fuse-ld", "ld-path"].iter().any(|flag| flags.contains(flag));
-    let is = |name: &str, value: &str| var(name).is_ok_and(|found| found == value);
-    !has_own_linker && is("PROFILE", "release") && is("TARGET", "x86_64-unknown-linux-gnu")
-}
-
-/// Shrinks the table that the loader reads at each start from 1.5 MB to 13 KB. Loaders before glibc 2.36 cannot read the short form.
-fn pack_relocations() {
-    let version = || {
-        let said = Command::new("getconf").arg("GNU_LIBC_VERSION").output().ok()?.stdout;
-        let said = String::from_utf8(said).ok()?;
-        let mut numbers = said.trim().strip_prefix("glibc ")?.split('.').map(|number| number.parse::<u32>().ok());
-        Some((numbers.next()??, numbers.next()??))
-    };
-    if var("HOST") == var("TARGET") && version().is_some_and(|version| version >= (2, 36)) {
-        println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
-    }
-}
-
-/// Has the linker put the functions that `health` runs next to each other, and those of TLS in C and assembly: far fewer pages of the program
-/// are mapped then.
-fn order_functions() {
-    const LIST: &str = "packaging/first-functions.txt";
-    println!("cargo::rerun-if-changed={LIST}");
-    let list = std::fs::read_to_string(LIST).expect("the list of functions");
-    let names = list.lines().filter(|line| !line.starts_with('#'));
-    let sections: String = names.map(|name| format!(".text.{name}* .text.unlikely.{name}*\n")).collect();
-    let script = format!(
-        "SECTIONS {{ .text.first : {{ *(\n{sections}) *libring-*:*(.text .text.*) }} }} INSERT BEFORE .text;\n"
-    );
-    let path = PathBuf::from(var("OUT_DIR").expect("cargo sets it")).join("order.ld");
-    std::fs::write(&path, script).expect("a writable output folder");
-    println!("cargo::rustc-link-arg-bins=-T{}", path.display());
 }
 
 /// One static program that needs nothing on the host. An empty file stands for one that could not be built.
