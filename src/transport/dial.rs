@@ -16,7 +16,6 @@ use tokio_rustls::TlsConnector;
 mod clear_text;
 mod client;
 mod host_settings;
-mod names;
 mod server_certificate;
 pub mod silent;
 
@@ -262,15 +261,10 @@ async fn connect_through_ssh(
 
 async fn resolve(target: &Address, notes: &SharedNotes) -> Result<Vec<SocketAddr>, DialError> {
     with_notes(notes, |notes| notes.stage = Stage::Resolving);
-    let addresses = if let Some(address) = names::lookup(&target.host) {
-        vec![SocketAddr::new(address, target.port)]
-    } else {
-        let found = tokio::net::lookup_host((target.host.as_str(), target.port)).await;
-        let found = found.map_err(|error| DialError::new(Fault::Name, name_problem(&target.host, &error)))?;
-        found.collect()
-    };
+    let found = tokio::net::lookup_host((target.host.as_str(), target.port)).await;
+    let found = found.map_err(|error| DialError::new(Fault::Name, name_problem(&target.host, &error)))?;
     with_notes(notes, |notes| notes.stage = Stage::Connecting);
-    Ok(addresses)
+    Ok(found.collect())
 }
 
 fn name_problem(name: &str, error: &io::Error) -> String {
