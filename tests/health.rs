@@ -10,7 +10,6 @@ mod hashes;
 mod listed;
 mod mute;
 mod quiet;
-mod shared;
 mod shelf;
 mod widths;
 

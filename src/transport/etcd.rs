@@ -4,7 +4,6 @@ mod convert;
 mod errors;
 mod keys;
 mod link;
-mod plain;
 mod rpc;
 mod snapshot;
 mod stream_timeout;
@@ -19,7 +18,6 @@ use self::stream_timeout::StallDetector;
 use super::dial::{Dialer, timeout_error};
 use super::lock;
 pub use crate::cluster::host::Credentials;
-use crate::cluster::inventory::address::Address;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 
 type Links = Mutex<HashMap<String, Arc<Link>>>;
@@ -84,11 +82,6 @@ impl Etcd {
         }
         let link = Arc::new(Box::pin(Link::open(endpoint, self.dialer.clone())).await?);
         Ok(lock(&self.links).entry(endpoint.to_owned()).or_insert(link).clone())
-    }
-
-    /// The existing link to this port.
-    fn existing_link(&self, target: &Address) -> Option<Arc<Link>> {
-        lock(&self.links).values().find(|link| link.target == *target).cloned()
     }
 
     /// Performs the call after a login if needed, and logs in again if the token is no longer accepted (tokens last five minutes).

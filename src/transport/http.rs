@@ -17,7 +17,7 @@ use crate::cluster::inventory::address::Address;
 use crate::op::{CallError, Fault, HttpAnswer, HttpRequest};
 
 /// Longer answers are cut off, in bytes.
-pub(super) const LONGEST_BODY: usize = 64 * 1024;
+const LONGEST_BODY: usize = 64 * 1024;
 /// The time that a server has to explain why it closed a connection.
 const LISTEN_BOUND: Duration = Duration::from_secs(1);
 

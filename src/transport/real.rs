@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::dial::Dialer;
 use super::etcd::{Credentials, Etcd};
@@ -17,7 +17,7 @@ use crate::base::clock;
 use crate::base::secret::{Secret, in_command, keep};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::op::host::RunOutput;
-use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, HttpAnswer, HttpRequest, Reply, Tag, To, Watch};
+use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, Tag, To, Watch};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
 const BACKSTOP: Duration = Duration::from_secs(2);
@@ -93,22 +93,13 @@ impl RealTransport {
         Ok(Some((op, plain)))
     }
 
-    async fn ask(&self, request: &HttpRequest, bound: Duration) -> Result<HttpAnswer, CallError> {
-        let began = Instant::now();
-        if let Some(answered) = self.etcd.get(request, bound).await {
-            return answered;
-        }
-        let left = bound.saturating_sub(began.elapsed());
-        self.http.perform(request, left).await
-    }
-
     /// Only calls to etcd are part of this future. The others are boxed: many futures exist in parallel, and each is as large as its
     /// largest part.
     async fn carry_out(&self, call: &Call, watch: &dyn Watch) -> Result<Reply, CallError> {
         let bound = call.timeout.0;
         match &call.to {
             To::Etcd { endpoint, op } => self.etcd.perform(endpoint, op, bound, watch).await.map(Reply::Etcd),
-            To::Http(request) => Box::pin(self.ask(request, bound)).await.map(Reply::Http),
+            To::Http(request) => Box::pin(self.http.perform(request, bound)).await.map(Reply::Http),
             To::Library(op) => match &self.library {
                 Some(library) => {
                     let hosts = self.hosts.as_deref();

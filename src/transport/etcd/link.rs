@@ -35,7 +35,7 @@ pub(super) struct Link {
     pub(super) client: Client,
     pub(super) notes: SharedNotes,
     pub(super) target: Address,
-    pub(super) channel: tonic::transport::Channel,
+    channel: tonic::transport::Channel,
     /// Another member that gets the logins: a learner accepts none, but knows the tokens of voters.
     elsewhere: Elsewhere,
     /// Logins are counted, so that two callers with the same expired token log in only once.
