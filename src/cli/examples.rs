@@ -184,7 +184,7 @@ Examples:
 mod tests {
     use clap::Parser;
 
-    use crate::cli::{Cli, ProgramCommand, command};
+    use crate::cli::{Cli, command};
 
     /// The words of a line, as a shell would give them.
     fn words(line: &str) -> Vec<String> {
@@ -206,7 +206,7 @@ mod tests {
             let mut count = 0;
             for line in lines {
                 count += 1;
-                let parsed = Cli::<ProgramCommand>::try_parse_from(words(line));
+                let parsed = Cli::try_parse_from(words(line));
                 assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
             }
             assert!(count > 0 || name == "completions", "{name} has no example");

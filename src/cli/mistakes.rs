@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue};
 
-use super::{Cli, ProgramCommand};
+use super::Cli;
 use crate::base::printable::{one_line, own_colours};
 use crate::commands::Exit;
 use crate::ui::{OutputOptions, Ui};
@@ -29,7 +29,7 @@ pub(super) fn safe_error(words: &[OsString], error: clap::Error) -> clap::Error 
 fn visible(words: &[OsString]) -> Option<clap::Error> {
     let shown: Vec<String> = words.iter().map(|word| one_line(&word.to_string_lossy())).collect();
     let is_same = std::iter::zip(words, &shown).all(|(word, shown)| word.as_os_str() == shown.as_str());
-    if is_same { None } else { Cli::<ProgramCommand>::try_parse_from(shown).err() }
+    if is_same { None } else { Cli::try_parse_from(shown).err() }
 }
 
 /// Prints help, the version, or a usage error.

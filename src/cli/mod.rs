@@ -38,29 +38,22 @@ After a run that ended with 1, 5 or 6 `etcdops resume RUN` carries on.
 #[derive(Debug, Parser)]
 #[command(name = "etcdops", version, after_help = AFTER_HELP, max_term_width = 110)]
 #[command(propagate_version = true, disable_help_subcommand = true)]
-struct Cli<C: Subcommand> {
+struct Cli {
     #[command(flatten)]
     global: GlobalOptions,
     // None: show how the default cluster is.
     #[command(subcommand)]
-    command: Option<C>,
+    command: Option<ProgramCommand>,
 }
 
-// Commands that only ask and print; see `parse`.
 #[derive(Debug, Subcommand)]
-enum ShortLook {
+enum ProgramCommand {
     /// Show the health of the cluster and of every member
     #[command(after_help = examples::HEALTH, alias = "status")]
     Health(commands::health::HealthArgs),
     /// List the members, even without a quorum
     #[command(after_help = examples::MEMBERS)]
     Members(commands::members::MembersArgs),
-}
-
-#[derive(Debug, Subcommand)]
-enum ProgramCommand {
-    #[command(flatten)]
-    Look(ShortLook),
     /// Find a cluster and its hosts, and write the inventory
     #[command(after_help = examples::INIT)]
     Init(commands::init::InitArgs),
@@ -162,8 +155,8 @@ fn hide(argument: clap::Arg) -> clap::Arg {
 
 async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, Failure> {
     match command {
-        ProgramCommand::Look(ShortLook::Health(args)) => commands::health::run(context, args).await,
-        ProgramCommand::Look(ShortLook::Members(args)) => commands::members::run(context, args).await,
+        ProgramCommand::Health(args) => commands::health::run(context, args).await,
+        ProgramCommand::Members(args) => commands::members::run(context, args).await,
         ProgramCommand::Init(args) => commands::init::run(context, args).await,
         ProgramCommand::Logs(args) => commands::logs::run(context, args).await,
         ProgramCommand::Plain(typed) => commands::plain::run(context, typed).await,
@@ -200,7 +193,7 @@ async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, F
 
 /// The whole command line as clap knows it: for completion, manuals and tests.
 pub fn command() -> clap::Command {
-    Cli::<ProgramCommand>::command()
+    Cli::command()
 }
 
 /// Runs the program with these arguments (the first is its own name) and returns the exit code. Never exits, never panics.
@@ -220,15 +213,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
     }
 }
 
-/// Tries only the commands of `ShortLook` first: building all others takes clap as long as etcd takes to answer. The whole parser reports any
-/// mistake.
-fn parse(words: &[OsString]) -> Result<Cli<ProgramCommand>, clap::Error> {
-    if words.iter().any(|word| ShortLook::has_subcommand(&word.to_string_lossy()))
-        && let Ok(Cli { global, command }) = Cli::<ShortLook>::try_parse_from(words)
-    {
-        let command = command.map(ProgramCommand::Look);
-        return Ok(Cli { global, command });
-    }
+fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(words).map_err(|error| mistakes::safe_error(words, error))
 }
 
@@ -246,9 +231,7 @@ fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
         }
     };
     let context = Context::new(cli.global);
-    if context.ui.manner.format == Format::Prometheus
-        && !matches!(cli.command, Some(ProgramCommand::Look(ShortLook::Health(_))))
-    {
+    if context.ui.manner.format == Format::Prometheus && !matches!(cli.command, Some(ProgramCommand::Health(_))) {
         show(&context.ui, &Failure::usage("only `health` has metrics").hint("etcdops health --all -o prometheus"));
         return Exit::Usage;
     }
@@ -274,13 +257,7 @@ fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
 
 /// Runs the command; without one, shows how the cluster is.
 fn execute(context: &Context, command: Option<&ProgramCommand>) -> Result<FollowUp, Failure> {
-    let mut builder = if matches!(command, Some(ProgramCommand::Look(_))) {
-        // Passing each answer from thread to thread would take longer than the answers do.
-        tokio::runtime::Builder::new_current_thread()
-    } else {
-        tokio::runtime::Builder::new_multi_thread()
-    };
-    let runtime = builder
+    let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()
