@@ -10,7 +10,7 @@ use super::connect::WayToLook;
 use super::remembered::last_record;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, folders, signals};
-use super::{failed_starts, marked_runs, next_start_cache, remembered, stopped_run, unfenced, visited_hosts};
+use super::{failed_starts, marked_runs, remembered, stopped_run, unfenced, visited_hosts};
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
@@ -32,6 +32,17 @@ const MONITORING_MARGIN: Duration = Duration::from_secs(2);
 
 /// A shorter interval would be a load for a cluster that has problems.
 const SHORTEST_WATCH: Span = Span(Duration::from_millis(100));
+
+/// `--watch` inspects hosts that had no problem at most this often, because each inspection runs a script as root.
+const INSPECT_EVERY: Duration = Duration::from_secs(10);
+
+/// What one round of `--watch` passes on to the next.
+#[derive(Default)]
+struct Rounds {
+    library: LibraryReading,
+    /// When the hosts were last inspected and had no problem.
+    hosts_clean: Option<Instant>,
+}
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct HealthArgs {
@@ -64,20 +75,20 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
     }
     let (settings, transport, left) = context.connected_to_look(&args.way).await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, left);
-    let mut shelf = LibraryReading::default();
+    let mut rounds = Rounds::default();
     let Some(interval) = args.watch else {
         let mode = match (args.accept_state, args.deep) {
             (true, _) => Mode::Accepting,
             (_, true) => Mode::Deep,
             _ => Mode::Once,
         };
-        return Ok(once(context, &settings, &transport, bound, &mut shelf, mode).await);
+        return Ok(once(context, &settings, &transport, bound, &mut rounds, mode).await);
     };
     let (mut seen, whole) = (Exit::Unknown, settings.look_timeout());
     let watch = async {
         loop {
             let begun = Instant::now();
-            seen = once(context, &settings, &transport, whole, &mut shelf, Mode::Again).await;
+            seen = once(context, &settings, &transport, whole, &mut rounds, Mode::Again).await;
             if context.ui.data_closed() {
                 return;
             }
@@ -115,8 +126,8 @@ enum Mode {
 pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<(String, String)>), Failure> {
     let (settings, transport) = context.connected().await?;
     let bound = settings.look_timeout();
-    let mut shelf = LibraryReading::default();
-    let (evidence, health) = examine(context, &settings, &transport, bound, &mut shelf, Mode::Once).await;
+    let mut rounds = Rounds::default();
+    let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::Once).await;
     show(context, &settings, &evidence, &health, false);
     let hints = health.problems.iter();
     let hints = hints.map(|problem| (context.ui.with_cluster_flags(&problem.hint), problem.text.clone()));
@@ -128,10 +139,10 @@ async fn once(
     settings: &Settings,
     transport: &dyn Transport,
     bound: Span,
-    shelf: &mut LibraryReading,
+    rounds: &mut Rounds,
     mode: Mode,
 ) -> Exit {
-    let (evidence, health) = examine(context, settings, transport, bound, shelf, mode).await;
+    let (evidence, health) = examine(context, settings, transport, bound, rounds, mode).await;
     if mode == Mode::Deep
         && let Some(same) = evidence.compared.as_ref().and_then(same_data)
     {
@@ -147,13 +158,13 @@ async fn examine(
     settings: &Settings,
     transport: &dyn Transport,
     bound: Span,
-    shelf: &mut LibraryReading,
+    rounds: &mut Rounds,
     mode: Mode,
 ) -> (Evidence, Health) {
     let started = Instant::now();
     let remaining = || Span(bound.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;
-    shelf.look(settings);
+    rounds.library.look(settings);
     // Leftovers of runs are only searched for on hosts that may have some, unless something is wrong: ssh takes longer than everything
     // else.
     let mut visited = visited_hosts::hosts(&cluster.name);
@@ -161,7 +172,7 @@ async fn examine(
     let (asked, verbose) = (mode != Mode::InFleet, context.ui.manner.verbose > 0);
     let suspects = inventory_hosts(settings, |host| asked && (verbose || visited.contains(&host.name)));
     let others = inventory_hosts(settings, |host| asked && !suspects.iter().any(|suspect| suspect.name == host.name));
-    let known_clean = !verbose && next_start_cache::is_clean(&cluster.name, context.now());
+    let known_clean = !verbose && rounds.hosts_clean.is_some_and(|at| at.elapsed() < INSPECT_EVERY);
     let next_start_hosts = inventory_hosts(settings, |_| asked && !known_clean);
     let old_copies_hosts = inventory_hosts(settings, |_| asked && verbose);
     // `--timeout` means that hosts may be slow.
@@ -197,12 +208,12 @@ async fn examine(
     let mut next = next_start::problems(cluster, &units, &evidence.observed);
     next.extend(data_disks::problems(&units));
     if !next_start_hosts.is_empty() {
-        next_start_cache::save(&cluster.name, next.is_empty(), context.now());
+        rounds.hosts_clean = next.is_empty().then(Instant::now);
     }
     health.add(next);
     health.add(unfenced::problems(settings, &evidence.observed, &left));
-    health.add(shelf.problems(context, settings, &evidence.observed, remaining().0).await);
-    if let Some(found) = &shelf.found {
+    health.add(rounds.library.problems(context, settings, &evidence.observed, remaining().0).await);
+    if let Some(found) = &rounds.library.found {
         health.with_library(&evidence, found, context.now());
     }
     health.rehearsed = Rehearsal::read(&folders::rehearsals(), &cluster.name);

@@ -32,7 +32,6 @@ pub(crate) mod marked_runs;
 pub mod members;
 pub mod membership;
 mod misplaced;
-mod next_start_cache;
 pub mod plain;
 pub mod playground;
 mod post_run_health;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
-use super::{LibraryReading, Mode, examine, exit, nagios, time_limit};
+use super::{Mode, Rounds, examine, exit, nagios, time_limit};
 use crate::cluster::observed::Observed;
 use crate::commands::settings::{GlobalOptions, Loaded, Surroundings, load, resolve_in};
 use crate::commands::{Context, Exit, Failure};
@@ -92,8 +92,8 @@ async fn look(
     let settings = resolve_in(global, surroundings, loaded).await?;
     let transport = context.connect_unasked(&settings).await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, settings.look_timeout());
-    let mut shelf = LibraryReading::default();
-    let (evidence, mut health) = examine(context, &settings, &transport, bound, &mut shelf, Mode::InFleet).await;
+    let mut rounds = Rounds::default();
+    let (evidence, mut health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::InFleet).await;
     for problem in &mut health.problems {
         problem.hint = context.ui.with_flags_of(&problem.hint, &settings.cluster.name);
     }
