@@ -1,6 +1,7 @@
-//! Files and scripts of the first release's users keep working. `tests/released/README.md` says how they were made.
+//! Files and scripts from the users of earlier releases keep working. `tests/released/README.md` says how they were made.
 
 mod transcript;
+mod v0_2;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,18 +23,47 @@ fn text(name: &str) -> String {
     fs::read_to_string(fixture(name)).unwrap()
 }
 
-/// The run that was killed.
-fn run() -> String {
-    let first: Value = serde_json::from_str(text("journal.jsonl").lines().next().unwrap()).unwrap();
-    first["kind"]["created"]["plan"]["run"].as_str().unwrap().to_owned()
-}
+/// The fixtures of one release: their directory below `tests/released`.
+#[derive(Clone, Copy)]
+struct Release(&'static str);
 
-/// The user's `~/.local/state/etcdops`.
-fn put_state(state: &Path) {
-    unpack("state.tar.gz", state);
-    let run = state.join("runs").join(run());
-    fs::create_dir_all(&run).unwrap();
-    etcdops::base::files::write_private(&run.join("journal.jsonl"), text("journal.jsonl").as_bytes()).unwrap();
+const FIRST: Release = Release(".");
+
+impl Release {
+    fn file(self, name: &str) -> String {
+        format!("{}/{name}", self.0)
+    }
+
+    /// The run that was killed.
+    fn run(self) -> String {
+        let journal = text(&self.file("journal.jsonl"));
+        let first: Value = serde_json::from_str(journal.lines().next().unwrap()).unwrap();
+        first["kind"]["created"]["plan"]["run"].as_str().unwrap().to_owned()
+    }
+
+    /// The user's `~/.local/state/etcdops`.
+    fn put_state(self, state: &Path) {
+        unpack(&self.file("state.tar.gz"), state);
+        let run = state.join("runs").join(self.run());
+        fs::create_dir_all(&run).unwrap();
+        let journal = text(&self.file("journal.jsonl"));
+        etcdops::base::files::write_private(&run.join("journal.jsonl"), journal.as_bytes()).unwrap();
+    }
+
+    /// The hosts and the bastion as the killed run has left them. `notice`: what it has written on the first two hosts.
+    fn put_run(self, lab: &Lab, notice: &str) {
+        self.put_state(&lab.bastion().home().join(".local/state/etcdops"));
+        let journal = format!("/var/lib/etcdops/{}/journal", self.run());
+        for host in HOSTS {
+            lab.exec(host, "rm -rf /var/lib/etcdops; mkdir -m 700 /var/lib/etcdops; rm -f /run/frozen /run/read");
+            lab.put(&fixture(&self.file("hosts.tar.gz")), host, "/run/hosts.tar.gz", "600");
+            let unpacked = format!("tar -C /var/lib/etcdops --strip-components=2 -xzf /run/hosts.tar.gz ./{host}");
+            lab.exec(host, &unpacked);
+            lab.put(&fixture(&self.file("journal.jsonl")), host, &journal, "600");
+        }
+        lab.exec("etcd-1", &format!("echo '{notice}' >/etc/notice"));
+        lab.exec("etcd-2", &format!("echo '{notice}' >/etc/notice; touch /run/frozen"));
+    }
 }
 
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
@@ -50,7 +80,7 @@ fn every_command_and_flag_is_still_taken() {
     let mut now = etcdops::cli::command();
     now.build();
     let mut wrong = Vec::new();
-    for line in text("commands.txt").lines() {
+    for line in (text("commands.txt") + &text("0.2.0/commands.txt")).lines() {
         let words: Vec<&str> = line.split(' ').skip(1).collect();
         let end = words.iter().position(|word| !word.starts_with(char::is_lowercase));
         let (path, arguments) = words.split_at(end.unwrap_or(words.len()));
@@ -114,7 +144,7 @@ fn what_scripts_read_without_a_cluster_is_as_it_was() {
 fn the_library_is_listed_and_every_backup_verified() {
     let cli = Cli::new();
     cli.write("etcdops.yaml", "clusters: {lab: {endpoints: ['http://127.0.0.1:1']}}\n");
-    put_state(&cli.folder("state").join("etcdops"));
+    FIRST.put_state(&cli.folder("state").join("etcdops"));
     let listed = cli.run(["backups", "list", "-o", "json"]).code(0).stdout;
     let listed: Value = serde_json::from_str(&listed).unwrap();
     let backups = listed["backups"].as_array().unwrap();
@@ -126,12 +156,12 @@ fn the_library_is_listed_and_every_backup_verified() {
 #[test]
 fn an_unfinished_run_is_listed_and_shown() {
     let cli = Cli::new();
-    put_state(&cli.folder("state").join("etcdops"));
+    FIRST.put_state(&cli.folder("state").join("etcdops"));
     let listed = cli.run(["runs", "list", "-o", "json"]).code(0).stdout;
     let listed: Value = serde_json::from_str(&listed).unwrap();
     let row = &listed["runs"][0];
     assert_eq!((&row["state"], &row["resumable"]), (&"elsewhere".into(), &true.into()), "{listed}");
-    assert_eq!((&row["id"], &row["cluster"]), (&run().into(), &"lab".into()), "{listed}");
+    assert_eq!((&row["id"], &row["cluster"]), (&FIRST.run().into(), &"lab".into()), "{listed}");
     let shown = cli.run(["runs", "show", "--plan"]).code(0);
     let _ = shown.shows(&["Announce upgrade on etcd-1, etcd-2, etcd-3", "/etc/notice"]).says(&["in doubt"]);
 }
@@ -142,20 +172,6 @@ fn lab() -> Option<Lab> {
     Lab::up(&["--members", "3", "--etcd", "3.5.35", "--set", token])
 }
 
-/// The hosts and the bastion as the killed run has left them.
-fn put_run(lab: &Lab) {
-    put_state(&lab.bastion().home().join(".local/state/etcdops"));
-    for host in HOSTS {
-        lab.exec(host, "rm -rf /var/lib/etcdops; mkdir -m 700 /var/lib/etcdops; rm -f /run/frozen /run/read");
-        lab.put(&fixture("hosts.tar.gz"), host, "/run/hosts.tar.gz", "600");
-        let unpacked = format!("tar -C /var/lib/etcdops --strip-components=2 -xzf /run/hosts.tar.gz ./{host}");
-        lab.exec(host, &unpacked);
-        lab.put(&fixture("journal.jsonl"), host, &format!("/var/lib/etcdops/{}/journal", run()), "600");
-    }
-    lab.exec("etcd-1", "echo 'upgrade, for 45m' >/etc/notice");
-    lab.exec("etcd-2", "echo 'upgrade, for 45m' >/etc/notice; touch /run/frozen");
-}
-
 fn left(lab: &Lab) -> String {
     let script = "ls /run/frozen /var/lib/etcdops/*.run 2>/dev/null; true";
     HOSTS.iter().map(|host| lab.exec(host, script)).collect()
@@ -164,9 +180,9 @@ fn left(lab: &Lab) -> String {
 #[test]
 fn an_unfinished_run_is_carried_on_or_given_up() {
     let Some(lab) = lab() else { return };
-    let run = run();
+    let run = FIRST.run();
     let notices = || HOSTS.map(|host| lab.exec(host, "cat /etc/notice 2>/dev/null; true"));
-    put_run(&lab);
+    FIRST.put_run(&lab, "upgrade, for 45m");
     let plan = fixture("restart.plan.json").display().to_string();
     let taken = lab.etcdops(&["apply", &plan, "--yes"]);
     assert_eq!(taken.code, Some(3), "{}", taken.stderr);
@@ -179,7 +195,7 @@ fn an_unfinished_run_is_carried_on_or_given_up() {
     assert_eq!(notices(), ["upgrade, for 45m\n"; 3]);
     assert_eq!(left(&lab), "");
 
-    put_run(&lab);
+    FIRST.put_run(&lab, "upgrade, for 45m");
     let home = lab.bastion().home().join(".local/state/etcdops/runs");
     fs::remove_dir_all(home).unwrap();
     lab.etcdops(&["runs", "abandon", &run, "--from", "etcd-3", "--yes"]).good();
