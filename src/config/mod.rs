@@ -3,6 +3,7 @@
 
 pub mod called;
 pub mod container;
+pub mod file_keys;
 pub mod manifest;
 pub mod next_start;
 pub mod overriding;

@@ -45,8 +45,10 @@ pub struct Refused {
 
 /// The edits; none if everything is already as wanted.
 pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &WantedSettings) -> Result<Vec<Edit>, Refused> {
+    let by_key: BTreeMap<String, String> =
+        wanted.set.iter().map(|(flag, value)| (seen.key_for(flag), value.clone())).collect();
     let differing: BTreeMap<&String, &String> =
-        wanted.set.iter().filter(|(key, value)| !has_value(seen, wanted, key, value)).collect();
+        by_key.iter().filter(|(key, value)| !has_value(seen, wanted, key, value)).collect();
     let unwanted: Vec<&String> = wanted.without.iter().filter(|key| seen.settings.contains_key(*key)).collect();
     let text = seen.manifest().and_then(|file| file.text.as_deref());
     let within =
@@ -70,11 +72,16 @@ pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &WantedSettings) -> Result<V
         return manifest::edits(manifest, &differing, &unwanted, within).map_err(refuse);
     }
     let mut draft = SettingsDraft::new(unit, seen);
-    for key in &unwanted {
+    // A key in a section is removed last, because an empty section has no place for new keys.
+    let (in_section, others): (Vec<&String>, Vec<&String>) = unwanted.iter().partition(|key| key.contains('.'));
+    for key in others {
         draft.remove(key).map_err(&refuse)?;
     }
     for (key, value) in &differing {
         draft.set(key, value).map_err(&refuse)?;
+    }
+    for key in in_section {
+        draft.remove(key).map_err(&refuse)?;
     }
     Ok(draft.finish())
 }

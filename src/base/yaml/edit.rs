@@ -21,7 +21,7 @@ pub fn line_of(text: &str, pointer: &str) -> Option<usize> {
     Some(text.get(..place.start)?.matches('\n').count() + 1)
 }
 
-/// The document with this text as a value, in the quotes of the old one. A missing top-level key is added at the end.
+/// The document with this text as a value, in the quotes of the old one. A missing key is added, at the top level or one level below.
 pub fn set(text: &str, pointer: &str, value: &str) -> Option<String> {
     replace(text, pointer, value.into(), |old| spellings(value, old))
 }
@@ -34,11 +34,7 @@ pub fn set_plain(text: &str, pointer: &str, value: &str) -> Option<String> {
 fn replace(text: &str, pointer: &str, new: Value, spellings: impl Fn(&str) -> Vec<String>) -> Option<String> {
     let mut wanted = read(text)?;
     let Some(old) = wanted.pointer_mut(pointer) else {
-        let key = pointer.strip_prefix('/').filter(|key| !key.contains('/'))?;
-        wanted.as_object_mut()?.insert(unescape(key), new);
-        let begin = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-        let lines = spellings("").into_iter().map(|value| format!("{begin}{}: {value}\n", unescape(key)));
-        return proved(text, &(text.len()..text.len()), lines, &wanted);
+        return add(text, pointer, new, &spellings(""));
     };
     if *old == new {
         return Some(text.to_owned());
@@ -48,6 +44,36 @@ fn replace(text: &str, pointer: &str, new: Value, spellings: impl Fn(&str) -> Ve
     let gap = if text[..place.start].ends_with(':') { " " } else { "" };
     let values = spellings(&text[place.clone()]).into_iter().map(|value| format!("{gap}{value}"));
     proved(text, &place, values, &wanted)
+}
+
+/// The document with a new key. A top-level key or a new section goes to the end.
+fn add(text: &str, pointer: &str, new: Value, spellings: &[String]) -> Option<String> {
+    let mut wanted = read(text)?;
+    let top = wanted.as_object_mut()?;
+    let end = text.len()..text.len();
+    let begin = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+    let steps: Vec<String> = pointer.strip_prefix('/')?.split('/').map(unescape).collect();
+    match steps.as_slice() {
+        [key] => {
+            top.insert(key.clone(), new);
+            proved(text, &end, spellings.iter().map(|value| format!("{begin}{key}: {value}\n")), &wanted)
+        }
+        [section, key] if !top.contains_key(section) => {
+            top.insert(section.clone(), serde_json::json!({ key: new }));
+            let lines = spellings.iter().map(|value| format!("{begin}{section}:\n  {key}: {value}\n"));
+            proved(text, &end, lines, &wanted)
+        }
+        [section, key] => {
+            let entries = top.get_mut(section)?.as_object_mut()?;
+            let sibling = self::pointer([section.as_str(), entries.keys().next()?.as_str()]);
+            entries.insert(key.clone(), new);
+            let start = positions(text)?.key(&sibling)?.start;
+            let indent = &text[lines(text, &(start..start)).start..start];
+            let block_or_flow = |value| [format!("{key}: {value}\n{indent}"), format!("{key}: {value}, ")];
+            proved(text, &(start..start), spellings.iter().flat_map(block_or_flow), &wanted)
+        }
+        _ => None,
+    }
 }
 
 /// The document with one more item behind this one.

@@ -95,7 +95,8 @@ impl<'a> SettingsDraft<'a> {
     }
 
     pub(super) fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
-        if value.contains(['\n', '\r', '\0']) || !key.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+        let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.' && self.seen.uses_config_file();
+        if value.contains(['\n', '\r', '\0']) || !key.chars().all(is_valid) {
             return Err(format!("`{key}` cannot be set to `{value}`"));
         }
         let container = self.seen.container.as_ref();
@@ -296,7 +297,8 @@ impl<'a> SettingsDraft<'a> {
     pub(super) fn remove(&mut self, key: &str) -> Result<(), String> {
         let says = format!("{key} made a comment");
         if let Some(path) = self.config_file() {
-            return self.change(&path, &says, |text| yaml::edit::comment_out(text, &yaml::edit::pointer([key])));
+            return self
+                .change(&path, &says, |text| yaml::edit::comment_out(text, &yaml::edit::pointer(key.split('.'))));
         }
         let name = variable_of(key);
         let from = self.seen.settings.get(key).map(|setting| setting.from.clone());
