@@ -1,8 +1,9 @@
 title: ${{ 'Downgrade' if down else 'Upgrade' }} ${{ cluster.name }} to etcd ${{ target }}
 description: |
   Brings all members to another version, one minor version and one member at a time, the leader last. What would keep a version from starting is
-  checked before the first host changes. Settings that it does not know are renamed, and if it cannot read the log, a raft snapshot is written first.
-  If a member does not start with the new version, its host installs the previous one again, and the run stops.
+  checked before the first host changes. The settings are validated against the new binary, and change on each host together with it. If the new
+  version cannot read the log, a raft snapshot is written first. If a member does not start, its host restores the previous binaries and settings,
+  and the run stops.
 parameters:
   to: {type: text, help: "The version: 3.6.16, or 3.6 for the newest available 3.6."}
   binaries: {type: text, default: none, help: "A folder on this machine with etcd's programs, or with a folder of them for each version."}
@@ -39,6 +40,7 @@ steps:
   - id: so_already
     when: not changes and not facts.path.cancels
     do: {note: {text: "all members run etcd ${{ facts.path.to }}; nothing to do"}}
+  - {id: note, when: facts.path.note | length > 0, do: {note: {text: "${{ facts.path.note }}"}}}
   - {id: backup, when: take_backup and changes, include: backup, with: {copies: false}}
   # A downgrade that was stopped is still under way in etcd.
   - {id: stay, when: facts.path.cancels, do: {cluster.cancel_downgrade: {}}}
@@ -61,11 +63,20 @@ steps:
         for_each: facts.path.versions
         as: version
         steps:
-          - id: settings
+          - id: diff
             when: facts.path.steps[version].changed | length > 0
-            title: "Rename or remove settings that etcd ${{ version }} does not know\n${{ facts.path.steps[version].diff }}"
-            hosts: ${{ facts.path.steps[version].changed }}
-            do: {etcd.configure: {for_version: "${{ version }}", settings: "${{ facts.path.steps[version].settings }}"}}
+            title: "Settings for etcd ${{ version }}\n${{ facts.path.steps[version].diff }}"
+            do: {note: {text: "Each host changes its settings together with its binaries, and restores both if etcd does not start."}}
+          - id: v2_api
+            when: facts.path.steps[version].v2_hosts | length > 0
+            title: Set enable-v2 before the first member is upgraded (a rollback keeps this change)
+            hosts: ${{ facts.path.steps[version].v2_hosts }}
+            do: {etcd.configure: {settings: "${{ facts.path.steps[version].settings }}"}}
+          - id: settings
+            when: facts.path.steps[version].outdated | length > 0
+            title: Update the settings of members that already run etcd ${{ version }}
+            hosts: ${{ facts.path.steps[version].outdated }}
+            do: {etcd.configure: {for_version: "${{ version }}"}}
           - id: log
             for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', facts.path.steps[version].snapshot_on)
             hosts: ${{ item }}

@@ -13,6 +13,7 @@ mod records;
 mod recovery;
 mod refusals;
 mod takeover;
+mod upgrade;
 mod waits;
 
 use std::collections::BTreeMap;

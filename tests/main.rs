@@ -23,6 +23,7 @@ mod completion;
 mod config;
 mod docs;
 mod engine;
+mod etcd_flags;
 mod generated;
 mod health;
 mod inventory_change;

@@ -5,14 +5,17 @@ use serde_json::{Value, json};
 
 use super::programs_send::place;
 use super::upgrade_path::install;
-use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
+use super::{Action, ActionKind, Output, Probe, Site, Undone, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::WantedVersion;
-use crate::op::host::HostOp;
+use crate::config::flag_check::{FlagReport, RequiredFlags};
+use crate::config::renamed;
+use crate::config::writer::{self, WantedSettings};
+use crate::op::host::upgrade::{OFTEN, SettingsEdit};
 use crate::op::{self, Call, Observations};
 
-/// Installs another version of etcd on the host and restarts etcd with it. If it does not start, the host installs the previous version again.
+/// Installs another version of etcd on the host, adapts the settings to it and restarts etcd. If it does not start, the host restores both.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdUpgrade {
@@ -31,7 +34,8 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdUpgrade>("etcd.upgrade")
 const TIMEOUT: Span = Span::seconds(1800);
 
 impl EtcdUpgrade {
-    fn op(&self, site: &Site<'_>) -> Option<HostOp> {
+    /// The operation without any change of the settings.
+    fn op(&self, site: &Site<'_>) -> Option<op::Upgrade> {
         let from = match install(self.from.as_ref(), site).ok()? {
             Install::Binaries(_) => {
                 let etcd = place(site, "etcd", &self.version);
@@ -40,8 +44,45 @@ impl EtcdUpgrade {
             }
             other => other.clone(),
         };
-        Some(op::Upgrade { version: self.version.clone(), from }.into())
+        Some(op::Upgrade { version: self.version.clone(), from, edits: Vec::new(), flags: Vec::new() })
     }
+
+    fn wanted(&self) -> Result<WantedVersion, Undone> {
+        self.version.parse().map_err(|_| Undone::Conflict(format!("`{}` is not a version of etcd", self.version)))
+    }
+
+    fn settings(&self, site: &Site<'_>, seen: &Observations) -> Result<SettingsChange, Undone> {
+        let host = site.host_name();
+        let (service, config) = (seen.service(host), seen.ask(host, op::ReadConfig));
+        let (service, config) = (service?, config?);
+        let wanted = renamed::for_version(config, self.wanted()?.version()).map_err(Undone::Conflict)?;
+        if wanted != WantedSettings::default() && service.overrides.contains_key(OFTEN) {
+            return Ok(SettingsChange::Overridden);
+        }
+        let unit = site.host.map_or("etcd", |host| host.service.unit.as_str());
+        let edits = writer::edits(unit, config, &wanted).map_err(|refused| {
+            Undone::Conflict(format!("{}. Change by hand on {host}: {}", refused.why, refused.lines.join("  ")))
+        })?;
+        let required = RequiredFlags::of(&renamed::after(config, &wanted, &edits));
+        let installed = seen.ask(host, op::CheckFlags::installed(config))?;
+        let flags = match FlagReport::parse(&installed.stdout) {
+            Ok(installed) => required.in_effect(&installed).arguments(),
+            // An interrupted installation can leave a broken binary. The host still has the flags from that attempt.
+            Err(_) => Vec::new(),
+        };
+        let edits = edits.into_iter().map(|edit| SettingsEdit::new(edit, config)).collect();
+        Ok(SettingsChange::Ready { edits, flags })
+    }
+}
+
+/// What the upgrade does to the settings of its host.
+enum SettingsChange {
+    /// The override of `etcd.raft_snapshot` can replace the command line or the configuration file, so it is removed first.
+    Overridden,
+    Ready {
+        edits: Vec<SettingsEdit>,
+        flags: Vec<String>,
+    },
 }
 
 impl Action for EtcdUpgrade {
@@ -59,9 +100,7 @@ impl Action for EtcdUpgrade {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let Ok(wanted) = self.version.parse::<WantedVersion>() else {
-            return conflict(format!("`{}` is not a version of etcd", self.version));
-        };
+        let wanted = self.wanted()?;
         let (service, observed) = (observation::unit(site, seen), seen.cluster());
         let service = service?;
         let installed = service.version.filter(|version| wanted.is(*version));
@@ -70,14 +109,24 @@ impl Action for EtcdUpgrade {
         if let (Some(installed), true) = (installed, running.is_some_and(|version| wanted.is(version))) {
             return Ok(json!({ "version": installed }));
         }
+        self.settings(site, seen)?;
         not_yet(match running {
             Some(running) => format!("etcd {running} runs"),
             None => "etcd does not answer".to_owned(),
         })
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        Some(observation::slow_on_host(site, self.op(site)?, TIMEOUT))
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        Some(match self.settings(site, seen).ok()? {
+            SettingsChange::Overridden => observation::on_host(site, op::DropOverride { name: OFTEN.to_owned() }),
+            SettingsChange::Ready { edits, flags } => {
+                observation::slow_on_host(site, op::Upgrade { edits, flags, ..self.op(site)? }, TIMEOUT)
+            }
+        })
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        self.op(site).map(|op| observation::slow_on_host(site, op, TIMEOUT)).into_iter().collect()
     }
 
     fn takes_member_down(&self) -> bool {

@@ -9,7 +9,9 @@ use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::WantedVersion;
-use crate::op::host::{Command, HostOp};
+use crate::config::flag_check::FlagReport;
+use crate::op::host::HostOp;
+use crate::op::host::check_flags::EtcdBinary;
 use crate::op::{self, Call, Observations};
 
 /// Sends the programs of one version of etcd from this machine to the host and tries them there. Nothing uses them yet.
@@ -35,13 +37,18 @@ pub(super) fn place(site: &Site<'_>, program: &str, version: &str) -> String {
     site.own_file(&format!("{program}-{version}")).unwrap_or_default()
 }
 
-/// The command that prints the folder with this version, then the digests of its programs.
-fn digest_command(folder: &str, version: &str) -> String {
+/// Runs a command in the directory of this machine that has the binaries of a version.
+pub(super) fn in_directory_of(folder: &str, version: &str, command: &str) -> String {
     let (folder, version) = (quote(folder), quote(version));
     format!(
-        "for d in {folder}/{version} {folder}/*v{version} {folder}/*v{version}-* {folder}; do [ ! -f \"$d/etcd\" ] || {{ cd \"$d\" && pwd && \
-         sha256sum etcd $(ls etcdctl etcdutl 2>/dev/null); exit; }}; done"
+        "for d in {folder}/{version} {folder}/*v{version} {folder}/*v{version}-* {folder}; do [ ! -f \"$d/etcd\" ] || {{ cd \"$d\" && \
+         {command}; exit; }}; done"
     )
+}
+
+/// The command that prints the folder with this version, then the digests of its programs.
+fn digest_command(folder: &str, version: &str) -> String {
+    in_directory_of(folder, version, "pwd && sha256sum etcd $(ls etcdctl etcdutl 2>/dev/null)")
 }
 
 /// A program on this machine, and its digest.
@@ -103,9 +110,9 @@ impl Action for SendPrograms {
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let [server, ..] = PROGRAMS.map(|program| seen.stat(site.host_name(), &place(site, program, &self.version)));
-        let command = Command::Argv(vec![place(site, PROGRAMS[0], &self.version), "--version".to_owned()]);
-        let (said, missing) =
-            (seen.ask(site.host_name(), op::RunLook { command, become_root: true }), self.next_missing(site, seen));
+        let binary = EtcdBinary::Sent(place(site, PROGRAMS[0], &self.version));
+        let trial = op::CheckFlags { binary, flags: Vec::new() };
+        let (said, missing) = (seen.ask(site.host_name(), trial), self.next_missing(site, seen));
         server?;
         if let Some(program) = missing.map_err(Undone::Conflict)? {
             return not_yet(format!("{} is not there", program.name));
@@ -113,19 +120,16 @@ impl Action for SendPrograms {
         let Ok(said) = said else {
             return unknown("the program was not tried");
         };
-        let version = said.stdout.lines().find_map(|line| line.strip_prefix("etcd Version:"));
-        let fits = version.and_then(|version| version.trim().parse().ok());
-        let fits =
-            fits.is_some_and(|version| self.version.parse().is_ok_and(|wanted: WantedVersion| wanted.is(version)));
-        if fits {
-            return Ok(json!({}));
-        }
-        let words = if said.stdout.trim().is_empty() { &said.stderr } else { &said.stdout };
+        let is_wanted = |version| self.version.parse().is_ok_and(|wanted: WantedVersion| wanted.is(version));
+        let found = match FlagReport::parse(&said.stdout) {
+            Ok(report) if is_wanted(report.version) => return Ok(json!({})),
+            Ok(report) => format!("it is etcd {}", report.version),
+            Err(output) => output,
+        };
         conflict(format!(
-            "the program that was sent is not etcd {} or does not run on {}: {}",
+            "the program that was sent is not etcd {} or does not run on {}: {found}",
             self.version,
-            site.host_name(),
-            words.lines().next().unwrap_or("it says nothing")
+            site.host_name()
         ))
     }
 

@@ -2,6 +2,7 @@
 
 pub mod gates;
 mod room;
+mod validation;
 
 use std::collections::BTreeMap;
 
@@ -44,6 +45,7 @@ pub const KIND: ActionKind = ActionKind::of::<UpgradePath>("etcd.upgrade_path").
 const OUTPUT: &[Output] = &[
     Output::list("versions", "The versions to install, in order."),
     Output::object("steps", "What must be done before each of them, by version."),
+    Output::text("note", "Which settings change, and which could not be validated in advance."),
     Output::text("to", "The last version."),
     Output::bool("sent", "The programs come from this machine."),
     Output::bool("cancels", "A downgrade that was begun must be cancelled first."),
@@ -169,7 +171,9 @@ impl UpgradePath {
             down: self.down,
             has_v2_keys: has_v2_keys.unwrap_or_else(|| copies.iter().any(|copy| copy.v2_data)),
         };
-        let details = path.check(&units, &copies)?;
+        let checked = path.check(&units, &copies)?;
+        let validator = validation::Validator { source: install(self.from.as_ref(), site).ok(), units: &units, seen };
+        let notes = [checked.notes, validator.validate(&checked.settings)?].concat();
         let versions: Vec<String> = steps.iter().map(WantedVersion::to_string).collect();
         let last = versions.last().cloned().unwrap_or_else(|| lowest.to_string());
         let sent = match install(self.from.as_ref(), site) {
@@ -181,7 +185,8 @@ impl UpgradePath {
         Ok(json!({
             SAYS: format!("etcd {lowest} → {}", if versions.is_empty() { last.clone() } else { versions.join(" → ") }),
             "versions": versions,
-            "steps": details,
+            "steps": checked.details,
+            "note": notes.join(" "),
             "to": last,
             "sent": sent.is_some(),
             "cancels": cancels,

@@ -4,6 +4,7 @@
 pub mod called;
 pub mod container;
 pub mod file_keys;
+pub mod flag_check;
 pub mod manifest;
 pub mod next_start;
 pub mod overriding;

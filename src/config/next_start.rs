@@ -11,7 +11,7 @@ use std::net::IpAddr;
 pub use files::names_any as uses_certificates;
 pub use listen::{LISTENERS, SharedPort, excludes};
 
-use super::{ConfigSeen, Place, SettingFrom, renamed, variable_of};
+use super::{ConfigSeen, Place, Setting, SettingFrom, renamed, variable_of};
 use crate::cluster::version::Version;
 
 /// The host's state at the next start, besides the settings.
@@ -148,7 +148,7 @@ pub fn judge(config: &ConfigSeen, ground: &Ground, around: &KnownCluster) -> Nex
 }
 
 /// etcd parses flags and variables with Go's `strconv.ParseBool`, and its config file as YAML.
-pub(super) fn is_true(value: &str, from: &SettingFrom) -> bool {
+pub fn is_true(value: &str, from: &SettingFrom) -> bool {
     let words: &[&str] = match from {
         SettingFrom::ConfigFile(_) => &["true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON", "y", "Y"],
         _ => &["1", "t", "T", "true", "True", "TRUE"],
@@ -279,10 +279,9 @@ fn unusable_flags(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
     };
     let is_flag = |from: &SettingFrom| matches!(from, SettingFrom::Flag | SettingFrom::ArgsVariable { .. });
     let given = config.settings.iter().filter(|(_, setting)| is_flag(&setting.from));
-    let unknown = renamed::for_version(config, version).without;
-    let trouble = |key: &String| {
+    let trouble = |(key, setting): (&String, &Setting)| {
         let twice = version >= ONE_PLACE_ONLY && config.variables.get(&variable_of(key)).is_some_and(|v| !v.is_empty());
-        let (says, remedy) = if unknown.contains(key) {
+        let (says, remedy) = if renamed::is_unsupported(key, setting, version) {
             let says = format!("--{key}, which etcd {version} does not know: it does not start");
             (says, "remove the flag")
         } else if twice {
@@ -293,7 +292,7 @@ fn unusable_flags(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
         };
         Some(StartTrouble::fatal(config.place_of(key), says, remedy))
     };
-    given.filter_map(|(key, _)| trouble(key)).collect()
+    given.filter_map(trouble).collect()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
-//! Replacements for settings that a version of etcd does not support. The replacements also work in the minor version before, so the settings
-//! are changed before etcd is. Pure.
+//! Replacements for settings that a minor version of etcd does not support. Pure.
+//!
+//! This table only says what to write instead. Whether the result is valid is decided by the binary: see `flag_check`.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +9,7 @@ use super::writer::{Edit, WantedSettings};
 use super::{ConfigSeen, Setting, SettingFrom, variable_of};
 use crate::cluster::version::Version;
 
+const V3_4: Version = Version::new(3, 4, 0);
 const V3_5: Version = Version::new(3, 5, 0);
 const V3_6: Version = Version::new(3, 6, 0);
 const V3_7: Version = Version::new(3, 7, 0);
@@ -22,6 +24,9 @@ const GATES: [(&str, &str); 6] = [
     ("experimental-txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer"),
 ];
 
+/// Feature gates that 3.6 does not have. They only tune performance.
+const GATES_OF_3_7: [&str; 2] = ["FastLeaseKeepAlive", "PriorityRequest"];
+
 /// Settings that only lost the prefix `experimental-` in 3.6.
 const WITHOUT_PREFIX: [&str; 16] = [
     "bootstrap-defrag-threshold-megabytes",
@@ -35,77 +40,191 @@ const WITHOUT_PREFIX: [&str; 16] = [
     "distributed-tracing-service-name",
     "downgrade-check-time",
     "enable-distributed-tracing",
-    "max-learners",
     "memory-mlock",
     "peer-skip-client-san-verification",
     "snapshot-catchup-entries",
+    "warning-apply-duration",
     "watch-progress-notify-interval",
 ];
 
-const FEATURE_GATES: &str = "feature-gates";
+/// The settings of v3 discovery, after the prefix `discovery-`. A member that has data does not use them.
+const V3_DISCOVERY: [&str; 13] = [
+    "cacert",
+    "cert",
+    "dial-timeout",
+    "endpoints",
+    "insecure-skip-tls-verify",
+    "insecure-transport",
+    "keepalive-time",
+    "keepalive-timeout",
+    "key",
+    "password",
+    "request-timeout",
+    "token",
+    "user",
+];
+
+pub(super) const FEATURE_GATES: &str = "feature-gates";
 const EXPERIMENTAL: &str = "experimental-";
+const SKIP_SAN: &str = "peer-skip-client-san-verification";
+const UNARY_WARNING: &str = "warning-unary-request-duration";
+
+/// What happens to a setting that a version does not support.
+enum Replacement {
+    /// Nothing replaces it, and no protection is lost.
+    Nothing,
+    /// Another flag with the same value.
+    Renamed(String),
+    /// A feature gate.
+    Gate(&'static str),
+    /// `log-level=debug`, if the setting is true.
+    DebugLevel,
+    /// The experimental flags of the gates in its value.
+    ExperimentalFlags,
+    /// `trusted-ca-file` and `client-cert-auth`, with this prefix.
+    TrustedCa(&'static str),
+}
+
+fn replacement(flag: &str, setting: &Setting, to: Version) -> Option<Replacement> {
+    if is_removed(flag, setting.value.trim(), to) {
+        return Some(Replacement::Nothing);
+    }
+    let renamed = |new: &str| Some(Replacement::Renamed(new.to_owned()));
+    // 3.4 still has this key, but requires a list where 3.3 requires a string.
+    let is_in_file = matches!(setting.from, SettingFrom::ConfigFile(_));
+    match flag {
+        "ca-file" if to >= V3_4 => Some(Replacement::TrustedCa("")),
+        "peer-ca-file" if to >= V3_4 => Some(Replacement::TrustedCa("peer-")),
+        "log-output" if to >= V3_5 || to >= V3_4 && is_in_file => renamed("log-outputs"),
+        "debug" if to >= V3_5 => Some(Replacement::DebugLevel),
+        "experimental-backend-bbolt-freelist-type" if to >= V3_5 => renamed("backend-bbolt-freelist-type"),
+        FEATURE_GATES if to < V3_6 => Some(Replacement::ExperimentalFlags),
+        _ if to < V3_6 && WITHOUT_PREFIX.contains(&flag) => renamed(&format!("{EXPERIMENTAL}{flag}")),
+        _ if to >= V3_7 => match GATES.iter().find(|(old, _)| *old == flag) {
+            Some((_, gate)) => Some(Replacement::Gate(gate)),
+            None => flag
+                .strip_prefix(EXPERIMENTAL)
+                .filter(|new| WITHOUT_PREFIX.contains(new) || *new == UNARY_WARNING)
+                .and_then(renamed),
+        },
+        _ => None,
+    }
+}
+
+/// Whether the setting was removed without a replacement.
+fn is_removed(flag: &str, value: &str, to: Version) -> bool {
+    match flag {
+        "log-package-levels" | "next-cluster-version-compatible" => to >= V3_5,
+        "logger" => to >= V3_5 && value == "capnslog",
+        "enable-v2" | "experimental-enable-v2v3" | "proxy" => to >= V3_6,
+        "v2-deprecation" => to >= V3_6 && value == "not-yet" || to < V3_6 && value == "write-only-skip-check",
+        "discovery" | "discovery-proxy" => to >= V3_7,
+        "log-format" | "max-learners" | UNARY_WARNING | "experimental-warning-unary-request-duration" => to < V3_6,
+        _ if flag.strip_prefix("discovery-").is_some_and(|name| V3_DISCOVERY.contains(&name)) => to < V3_6,
+        _ => to >= V3_6 && flag.starts_with("proxy-"),
+    }
+}
+
+/// The names and values in the value of `feature-gates`.
+pub(super) fn gates_in(list: &str) -> impl Iterator<Item = (&str, &str)> {
+    list.split(',').filter_map(|gate| gate.split_once('=')).map(|(name, value)| (name.trim(), value.trim()))
+}
 
 /// Whether a feature gate is switched on, by its own name or by the experimental setting that it replaced.
 pub fn has_gate(seen: &ConfigSeen, gate: &str) -> bool {
     let old = GATES.iter().find(|(_, known)| *known == gate).and_then(|(old, _)| seen.settings.get(*old));
-    let mut gates = seen.value(FEATURE_GATES).unwrap_or_default().split(',').filter_map(|gate| gate.split_once('='));
+    let mut gates = gates_in(seen.value(FEATURE_GATES).unwrap_or_default());
     old.is_some_and(|setting| is_true(&setting.value, &setting.from))
-        || gates.any(|(name, value)| name.trim() == gate && is_true(value, &SettingFrom::Flag))
+        || gates.any(|(name, value)| name == gate && is_true(value, &SettingFrom::Flag))
+}
+
+/// Whether this version is known not to start with the flag.
+pub(super) fn is_unsupported(flag: &str, setting: &Setting, version: Version) -> bool {
+    replacement(flag, setting, version).is_some() || version >= V3_7 && flag.starts_with(EXPERIMENTAL)
 }
 
 /// The changes that the settings need before this version starts with them.
-pub fn for_version(seen: &ConfigSeen, to: Version) -> WantedSettings {
+///
+/// # Errors
+/// A security setting has no equivalent in that version.
+pub fn for_version(seen: &ConfigSeen, to: Version) -> Result<WantedSettings, String> {
     let mut wanted = WantedSettings::default();
-    let mut gates: Vec<String> = Vec::new();
+    let mut new_gates = Vec::new();
     for (key, setting) in &seen.settings {
-        let value = setting.value.trim();
-        let replacement = if is_removed(key, value, to) {
-            None
-        } else if to >= V3_7 && key.starts_with(EXPERIMENTAL) {
-            match GATES.iter().find(|(old, _)| old == key) {
-                Some((_, gate)) => {
-                    gates.push(format!("{gate}={value}"));
-                    None
-                }
-                None => key.strip_prefix(EXPERIMENTAL).map(|new| (new.to_owned(), value.to_owned())),
-            }
-        } else if to < V3_6 && key == FEATURE_GATES {
-            for (gate, value) in value.split(',').filter_map(|gate| gate.split_once('=')) {
-                if let Some((old, _)) = GATES.iter().find(|(_, known)| *known == gate.trim()) {
-                    wanted.set.insert((*old).to_owned(), value.trim().to_owned());
-                }
-            }
-            None
-        } else if to < V3_6 && WITHOUT_PREFIX.contains(&key.as_str()) {
-            Some((format!("{EXPERIMENTAL}{key}"), value.to_owned()))
-        } else if to >= V3_5 && key == "debug" {
-            (value == "true").then(|| ("log-level".to_owned(), "debug".to_owned()))
-        } else if to >= V3_5 && key == "log-output" {
-            Some(("log-outputs".to_owned(), value.to_owned()))
-        } else {
-            continue;
-        };
+        let Some(flag) = seen.flag_for(key) else { continue };
+        let Some(replacement) = replacement(&flag, setting, to) else { continue };
+        let (value, is_on) = (setting.value.trim(), is_true(&setting.value, &setting.from));
         wanted.without.push(key.clone());
-        wanted.set.extend(replacement.filter(|(new, _)| !seen.settings.contains_key(new)));
+        let mut set_if_absent = |new: &str, value: &str| {
+            if seen.setting_for(new).is_none() {
+                wanted.set.insert(new.to_owned(), value.to_owned());
+            }
+        };
+        match replacement {
+            Replacement::Renamed(_) if flag == SKIP_SAN && seen.uses_config_file() => {
+                if is_on {
+                    return Err(format!(
+                        "{} has no equivalent in the configuration file of etcd {to}. Add the peers' addresses to their certificates, \
+                         and remove the setting",
+                        located(seen, key)
+                    ));
+                }
+            }
+            Replacement::Renamed(new) => set_if_absent(&new, value),
+            Replacement::DebugLevel if is_on => set_if_absent("log-level", "debug"),
+            Replacement::Nothing | Replacement::DebugLevel => {}
+            Replacement::Gate(gate) => new_gates.push(format!("{gate}={is_on}")),
+            Replacement::ExperimentalFlags => {
+                for (gate, value) in gates_in(value) {
+                    if let Some((old, _)) = GATES.iter().find(|(_, known)| *known == gate) {
+                        wanted.set.insert((*old).to_owned(), is_true(value, &SettingFrom::Flag).to_string());
+                    }
+                }
+            }
+            Replacement::TrustedCa(prefix) => wanted.set.extend(trusted_ca(seen, key, prefix, to)?),
+        }
     }
-    if !gates.is_empty() {
-        let present = seen.value(FEATURE_GATES).filter(|present| !present.is_empty());
-        let all: Vec<String> = present.map(str::to_owned).into_iter().chain(gates).collect();
-        wanted.set.insert(FEATURE_GATES.to_owned(), all.join(","));
+    if to >= V3_6 {
+        update_gates(seen, to, new_gates, &mut wanted);
     }
-    wanted
+    Ok(wanted)
 }
 
-/// Whether the setting was removed without a replacement.
-fn is_removed(key: &str, value: &str, to: Version) -> bool {
-    match key {
-        "log-package-levels" => to >= V3_5,
-        "logger" => to >= V3_5 && value == "capnslog",
-        "enable-v2" | "experimental-enable-v2v3" | "proxy" => to >= V3_6,
-        "v2-deprecation" => to >= V3_6 && value == "not-yet",
-        "discovery" | "discovery-proxy" => to >= V3_7,
-        _ => to >= V3_6 && key.starts_with("proxy-"),
+/// The replacement of `ca-file`, which both trusts a CA and requires client certificates, whatever `client-cert-auth` says.
+fn trusted_ca(seen: &ConfigSeen, key: &str, prefix: &str, to: Version) -> Result<Vec<(String, String)>, String> {
+    let Some(file) = seen.value(key).filter(|file| !file.is_empty()) else {
+        return Ok(Vec::new());
+    };
+    let trusted = format!("{prefix}trusted-ca-file");
+    let other = seen.setting_for(&trusted).map(|setting| setting.value.as_str());
+    if let Some(other) = other.filter(|other| !other.is_empty() && *other != file) {
+        return Err(format!(
+            "{} has no equivalent in etcd {to}, because {trusted} names another file. Append {file} to {other}, set \
+             {prefix}client-cert-auth to true, and remove {prefix}ca-file",
+            located(seen, key)
+        ));
     }
+    Ok(vec![(trusted, file.to_owned()), (format!("{prefix}client-cert-auth"), "true".to_owned())])
+}
+
+/// Adds new gates to `feature-gates`, and removes the ones that the version does not have.
+fn update_gates(seen: &ConfigSeen, to: Version, new_gates: Vec<String>, wanted: &mut WantedSettings) {
+    let present = gates_in(seen.value(FEATURE_GATES).unwrap_or_default());
+    let (removed, kept): (Vec<_>, Vec<_>) = present.partition(|(gate, _)| to < V3_7 && GATES_OF_3_7.contains(gate));
+    if removed.is_empty() && new_gates.is_empty() {
+        return;
+    }
+    let gates: Vec<String> = kept.iter().map(|(gate, value)| format!("{gate}={value}")).chain(new_gates).collect();
+    if gates.is_empty() {
+        wanted.without.push(FEATURE_GATES.to_owned());
+    } else {
+        wanted.set.insert(FEATURE_GATES.to_owned(), gates.join(","));
+    }
+}
+
+/// A setting with its file and line.
+fn located(seen: &ConfigSeen, key: &str) -> String {
+    seen.place_of(key).map_or_else(|| key.to_owned(), |place| format!("{key} ({place})"))
 }
 
 /// The configuration as it will be after these edits.
@@ -121,59 +240,17 @@ pub fn after(seen: &ConfigSeen, wanted: &WantedSettings, edits: &[Edit]) -> Conf
         next.variables.remove(&variable_of(key));
         gone.extend(next.settings.remove_entry(key));
     }
-    for (key, value) in &wanted.set {
-        let place = next.settings.get(key).or_else(|| gone.values().next());
+    for (flag, value) in &wanted.set {
+        let key = seen.key_for(flag);
+        let place = next.settings.get(&key).or_else(|| gone.values().next());
         let from = place.map(|setting| setting.from.clone());
         next.settings.extend(from.map(|from| {
             let value = value.clone();
-            (key.clone(), Setting { value, from })
+            (key, Setting { value, from })
         }));
     }
     next
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn wanted(settings: &[(&str, &str)], to: &str) -> (Vec<String>, Vec<String>) {
-        let from = SettingFrom::EnvFile("/etc/default/etcd".to_owned());
-        let settings = settings.iter().map(|(key, value)| {
-            let value = (*value).to_owned();
-            ((*key).to_owned(), Setting { value, from: from.clone() })
-        });
-        let seen = ConfigSeen { settings: settings.collect(), ..ConfigSeen::default() };
-        let wanted = for_version(&seen, to.parse().unwrap());
-        let set = wanted.set.iter().map(|(key, value)| format!("{key}={value}"));
-        (wanted.without, set.collect())
-    }
-
-    #[test]
-    fn unsupported_settings_are_renamed_or_removed() {
-        let many = [
-            ("debug", "true"),
-            ("enable-v2", "true"),
-            ("experimental-corrupt-check-time", "1h"),
-            ("experimental-initial-corrupt-check", "true"),
-            ("feature-gates", "CompactHashCheck=true"),
-            ("name", "etcd-1"),
-        ];
-        assert_eq!(wanted(&many[3..4], "3.6.16"), (vec![], vec![]), "3.6 knows both");
-        let (without, set) = wanted(&many, "3.6.16");
-        assert_eq!((without.join(" "), set.join(" ")), ("debug enable-v2".to_owned(), "log-level=debug".to_owned()));
-        let (without, set) = wanted(&many[1..], "3.7.3");
-        assert_eq!(without.join(" "), "enable-v2 experimental-corrupt-check-time experimental-initial-corrupt-check");
-        assert_eq!(set.join(" "), "corrupt-check-time=1h feature-gates=CompactHashCheck=true,InitialCorruptCheck=true");
-        let ignored = [("experimental-enable-v2v3", "/v2")];
-        assert_eq!(wanted(&ignored, "3.7.3"), (vec![ignored[0].0.to_owned()], vec![]));
-    }
-
-    #[test]
-    fn a_downgrade_to_3_5_restores_the_old_names() {
-        let new = [("corrupt-check-time", "1h"), ("feature-gates", "InitialCorruptCheck=true")];
-        let (without, set) = wanted(&new, "3.5.35");
-        assert_eq!(without.join(" "), "corrupt-check-time feature-gates");
-        assert_eq!(set.join(" "), "experimental-corrupt-check-time=1h experimental-initial-corrupt-check=true");
-        assert_eq!(wanted(&new, "3.6.16"), (vec![], vec![]));
-    }
-}
+mod tests;

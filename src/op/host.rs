@@ -4,6 +4,7 @@ pub mod append_journal;
 pub mod arm_lease;
 pub mod carry;
 pub mod certificates;
+pub mod check_flags;
 pub mod clear_marker;
 pub mod clock;
 pub mod cold_copy;
@@ -224,6 +225,7 @@ macro_rules! operations {
 operations! {
     queries {
         certificates::Certificates,
+        check_flags::CheckFlags,
         clock::Clock,
         detached::Detached,
         disk::Disk,

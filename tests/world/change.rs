@@ -35,7 +35,7 @@ impl State {
                     self.later(BOOT, Later::HostReturns(host));
                 }
             }
-            HostOp::Upgrade(op::Upgrade { version, from }) => self.upgrade(host, version, from)?,
+            HostOp::Upgrade(upgrade) => self.upgrade(host, upgrade)?,
             HostOp::Reload(_) => self.hosts[host].unit.stale = false,
             HostOp::DropOverride(op::DropOverride { name }) => {
                 self.drop_override(host, name);

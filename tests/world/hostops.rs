@@ -119,6 +119,7 @@ impl State {
                 seen.into()
             }
             HostOp::InspectForUpgrade(_) => self.inspect(host).into(),
+            HostOp::CheckFlags(check) => HostAnswer::Ran(self.check_flags(host, check)),
             HostOp::ReadConfig(_) => HostAnswer::Config(Box::new(self.read_config(host))),
             HostOp::Stat(op::Stat { path }) => HostAnswer::Stat(target.stat(path)),
             HostOp::Disk(op::Disk { path }) => target.space(path),
@@ -201,12 +202,6 @@ impl State {
     /// An author's command succeeds and does nothing, but for the test of a path between two hosts.
     pub(super) fn run_command(&self, host: usize, command: &Command) -> RunOutput {
         let mut output = RunOutput { code: 0, stdout: String::new(), stderr: String::new() };
-        if let Command::Argv(words) = command
-            && let [program, flag] = words.as_slice()
-            && flag == "--version"
-        {
-            return self.version_of(host, program);
-        }
         if let Command::Argv(words) = command
             && words.iter().any(|word| word.contains("/dev/tcp/"))
             && let [.., address, port] = words.as_slice()

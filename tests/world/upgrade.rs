@@ -9,9 +9,10 @@ use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::Install;
 use etcdops::cluster::upgrade::WantedVersion;
 use etcdops::cluster::version::Version;
-use etcdops::op::Fault;
 use etcdops::op::host::RunOutput;
+use etcdops::op::host::check_flags::EtcdBinary;
 use etcdops::op::host::upgrade::OFTEN;
+use etcdops::op::{CheckFlags, Fault, Upgrade};
 
 /// The folder of the bastion with a folder of programs for each version.
 pub const PROGRAMS: &str = "/srv/etcd";
@@ -45,25 +46,42 @@ pub(super) fn programs(command: &str) -> Option<RunOutput> {
         let listed = AT_HAND.iter().map(|version| format!("{PROGRAM_SIZE} {PROGRAMS}/{version}/etcd\n"));
         return Some(ran(0, listed.collect()));
     }
-    let asked = command.contains("sha256sum").then_some(AT_HAND)?;
-    let version = asked.iter().find(|version| command.contains(&format!("/{version} ")))?;
+    let version = AT_HAND.into_iter().find(|version| command.contains(&format!("{PROGRAMS}/{version} ")))?;
+    if let Some((_, arguments)) = command.rsplit_once("\nprobe_flags ") {
+        return Some(flag_report(version, arguments.split(['\'', '\n', ' '])));
+    }
     let digest = sha256_hex(version.to_string().as_bytes());
     Some(ran(0, format!("{PROGRAMS}/{version}\n{digest}  etcd\n")))
 }
 
+/// The output of `op::CheckFlags` for a version.
+fn flag_report<'f>(version: Version, flags: impl IntoIterator<Item = &'f str>) -> RunOutput {
+    let rejected = flags.into_iter().filter(|flag| rejects(version, flag));
+    let rejected: String = rejected.map(|flag| format!("{flag}\tflag provided but not defined\n")).collect();
+    ran(0, format!("etcd Version: {version}\n{rejected}"))
+}
+
+/// The simulated 3.5 has a flag that etcdops has never heard of, and no version has a flag for `ETCD_IMAGE_TAG`.
+fn rejects(version: Version, flag: &str) -> bool {
+    flag == "--image-tag" || flag == "--vendor-acl-file" && series(version) != (3, 5)
+}
+
 impl State {
-    /// What a program that was sent says of itself.
-    pub(super) fn version_of(&self, host: usize, program: &str) -> RunOutput {
-        let there = self.hosts[host].files.contains_key(program);
-        let version = program.rsplit('-').next().filter(|_| there);
-        match version {
-            Some(version) => ran(0, format!("etcd Version: {version}\n")),
-            None => ran(127, String::new()),
-        }
+    pub(super) fn check_flags(&self, host: usize, check: &CheckFlags) -> RunOutput {
+        let version = match &check.binary {
+            EtcdBinary::Installed => Some(self.hosts[host].version),
+            EtcdBinary::Sent(path) if self.hosts[host].files.contains_key(path) => {
+                path.rsplit('-').next().and_then(|version| version.parse().ok())
+            }
+            EtcdBinary::Sent(_) => None,
+        };
+        let flags = check.flags.iter().map(String::as_str);
+        version.map_or_else(|| ran(0, "No such file\n".to_owned()), |version| flag_report(version, flags))
     }
 
-    /// Replaces the programs and restarts etcd; what does not start is replaced by the version from before.
-    pub(super) fn upgrade(&mut self, host: usize, version: &str, from: &Install) -> Result<(), (Fault, String)> {
+    /// Replaces the binaries and settings and restarts etcd. Both are restored if it does not start.
+    pub(super) fn upgrade(&mut self, host: usize, upgrade: &Upgrade) -> Result<(), (Fault, String)> {
+        let Upgrade { version, from, edits, flags } = upgrade;
         let wanted: WantedVersion = version.parse().map_err(|_| (Fault::Refused, "no version".to_owned()))?;
         let there = |folder: &String| self.hosts[host].files.contains_key(&format!("{folder}/etcd-{version}"));
         if matches!(from, Install::Binaries(folder) if !there(folder)) {
@@ -79,11 +97,27 @@ impl State {
             return Ok(());
         }
         let old = self.hosts[host].version;
+        if let Some(flag) = flags.iter().find(|flag| rejects(new, flag)) {
+            return Err((Fault::Refused, format!("etcd {new} does not support these settings: {flag}")));
+        }
+        let mut replaced = Vec::new();
+        for edit in edits {
+            let target = &mut self.hosts[host];
+            target.as_it_was(&edit.path, Some(&edit.was))?;
+            replaced.push((edit.path.clone(), target.files.get(&edit.path).cloned()));
+            target.write_file(&edit.path, &edit.content, None, None)?;
+        }
         self.restart_as(host, new);
         if self.hosts[host].process.is_some() {
             return Ok(());
         }
         let why = self.hosts[host].log.last().map(|(_, line)| line.clone()).unwrap_or_default();
+        for (path, entry) in replaced {
+            self.hosts[host].files.remove(&path);
+            if let Some(entry) = entry {
+                self.place(host, &path, entry);
+            }
+        }
         self.restart_as(host, old);
         Err((Fault::Refused, format!("etcd {new} ended at its start: {why}; etcd {old} runs again")))
     }

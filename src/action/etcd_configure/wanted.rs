@@ -20,7 +20,7 @@ pub(super) fn of(action: &EtcdConfigure, site: &Site<'_>, seen: &ConfigSeen) -> 
         WantedSettings { set: action.own_settings(site), without: Vec::new(), ready_within: action.ready_within };
     if let Some(version) = &action.for_version {
         let version: upgrade::WantedVersion = version.parse().map_err(|error: NoVersion| error.to_string())?;
-        let own = renamed::for_version(seen, version.version());
+        let own = renamed::for_version(seen, version.version())?;
         wanted.set.extend(own.set);
         wanted.without.extend(own.without);
     }

@@ -1,7 +1,7 @@
 //! The conditions for upgrades and downgrades between versions of etcd, checked before the first host changes. The plan includes the
 //! necessary changes that etcdops can make.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use crate::cluster::member::Id;
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::config::next_start::{self, Ground, KnownCluster, StartOutcome, StartTrouble};
-use crate::config::writer::{self, Edit};
+use crate::config::writer::{self, Edit, WantedSettings};
 use crate::config::{ConfigSeen, renamed};
 use crate::op::CopySeen;
 use crate::service::ServiceSeen;
@@ -39,66 +39,128 @@ struct PlannedHost<'a> {
     config: ConfigSeen,
 }
 
-impl VersionPath<'_> {
+/// A path that etcd's known requirements allow.
+#[derive(Default)]
+pub(super) struct CheckedPath<'a> {
     /// The details of each step, by version: such as whether the log needs a raft snapshot first, and which settings change on which hosts.
-    pub(super) fn check(
+    pub(super) details: BTreeMap<String, Value>,
+    pub(super) notes: Vec<String>,
+    pub(super) settings: Vec<PlannedSettings<'a>>,
+}
+
+/// The settings with which hosts will start a version.
+pub(super) struct PlannedSettings<'a> {
+    pub(super) version: WantedVersion,
+    pub(super) hosts: BTreeMap<&'a str, ConfigSeen>,
+}
+
+/// The changes of the settings for one step.
+#[derive(Default)]
+struct StepEdits<'a> {
+    /// The hosts on which `enable-v2` is set before the first member is upgraded.
+    v2_hosts: Vec<&'a str>,
+    /// The hosts that already run the version, with settings of an older one.
+    outdated: Vec<&'a str>,
+    /// The settings that are renamed or removed.
+    replaced: BTreeSet<String>,
+    /// Each diff with the hosts that have it.
+    diffs: Vec<(String, Vec<&'a str>)>,
+}
+
+impl<'a> StepEdits<'a> {
+    fn add_diff(&mut self, host: &'a str, edits: &[Edit]) {
+        if edits.is_empty() {
+            return;
+        }
+        let diff = diff_text(edits);
+        match self.diffs.iter_mut().find(|(known, _)| *known == diff) {
+            Some((_, hosts)) => hosts.push(host),
+            None => self.diffs.push((diff, vec![host])),
+        }
+    }
+
+    fn diff(&self) -> String {
+        let each: Vec<String> =
+            self.diffs.iter().map(|(diff, hosts)| format!("{}: {diff}", hosts.join(", "))).collect();
+        each.join("\n")
+    }
+}
+
+impl VersionPath<'_> {
+    pub(super) fn check<'a>(
         &self,
-        units: &BTreeMap<&str, &ServiceSeen>,
+        units: &BTreeMap<&'a str, &'a ServiceSeen>,
         copies: &[&CopySeen],
-    ) -> Result<BTreeMap<String, Value>, String> {
+    ) -> Result<CheckedPath<'a>, String> {
         self.check_data(copies)?;
-        let mut hosts: Vec<PlannedHost<'_>> = units
+        let mut hosts: Vec<PlannedHost<'a>> = units
             .iter()
             .map(|(host, service)| PlannedHost { host, service, config: ConfigSeen::clone(&service.config) })
             .collect();
-        let (mut details, mut troubles) = (BTreeMap::new(), Vec::new());
+        let (mut checked, mut troubles) = (CheckedPath::default(), Vec::new());
         let mut now = self.from;
         for step in self.steps {
             let next = step.version();
             let is_other_minor = now.series() != next.series();
             let flush = is_other_minor && !self.down && self.has_unreadable_log(next, &hosts);
-            let unset = hosts.iter().all(|planned| planned.config.value(ENABLE_V2).is_none());
-            let keeps_v2 = now < V3_4 && unset && self.has_v2_keys;
-            let (mut changed, mut diffs) = (Vec::new(), Vec::<(String, Vec<&str>)>::new());
-            for planned in &mut hosts {
-                match planned.adapt(next, keeps_v2) {
-                    Err(why) => troubles.push(why),
-                    Ok(edits) if edits.is_empty() => {}
-                    Ok(edits) => {
-                        changed.push(planned.host);
-                        let diff = diff_text(&edits);
-                        match diffs.iter_mut().find(|(known, _)| *known == diff) {
-                            Some((_, hosts)) => hosts.push(planned.host),
-                            None => diffs.push((diff, vec![planned.host])),
-                        }
-                    }
-                }
-                troubles.extend(planned.troubles(next));
-            }
-            let diff: Vec<String> = diffs.iter().map(|(diff, hosts)| format!("{}: {diff}", hosts.join(", "))).collect();
+            let enable_v2 = self.enable_v2(now, next, &hosts);
             // Members that already run a later version of the path, by hand or by an earlier run, are left as they are.
             let needs_step = |running: &Version| !step.is(*running) && (*running > next) == self.down;
+            let mut edits = StepEdits::default();
+            let mut settings = PlannedSettings { version: *step, hosts: BTreeMap::new() };
+            for planned in &mut hosts {
+                let running = self.running.get(planned.host);
+                if running.is_some_and(needs_step) {
+                    troubles.extend(planned.adapt(next, enable_v2, &mut edits).err());
+                    troubles.extend(planned.troubles(next));
+                    settings.hosts.insert(planned.host, planned.config.clone());
+                } else if running.is_some_and(|running| step.is(*running)) {
+                    match planned.adapt(next, enable_v2.filter(|_| next < V3_6), &mut edits) {
+                        Ok(changed) => edits.outdated.extend(changed.then_some(planned.host)),
+                        Err(why) => troubles.push(why),
+                    }
+                    troubles.extend(planned.troubles(next));
+                }
+            }
+            if !edits.replaced.is_empty() {
+                let replaced: Vec<&str> = edits.replaced.iter().map(String::as_str).collect();
+                checked.notes.push(format!("Settings renamed or removed for etcd {step}: {}.", replaced.join(", ")));
+            }
             let hosts = self.running.iter().filter(|(_, running)| needs_step(running));
             let hosts: Vec<&String> = hosts.map(|(host, _)| host).collect();
-            details.insert(
+            checked.details.insert(
                 step.to_string(),
                 json!({
                     "snapshot_on": if flush { hosts.as_slice() } else { &[] },
                     "hosts": hosts,
-                    "settings": if keeps_v2 { json!({ ENABLE_V2: "true" }) } else { json!({}) },
-                    "changed": changed,
-                    "diff": diff.join("\n"),
+                    "settings": enable_v2.map_or_else(|| json!({}), |on| json!({ ENABLE_V2: on.to_string() })),
+                    "changed": edits.diffs.iter().flat_map(|(_, hosts)| hosts).collect::<BTreeSet<_>>(),
+                    "v2_hosts": edits.v2_hosts,
+                    "outdated": edits.outdated,
+                    "diff": edits.diff(),
                     "announced": is_other_minor && self.down,
                     "series": format!("{}.{}", next.major, next.minor),
                 }),
             );
+            checked.settings.push(settings);
             now = next;
         }
         troubles.dedup();
         if troubles.is_empty() {
-            return Ok(details);
+            return Ok(checked);
         }
         Err(troubles.join("; "))
+    }
+
+    /// The value that `enable-v2` needs before the first member is upgraded. The previous version works with it too.
+    fn enable_v2(&self, now: Version, next: Version, hosts: &[PlannedHost<'_>]) -> Option<bool> {
+        let unset = hosts.iter().all(|planned| planned.config.value(ENABLE_V2).is_none());
+        if now < V3_4 && unset && self.has_v2_keys {
+            // The default changes from on to off.
+            return Some(true);
+        }
+        // A health check on any member with the v2 API adds a log entry that 3.6 cannot read. A rollback must not enable the API again.
+        (now < V3_6 && next >= V3_6 && hosts.iter().any(PlannedHost::serves_v2)).then_some(false)
     }
 
     /// Checks the data for keys of the v2 API, wrongly removed members and authentication.
@@ -129,8 +191,7 @@ impl VersionPath<'_> {
     /// Whether the log has entries after the last raft snapshot that this version cannot read.
     fn has_unreadable_log(&self, next: Version, hosts: &[PlannedHost<'_>]) -> bool {
         let has_v2_requests = |planned: &PlannedHost<'_>| {
-            let serves_v2 = planned.config.value(ENABLE_V2) == Some("true");
-            planned.service.ground.v2_before_upgrade.is_some() || next < V3_7 && serves_v2
+            planned.service.ground.v2_before_upgrade.is_some() || next < V3_7 && planned.serves_v2()
         };
         match next {
             next if next < V3_5 => false,
@@ -144,15 +205,28 @@ impl VersionPath<'_> {
     }
 }
 
-impl PlannedHost<'_> {
-    /// The edits that this version needs. They are applied to the planned settings.
-    fn adapt(&mut self, next: Version, keeps_v2: bool) -> Result<Vec<Edit>, String> {
-        let mut wanted = renamed::for_version(&self.config, next);
-        if keeps_v2 {
-            // The default changes from on to off.
-            wanted.set.insert(ENABLE_V2.to_owned(), "true".to_owned());
+impl<'a> PlannedHost<'a> {
+    fn serves_v2(&self) -> bool {
+        self.config.settings.get(ENABLE_V2).is_some_and(|setting| next_start::is_true(&setting.value, &setting.from))
+    }
+
+    /// Applies the edits that this version needs to the planned settings, and records them. Returns whether a setting is replaced.
+    fn adapt(&mut self, next: Version, enable_v2: Option<bool>, step: &mut StepEdits<'a>) -> Result<bool, String> {
+        if let Some(on) = enable_v2.filter(|on| *on != self.serves_v2()) {
+            let set = [(ENABLE_V2.to_owned(), on.to_string())].into();
+            let edits = self.apply(&WantedSettings { set, ..WantedSettings::default() }, next)?;
+            step.v2_hosts.push(self.host);
+            step.add_diff(self.host, &edits);
         }
-        let edits = writer::edits("etcd", &self.config, &wanted).map_err(|refused| {
+        let wanted = renamed::for_version(&self.config, next).map_err(|why| format!("{}: {why}", self.host))?;
+        let edits = self.apply(&wanted, next)?;
+        step.add_diff(self.host, &edits);
+        step.replaced.extend(wanted.without);
+        Ok(!edits.is_empty())
+    }
+
+    fn apply(&mut self, wanted: &WantedSettings, next: Version) -> Result<Vec<Edit>, String> {
+        let edits = writer::edits("etcd", &self.config, wanted).map_err(|refused| {
             format!(
                 "{}: etcd {next} needs other settings, and {}. Change by hand: {}",
                 self.host,
@@ -160,7 +234,7 @@ impl PlannedHost<'_> {
                 refused.lines.join("  ")
             )
         })?;
-        self.config = renamed::after(&self.config, &wanted, &edits);
+        self.config = renamed::after(&self.config, wanted, &edits);
         Ok(edits)
     }
 

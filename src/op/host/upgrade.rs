@@ -1,14 +1,17 @@
-//! Installs other programs of etcd and restarts it. If etcd does not start, the host reinstalls and starts the old ones, which it keeps in the
-//! run's folder.
+//! Replaces etcd's binaries and settings, and restarts it. If etcd does not start, the host restores both from the run's directory.
 
 use super::script::{FILE, Script};
+use super::{FileState, check_flags, inspect_service, read_copy, write_file};
 use super::{HostPrompt, Op};
-use super::{inspect_service, read_copy};
+use crate::base::frame::encode_base64;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Host, Install};
+use crate::config::ConfigSeen;
+use crate::config::writer::Edit;
 use crate::service::manager;
 
 pub const FUNCTIONS: &str = include_str!("upgrade.sh");
+const SETTINGS: &str = include_str!("upgrade_settings.sh");
 
 /// The name of the override that makes etcd write raft snapshots often. The upgrade removes it, or the next restart if there is none.
 pub const OFTEN: &str = "raft-snapshot";
@@ -19,6 +22,35 @@ pub struct Upgrade {
     pub version: String,
     /// `Install::Binaries` names the folder on the host that contains `etcd-3.6.16` and the other programs.
     pub from: Install,
+    /// The changes of the settings that this version needs.
+    pub edits: Vec<SettingsEdit>,
+    /// The flags that the new binary must accept, as for `CheckFlags`.
+    pub flags: Vec<String>,
+}
+
+/// The new content of one file.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SettingsEdit {
+    pub path: String,
+    pub content: String,
+    /// The upgrade is refused if the file has changed since.
+    pub was: FileState,
+}
+
+impl SettingsEdit {
+    pub fn new(edit: Edit, config: &ConfigSeen) -> Self {
+        let exists = config.files.iter().any(|file| file.target == edit.path && file.there);
+        Self { was: FileState::of(exists.then_some(edit.before.as_str())), path: edit.path, content: edit.after }
+    }
+
+    /// The line that `write_settings` reads. The colon keeps an empty content from shifting the fields.
+    fn line(&self) -> String {
+        let was = match &self.was {
+            FileState::Nothing => "-",
+            FileState::File(sha256) => sha256,
+        };
+        format!("{was} :{} {}\n", encode_base64(self.content.as_bytes()), self.path)
+    }
 }
 
 impl Op for Upgrade {
@@ -27,7 +59,16 @@ impl Op for Upgrade {
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        let functions = [manager(host).script(), FILE, inspect_service::FUNCTIONS, read_copy::FUNCTIONS, FUNCTIONS];
+        let functions = [
+            manager(host).script(),
+            FILE,
+            inspect_service::FUNCTIONS,
+            read_copy::FUNCTIONS,
+            check_flags::FUNCTIONS,
+            write_file::FUNCTIONS,
+            SETTINGS,
+            FUNCTIONS,
+        ];
         let (way, what) = match &self.from {
             Install::Binaries(folder) => ("programs", folder),
             Install::Package(name) => ("package", name),
@@ -37,7 +78,12 @@ impl Op for Upgrade {
             .with("version", &self.version)
             .with("way", way)
             .with("what", what)
+            .with("flags", self.flags.join("\n"))
             .with("name", OFTEN))
+    }
+
+    fn input(&self) -> Result<Option<String>, String> {
+        Ok((!self.edits.is_empty()).then(|| self.edits.iter().map(SettingsEdit::line).collect()))
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {

@@ -1,5 +1,5 @@
-# Replaces etcd by another version. The replaced programs stay in the run's folder until etcd
-# has started, and are installed again if it does not start.
+# Replaces etcd by another version. The replaced binaries and settings stay in the run's directory until etcd
+# has started, and are restored if it does not start.
 # $way: `programs` in the folder $what, the `package` $what, or the `command` $what.
 find_binary() { binary=; pid=; text=; maker=; runs_as=; { facts; find_program; } >/dev/null 2>&1; }
 installed() { as_etcd "$binary" --version 2>/dev/null | sed -n 's/^etcd Version: *//p' | head -n 1; }
@@ -30,9 +30,16 @@ exchange() {
     make_room 5 6
     at_end 'leave_room 5 6'
     new=/proc/self/fd/6/new
-    try cp -a -T -- "$1" "$new"
-    [ -L "$new" ] || { try chown root:root -- "$new"; try chmod 755 -- "$new"; sync "$new"; }
     place=/proc/self/fd/5/$(basename -- "$2")
+    # The SELinux label of the source would keep systemd from executing the binary. The copy gets the label of the file that it replaces, or
+    # else that of the directory. chcon fails on hosts without labels.
+    try cp -P --preserve=timestamps -T -- "$1" "$new"
+    if [ ! -L "$new" ]; then
+      try chown root:root -- "$new"
+      try chmod 755 -- "$new"
+      chcon --reference="$place" -- "$new" 2>/dev/null
+      sync "$new"
+    fi
     shift 2
     [ $# = 0 ] || exchange "$@"
     try mv -f -T -- "$new" "$place"
@@ -77,6 +84,8 @@ put_programs_back() {
 go_back() {
   was=$(cat "$old/version")
   put_programs_back
+  unrestored=
+  problem=$(told restore_settings) || unrestored="; failed to restore the settings: $problem. The previous files are in $keep"
   again="etcd $was runs again"
   if runs_installed && [ "$(show ActiveState)" = active ]; then again="etcd $was still runs"; return 0; fi
   before=$(show InvocationID)
@@ -86,8 +95,8 @@ go_back() {
 failed_install() {
   go_back
   rm -rf -- "$old"
-  ! is_full "$1" || fail disk-full "$1; $again"
-  fail refused "$1; $again"
+  ! is_full "$1" || fail disk-full "$1; $again$unrestored"
+  fail refused "$1; $again$unrestored"
 }
 # Whether the member has joined. If it still does so after ten minutes, the next step waits for it.
 has_started() {
@@ -123,11 +132,16 @@ op_upgrade() {
   keep_programs
   op_drop_override
   before=$(show InvocationID)
+  keep_flags
+  is_checked=no
+  fits "$(installed)" || check_before_install
+  said=$(told write_settings) || failed_install "failed to change the settings: $said"
   fits "$(installed)" || install_version
   now=$(installed)
   if ! fits "$now"; then
     failed_install "after the installation, $binary is etcd ${now:-of an unknown version}, not $version"
   fi
+  [ "$is_checked" = yes ] || check_after_install
   # A package may have restarted it.
   if runs_installed && [ "$(show ActiveState)" = active ]; then clear_up; return 0; fi
   runs_installed || { before=$(show InvocationID); op_restart; }

@@ -65,9 +65,9 @@ impl Scripts<'_> {
             None => Feed::Lifeline,
         };
         let mut text = self.body(op, None, values)?;
-        if let HostOp::WriteFile(op::WriteFile { content, .. }) = op {
+        if let (HostOp::WriteFile(_) | HostOp::Upgrade(_), Some(content)) = (op, op.input()?) {
             let place = "scratch=$(new_scratch) || fail disk-full 'no temporary folder'\nat_end 'rm -rf -- \"$scratch\"'\ninput=$scratch/input\n";
-            text = text.replacen(INPUT, &format!("{place}{}", take(content)), 1);
+            text = text.replacen(INPUT, &format!("{place}{}", take(&content)), 1);
         }
         Ok(Payload { text, feed })
     }
@@ -80,13 +80,13 @@ impl Scripts<'_> {
         set(&mut text, "bound", &bound.to_string())?;
         set(&mut text, "body", &encode_base64(body.as_bytes()))?;
         append(&mut text, detached::FUNCTIONS);
-        let feed = match op {
-            HostOp::WriteFile(op::WriteFile { content, .. }) => {
+        let feed = match op.input()? {
+            Some(content) => {
                 text.push_str("umask 077; private_dir \"$root\"; try mkdir -p \"$dir\"; input=$dir/input\n");
-                text.push_str(&format!("if [ ! -e \"$dir/started\" ]; then\n{}fi\n", take(content)));
-                Feed::Bytes(content.clone().into_bytes())
+                text.push_str(&format!("if [ ! -e \"$dir/started\" ]; then\n{}fi\n", take(&content)));
+                Feed::Bytes(content.into_bytes())
             }
-            _ => match secrets::apart(op, self.host)? {
+            None => match secrets::apart(op, self.host)? {
                 Some(apart) => {
                     text.push_str(secrets::TAKE);
                     Feed::Bytes(apart.into_bytes())

@@ -14,6 +14,7 @@ mod record;
 mod sent;
 mod sharing;
 mod stop;
+mod upgrade;
 mod upload;
 
 use std::path::Path;

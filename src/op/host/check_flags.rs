@@ -1,0 +1,76 @@
+//! Passes flags to the parser of an etcd binary, without starting etcd. `config::flag_check` chooses the flags and reads the output.
+
+use super::script::{FILE, Script};
+use super::{HostPrompt, Op, Query, RunOutput, inspect_service, upgrade};
+use crate::base::frame::Frame;
+use crate::base::quote::{join, quote};
+use crate::cluster::host::Host;
+use crate::config::ConfigSeen;
+use crate::config::flag_check::RequiredFlags;
+use crate::service::manager;
+
+/// The shell functions that this machine runs too.
+const PORTABLE: &str = include_str!("check_flags_probe.sh");
+pub const FUNCTIONS: &str = concat!(include_str!("check_flags_probe.sh"), include_str!("check_flags.sh"));
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct CheckFlags {
+    pub binary: EtcdBinary,
+    /// `--name` checks only that the flag exists. `--name=value` also checks the value, and shows it in the host's process list.
+    pub flags: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EtcdBinary {
+    /// The binary that the unit starts. It runs as the unit's user. There is no report if etcd runs in a container or a pod.
+    Installed,
+    /// The path of an uploaded binary. It runs as user 65534.
+    Sent(String),
+}
+
+impl CheckFlags {
+    /// Checks a host's settings against its installed binary.
+    pub fn installed(config: &ConfigSeen) -> Self {
+        Self { binary: EtcdBinary::Installed, flags: RequiredFlags::of(config).arguments() }
+    }
+}
+
+/// The same check as a shell command, for a binary on this machine.
+pub fn local_command(binary: &str, flags: &[String]) -> String {
+    format!("{{\n{PORTABLE}probe_flags {} {}\n}}", quote(&flags.join("\n")), quote(binary))
+}
+
+impl Op for CheckFlags {
+    fn what(&self) -> String {
+        "check the flags of the etcd binary".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let script = match &self.binary {
+            EtcdBinary::Installed => {
+                let functions =
+                    [manager(host).script(), FILE, inspect_service::FUNCTIONS, upgrade::FUNCTIONS, FUNCTIONS];
+                Script::new(&functions, "op_check_installed")
+            }
+            EtcdBinary::Sent(path) => Script::new(&[FUNCTIONS], "op_check_sent").with("path", path),
+        };
+        Ok(script.with("flags", self.flags.join("\n")))
+    }
+
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+        let binary = match &self.binary {
+            EtcdBinary::Installed => "etcd",
+            EtcdBinary::Sent(path) => path,
+        };
+        self.flags.is_empty().then(|| vec![join([binary, "--version"])])
+    }
+}
+
+impl Query for CheckFlags {
+    type Answer = RunOutput;
+
+    fn read(records: &Frame) -> Result<RunOutput, String> {
+        let stdout = records.text("report").ok_or("the report is missing")?;
+        Ok(RunOutput { code: 0, stdout, stderr: String::new() })
+    }
+}

@@ -1,0 +1,25 @@
+# shellcheck shell=sh disable=SC2154
+# Runs the binary $1 without privileges. It is executed through a descriptor, because only root can enter its directory.
+run_unprivileged() (
+  if [ "$(id -u)" != 0 ]; then
+    exec "$@"
+  fi
+  exec 4<"$1"
+  shift
+  cd / || exit 1
+  if command -v setpriv >/dev/null; then
+    exec setpriv --reuid=65534 --regid=65534 --clear-groups --no-new-privs /proc/self/fd/4 "$@"
+  fi
+  exec chroot --userspec=65534:65534 --groups=65534 / /proc/self/fd/4 "$@"
+)
+op_check_sent() {
+  probe_flags "$flags" run_unprivileged "$path" | pute report
+}
+op_check_installed() {
+  find_binary
+  if [ "${binary##*/}" = etcd ]; then
+    probe_flags "$flags" as_etcd "$binary" | pute report
+  else
+    put report "the service does not start an etcd binary of the host"
+  fi
+}
