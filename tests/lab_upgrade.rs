@@ -1,12 +1,13 @@
-//! Other versions of etcd on real hosts, under a client that writes.
+//! Upgrades and downgrades on real hosts, while a client writes. Each stage starts from the version that the previous one left.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{answering, begun, killed, killed_at, run_id};
+use crate::support::runs::{answering, begun, killed, run_id};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
+const ENV_FILE: &str = "/etc/default/etcd";
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
 /// The folder with etcd's programs on this machine, one folder for each version.
@@ -27,42 +28,6 @@ fn is_healthy(lab: &Lab) {
     wait_until("the cluster is healthy", || lab.etcdops(&["health"]).code == Some(0));
 }
 
-/// One minor version, with settings that the new one does not know; killed on the way.
-#[test]
-fn an_upgrade_renames_settings_survives_a_kill_and_loses_no_write() {
-    let Some(lab) = Lab::up(&[
-        "--members",
-        "3",
-        "--etcd",
-        "3.6.16",
-        "--tls",
-        "--set",
-        "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true",
-    ]) else {
-        return;
-    };
-    let writer = Writer::start(&lab, "3.6.16", &HOSTS);
-    let folder = programs();
-    let upgrade = ["upgrade", "--to", "3.7", "--binaries", &folder, "--no-backup", "--timeout", "30s"];
-    let plan = lab.etcdops(&[&upgrade[..], &["--plan"]].concat()).good();
-    assert!(plan.contains("-ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK"), "{plan}");
-    assert!(plan.contains("+ETCD_FEATURE_GATES=InitialCorruptCheck=true"), "{plan}");
-    killed_at(lab.bastion(), &[&upgrade[..], &["--yes"]].concat(), 28);
-    lab.kill("etcd-3");
-    lab.start("etcd-3");
-    let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes", "--timeout", "30s"]);
-    assert_eq!(resumed.code, Some(0), "{resumed:#?}");
-    assert_eq!(versions(&lab), ["3.7.3"; 3]);
-    let (_, gap) = writer.end(&lab);
-    assert!(gap < Duration::from_secs(15), "no write was acknowledged for {gap:?}");
-    let again = lab.etcdops(&[&upgrade[..], &["--yes"]].concat());
-    assert!(again.code == Some(0) && again.stdout.contains("nothing to do"), "{again:#?}");
-}
-
-/// Says that it is the new version, and ends as soon as it is started.
-const BROKEN: &str = "printf '#!/bin/sh\\n[ \"$1\" != --version ] || { echo etcd Version: 3.5.36; exit; }\\necho panic: broken >&2; exit 2\\n' \
-                      >/usr/local/bin/etcd.new && chmod 755 /usr/local/bin/etcd.new && mv /usr/local/bin/etcd.new /usr/bin/etcd";
-
 /// The hosts of the lab have all versions in a folder.
 const LINKS: &str =
     "for program in etcd etcdctl etcdutl; do ln -sfn /opt/etcd/$VERSION/$program /usr/bin/$program; done";
@@ -73,10 +38,260 @@ fn said(ended: &Finished) -> String {
     said.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
+type Stage = fn(&Lab);
+
+#[test]
+fn from_3_3_to_3_7_and_back_to_3_5_no_acknowledged_write_is_lost() {
+    let options =
+        ["--members", "3", "--etcd", "3.3.25", "--tls", "--client-cert-auth", "--disk-mb", "1000", "--no-start"];
+    let Some(lab) = Lab::up(&options) else { return };
+    start_with_ca_file(&lab);
+    let writer = Writer::start(&lab, "3.5.35", &HOSTS);
+    let stages: [(&str, Stage); 8] = [
+        ("3.3 to 3.5", client_certificates_stay_required),
+        ("unsupported setting", an_unsupported_setting_stops_the_upgrade),
+        ("package", a_package_is_upgraded_one_host_at_a_time),
+        ("3.5 to 3.6", an_upgrade_continues_when_a_lost_host_is_back),
+        ("rollback", a_failed_start_restores_binaries_and_settings),
+        ("stopped downgrade", an_upgrade_cancels_a_stopped_downgrade),
+        ("3.6 to 3.7", an_upgrade_renames_settings_and_survives_a_kill),
+        ("3.7 to 3.5", a_downgrade_removes_newer_settings),
+    ];
+    for (name, stage) in stages {
+        let start = Instant::now();
+        stage(&lab);
+        is_healthy(&lab);
+        println!("{name}: {:.0?}", start.elapsed());
+    }
+    let (_, gap) = writer.end(&lab);
+    assert!(gap < Duration::from_secs(30), "no write was acknowledged for {gap:?}");
+    a_small_disk_stays_usable(&lab);
+}
+
+/// The arguments for a change of the version, without a backup.
+fn change<'a>(command: &'a str, to: &'a str, source: [&'a str; 2]) -> Vec<&'a str> {
+    vec![command, "--to", to, source[0], source[1], "--no-backup", "--timeout", "30s"]
+}
+
+fn confirmed<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
+    [arguments, &["--yes"]].concat()
+}
+
+fn plan_of(lab: &Lab, arguments: &[&str]) -> String {
+    lab.etcdops(&[arguments, &["--plan"]].concat()).good()
+}
+
+/// The hosts in the order in which a plan changes their version.
+fn order_in(plan: &str) -> Vec<&str> {
+    let mut hosts: Vec<&str> = plan.split("each[").skip(1).filter_map(|rest| rest.split(']').next()).collect();
+    hosts.dedup();
+    hosts
+}
+
+fn resume(lab: &Lab) {
+    lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes", "--timeout", "30s"]).good();
+}
+
+fn abandon(lab: &Lab) {
+    lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).good();
+}
+
+fn add_setting(lab: &Lab, line: &str) {
+    for host in HOSTS {
+        lab.exec(host, &format!("echo '{line}' >>{ENV_FILE}"));
+    }
+}
+
+fn settings(lab: &Lab) -> [String; 3] {
+    HOSTS.map(|host| lab.exec(host, &format!("cat {ENV_FILE}")))
+}
+
+/// The command line and the environment of each running etcd.
+fn running_settings(lab: &Lab) -> [String; 3] {
+    let script = "cd /proc/$(systemctl show -p MainPID --value etcd) && cat cmdline environ | tr '\\0' '\\n'";
+    HOSTS.map(|host| lab.exec(host, script))
+}
+
+fn invocations(lab: &Lab) -> [String; 3] {
+    HOSTS.map(|host| lab.exec(host, "systemctl show -p InvocationID etcd; stat -L -c %i /usr/bin/etcd"))
+}
+
+/// In 3.3, `ca-file` alone requires client certificates.
+fn start_with_ca_file(lab: &Lab) {
+    let edit = "/CLIENT_CERT_AUTH/d; s/TRUSTED_CA_FILE/CA_FILE/";
+    for host in HOSTS {
+        lab.exec(host, &format!("sed -i '{edit}' {ENV_FILE} && systemctl enable --now --no-block etcd"));
+    }
+    is_healthy(lab);
+}
+
+#[track_caller]
+fn assert_certificates_are_required(lab: &Lab) {
+    for host in HOSTS {
+        let get = |options: &str| {
+            let client =
+                format!("/opt/etcd/3.5.35/etcdctl --endpoints https://{host}:2379 --cacert /etc/etcd/pki/ca.crt");
+            lab.try_exec(host, &format!("{client} {options} get key"))
+        };
+        get("--cert /etc/etcd/pki/server.crt --key /etc/etcd/pki/server.key").good();
+        assert_ne!(get("--command-timeout 1s").code, Some(0), "{host} serves a client without a certificate");
+    }
+}
+
+/// Two minor versions in one plan, with a backup first.
+fn client_certificates_stay_required(lab: &Lab) {
+    assert_certificates_are_required(lab);
+    lab.etcdops(&["upgrade", "--to", "3.5.16", "--command", LINKS, "--yes", "--timeout", "30s"]).good();
+    assert_eq!(versions(lab), ["3.5.16"; 3]);
+    assert_certificates_are_required(lab);
+    for running in running_settings(lab) {
+        assert!(running.contains("ETCD_PEER_CLIENT_CERT_AUTH=true"), "{running}");
+    }
+}
+
+/// A build of 3.5.36 without the flag `--cert-file`.
+const LIMITED: &str = r"printf '#!/bin/sh\ncase $2 in --cert-file=*) echo flag provided but not defined; exit 2 ;; esac\necho etcd Version: 3.5.36\n' \
+    >/usr/bin/etcd.new && chmod 755 /usr/bin/etcd.new && mv /usr/bin/etcd.new /usr/bin/etcd";
+
+fn an_unsupported_setting_stops_the_upgrade(lab: &Lab) {
+    let before = invocations(lab);
+    let directory = lab.bastion().home().join("limited").display().to_string();
+    let install = format!("mkdir {directory} && {}", LIMITED.replace("/usr/bin", &directory));
+    assert!(lab.bastion().command("sh", &["-c", &install]).status().unwrap().success());
+    let refused = lab.etcdops(&confirmed(&change("upgrade", "3.5.36", ["--binaries", &directory])));
+    let setting = format!("etcd-2: --cert-file ({ENV_FILE} line");
+    assert!(refused.code == Some(3) && said(&refused).contains(&setting), "{refused:#?}");
+    let question = "Carry out this plan on cluster lab? [y/N, p: full plan] ";
+    answering(lab.bastion(), &format!("upgrade --to 3.5.35 --no-backup --command '{LINKS}'"), &[(question, "n")], 4);
+    assert_eq!(invocations(lab), before);
+
+    let stopped = lab.etcdops(&confirmed(&change("upgrade", "3.5.36", ["--command", LIMITED])));
+    assert_eq!(stopped.code, Some(1), "{stopped:#?}");
+    for words in ["The settings are not validated yet", "does not support these settings: --cert-file"] {
+        assert!(said(&stopped).contains(words), "{stopped:#?}");
+    }
+    abandon(lab);
+    is_healthy(lab);
+    assert_eq!(versions(lab), ["3.5.16"; 3]);
+}
+
+/// A repository on each host with a package that restarts etcd when it is upgraded, as Debian's does.
+const REPOSITORY: &str = r#"set -e
+mkdir -p /srv/apt; cd /srv/apt
+for v in 3.5.16 3.5.35; do
+  mkdir -p p/DEBIAN p/usr/bin
+  cp /opt/etcd/$v/etcd p/usr/bin/etcd
+  printf 'Package: etcd-server
+Version: %s-1
+Architecture: all
+Maintainer: none <none@example.org>
+Description: etcd
+' $v >p/DEBIAN/control
+  printf '#!/bin/sh
+[ -z "$2" ] || systemctl restart etcd || true
+' >p/DEBIAN/postinst; chmod 755 p/DEBIAN/postinst
+  dpkg-deb -Znone -b p etcd-server_$v.deb >/dev/null
+  { cat p/DEBIAN/control; echo "Filename: ./etcd-server_$v.deb"; echo "Size: $(stat -c %s etcd-server_$v.deb)"
+    echo "SHA256: $(sha256sum etcd-server_$v.deb | cut -d' ' -f1)"; echo; } >>Packages
+  rm -r p
+done
+rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*
+echo 'deb [trusted=yes] file:/srv/apt ./' >/etc/apt/sources.list
+apt-get update >/dev/null
+rm -f /usr/bin/etcd; apt-get install -y etcd-server=3.5.16-1 >/dev/null"#;
+
+fn a_package_is_upgraded_one_host_at_a_time(lab: &Lab) {
+    for host in HOSTS {
+        lab.exec(host, REPOSITORY);
+    }
+    lab.etcdops(&confirmed(&change("upgrade", "3.5", ["--package", "etcd-server"]))).good();
+    assert_eq!(versions(lab), ["3.5.35"; 3]);
+    assert_eq!(lab.exec("etcd-2", "dpkg-query -W -f '${Version}' etcd-server"), "3.5.35-1");
+}
+
+/// The host that gets the new version loses its power meanwhile.
+fn an_upgrade_continues_when_a_lost_host_is_back(lab: &Lab) {
+    let directory = programs();
+    let upgrade = change("upgrade", "3.6", ["--binaries", &directory]);
+    let plan = plan_of(lab, &upgrade);
+    let first = order_in(&plan)[0];
+    let mut run = begun(lab.bastion(), &confirmed(&upgrade), &format!("work/to[3.6.16]/each[{first}]/upgrade"));
+    lab.kill(first);
+    let code = run.wait().unwrap().code();
+    assert!(matches!(code, Some(1 | 6)), "{code:?}");
+    lab.start(first);
+    resume(lab);
+    assert_eq!(versions(lab), ["3.6.16"; 3]);
+}
+
+/// Reports the new version, and crashes as soon as it is started.
+const BROKEN: &str = r#"printf '#!/bin/sh\n[ "$1" != --version ] || { echo etcd Version: 3.5.36; exit; }\necho panic: broken >&2; exit 2\n' \
+    >/usr/bin/etcd.new && chmod 755 /usr/bin/etcd.new && mv /usr/bin/etcd.new /usr/bin/etcd"#;
+
+fn a_failed_start_restores_binaries_and_settings(lab: &Lab) {
+    add_setting(lab, "DAEMON_ARGS=\"--max-learners=2 --log-format=json --warning-apply-duration=1s\"");
+    let before = settings(lab);
+    let stopped = lab.etcdops(&confirmed(&change("downgrade", "3.5.36", ["--command", BROKEN])));
+    assert_eq!(stopped.code, Some(1), "{stopped:#?}");
+    assert!(said(&stopped).contains("panic: broken; etcd 3.6.16 runs again"), "{stopped:#?}");
+    assert_eq!(settings(lab), before);
+    assert_eq!(versions(lab), ["3.6.16"; 3]);
+    assert!(running_settings(lab).iter().any(|running| running.contains("--max-learners=2")));
+    abandon(lab);
+    lab.etcdops(&["upgrade", "--to", "3.6.16", "--yes", "--timeout", "30s"]).good();
+}
+
+/// Otherwise the members never agree on the newer version again.
+fn an_upgrade_cancels_a_stopped_downgrade(lab: &Lab) {
+    let downgrade = change("downgrade", "3.5.35", ["--command", LINKS]);
+    let plan = plan_of(lab, &downgrade);
+    killed(begun(lab.bastion(), &confirmed(&downgrade), &format!("each[{}]/away", order_in(&plan)[1])));
+    abandon(lab);
+    let mixed = versions(lab);
+    assert!(mixed.iter().any(|version| version == "3.5.35"), "{mixed:?}");
+    let health = said(&lab.etcdops(&["health"]));
+    assert!(health.contains("etcdops upgrade --to 3.6.16"), "{health}");
+    lab.etcdops(&confirmed(&change("upgrade", "3.6.16", ["--command", LINKS]))).good();
+    assert_eq!(versions(lab), ["3.6.16"; 3]);
+    let health = said(&lab.etcdops(&["health"]));
+    assert!(!health.contains("downgrade"), "{health}");
+}
+
+fn an_upgrade_renames_settings_and_survives_a_kill(lab: &Lab) {
+    add_setting(lab, "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true");
+    let upgrade = change("upgrade", "3.7.3", ["--command", LINKS]);
+    let plan = plan_of(lab, &upgrade);
+    assert!(plan.contains("-ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK"), "{plan}");
+    assert!(plan.contains("+ETCD_FEATURE_GATES=InitialCorruptCheck=true"), "{plan}");
+    killed(begun(lab.bastion(), &confirmed(&upgrade), "/upgrade"));
+    lab.kill(order_in(&plan)[0]);
+    lab.start(order_in(&plan)[0]);
+    resume(lab);
+    assert_eq!(versions(lab), ["3.7.3"; 3]);
+    for running in running_settings(lab) {
+        assert!(running.contains("ETCD_FEATURE_GATES=InitialCorruptCheck=true"), "{running}");
+    }
+    let again = lab.etcdops(&confirmed(&upgrade));
+    assert!(again.code == Some(0) && again.stdout.contains("nothing to do"), "{again:#?}");
+}
+
+fn a_downgrade_removes_newer_settings(lab: &Lab) {
+    add_setting(lab, "ETCD_FEATURE_GATES=InitialCorruptCheck=true,FastLeaseKeepAlive=true");
+    let directory = programs();
+    lab.etcdops(&confirmed(&change("downgrade", "3.5", ["--binaries", &directory]))).good();
+    assert_eq!(versions(lab), ["3.5.35"; 3]);
+    for running in running_settings(lab) {
+        assert!(!running.contains("max-learners") && running.contains("INITIAL_CORRUPT_CHECK=true"), "{running}");
+        assert!(running.contains("ETCD_EXPERIMENTAL_WARNING_APPLY_DURATION=1s"), "{running}");
+    }
+    let further = lab.etcdops(&confirmed(&change("downgrade", "3.4", ["--binaries", &directory])));
+    assert!(further.code == Some(3) && further.stderr.contains("backup"), "{further:#?}");
+}
+
 /// Programs are not sent to a disk without room for them. Whoever insists fills no disk for good, and gets back what was sent to the others.
 fn a_small_disk_stays_usable(lab: &Lab) {
     let folder = programs();
-    let upgrade = ["upgrade", "--to", "3.5.35", "--binaries", &folder, "--no-backup", "--yes"];
+    let upgrade = ["upgrade", "--to", "3.6.16", "--binaries", &folder, "--no-backup", "--yes"];
     lab.fill_but("etcd-2", 40_000);
     let refused = lab.etcdops(&upgrade);
     assert!(refused.code == Some(3) && said(&refused).contains("etcd-2 has only"), "{refused:#?}");
@@ -91,153 +306,4 @@ fn a_small_disk_stays_usable(lab: &Lab) {
     assert_eq!(large, [""; 3]);
     lab.unfill("etcd-2");
     is_healthy(lab);
-}
-
-#[test]
-fn a_version_that_does_not_start_is_replaced_by_the_one_from_before() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5.30", "--settled", "--disk-mb", "700"]) else {
-        return;
-    };
-    a_small_disk_stays_usable(&lab);
-    let before = lab.exec("etcd-1", "systemctl show -p InvocationID etcd; readlink /usr/bin/etcd");
-    answering(
-        lab.bastion(),
-        &format!("upgrade --to 3.5.35 --no-backup --command '{LINKS}'"),
-        &[("Carry out this plan on cluster lab? [y/N, p: full plan] ", "n")],
-        4,
-    );
-    assert_eq!(lab.exec("etcd-1", "systemctl show -p InvocationID etcd; readlink /usr/bin/etcd"), before);
-    let by = |version: &str, command: &str| {
-        let arguments = ["upgrade", "--to", version, "--command", command, "--no-backup", "--yes"];
-        lab.etcdops(&[&arguments[..], &["--timeout", "30s"]].concat())
-    };
-    let stopped = by("3.5.36", BROKEN);
-    assert_eq!(stopped.code, Some(1), "{stopped:#?}");
-    assert!(said(&stopped).contains("panic: broken; etcd 3.5.30 runs again"), "{stopped:#?}");
-    assert_eq!(versions(&lab), ["3.5.30"; 3]);
-    lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).good();
-    is_healthy(&lab);
-    let done = by("3.5.35", LINKS);
-    assert_eq!(done.code, Some(0), "{done:#?}");
-    assert_eq!(versions(&lab), ["3.5.35"; 3]);
-}
-
-/// The host that gets the new version loses its power meanwhile.
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn an_upgrade_continues_when_a_lost_host_is_back() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--settled"]) else {
-        return;
-    };
-    let writer = Writer::start(&lab, "3.5.35", &HOSTS);
-    let folder = programs();
-    let upgrade = ["upgrade", "--to", "3.6.16", "--binaries", &folder, "--no-backup"];
-    let plan = lab.etcdops(&[&upgrade[..], &["--plan"]].concat()).good();
-    let first = plan.split("each[").nth(1).and_then(|rest| rest.split(']').next());
-    let first = first.expect("the first host");
-    let mut run =
-        begun(lab.bastion(), &[&upgrade[..], &["--yes"]].concat(), &format!("work/to[3.6.16]/each[{first}]/upgrade"));
-    lab.kill(first);
-    let code = run.wait().unwrap().code();
-    assert!(matches!(code, Some(1 | 6)), "{code:?}");
-    lab.start(first);
-    let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes", "--timeout", "30s"]);
-    assert_eq!(resumed.code, Some(0), "{resumed:#?}");
-    assert_eq!(versions(&lab), ["3.6.16"; 3]);
-    let (_, gap) = writer.end(&lab);
-    assert!(gap < Duration::from_secs(15), "no write was acknowledged for {gap:?}");
-}
-
-/// Otherwise the members never agree on the newer version again.
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn an_upgrade_takes_back_a_downgrade_that_was_stopped() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.6.16", "--settled"]) else {
-        return;
-    };
-    let folder = programs();
-    let downgrade = ["downgrade", "--to", "3.5", "--binaries", &folder, "--no-backup"];
-    let plan = lab.etcdops(&[&downgrade[..], &["--plan"]].concat()).good();
-    let hosts: Vec<&str> = plan.split("each[").skip(1).filter_map(|rest| rest.split(']').next()).collect();
-    let second = hosts.iter().find(|host| **host != hosts[0]).expect("a second host");
-    killed(begun(lab.bastion(), &[&downgrade[..], &["--yes"]].concat(), &format!("each[{second}]/away")));
-    lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).good();
-    let mixed = versions(&lab);
-    assert!(mixed.iter().any(|version| version == "3.5.35"), "{mixed:?}");
-    let told = said(&lab.etcdops(&["health"]));
-    assert!(told.contains("etcdops upgrade --to 3.6.16"), "{told}");
-    let up = ["upgrade", "--to", "3.6.16", "--binaries", &folder, "--no-backup", "--yes", "--timeout", "30s"];
-    lab.etcdops(&up).good();
-    assert_eq!(versions(&lab), ["3.6.16"; 3]);
-    let told = said(&lab.etcdops(&["health"]));
-    assert!(!told.contains("downgrade"), "{told}");
-}
-
-/// A repository on each host with a package that restarts etcd when it is installed, as Debian's does.
-const REPOSITORY: &str = r#"set -e
-mkdir -p /srv/apt; cd /srv/apt
-for v in 3.5.16 3.5.35; do
-  mkdir -p p/DEBIAN p/usr/bin
-  cp /opt/etcd/$v/etcd p/usr/bin/etcd
-  printf 'Package: etcd-server
-Version: %s-1
-Architecture: all
-Maintainer: none <none@example.org>
-Description: etcd
-' $v >p/DEBIAN/control
-  printf '#!/bin/sh
-systemctl restart etcd || true
-' >p/DEBIAN/postinst; chmod 755 p/DEBIAN/postinst
-  dpkg-deb -Znone -b p etcd-server_$v.deb >/dev/null
-  { cat p/DEBIAN/control; echo "Filename: ./etcd-server_$v.deb"; echo "Size: $(stat -c %s etcd-server_$v.deb)"
-    echo "SHA256: $(sha256sum etcd-server_$v.deb | cut -d' ' -f1)"; echo; } >>Packages
-  rm -r p
-done
-rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*
-echo 'deb [trusted=yes] file:/srv/apt ./' >/etc/apt/sources.list
-apt-get update >/dev/null
-rm -f /usr/bin/etcd; apt-get install -y etcd-server=3.5.16-1 >/dev/null"#;
-
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn a_package_of_apt_brings_the_new_version_one_host_at_a_time() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5.16"]) else {
-        return;
-    };
-    for host in HOSTS {
-        lab.exec(host, REPOSITORY);
-        is_healthy(&lab);
-    }
-    let writer = Writer::start(&lab, "3.5.16", &HOSTS);
-    let upgrade = ["upgrade", "--to", "3.5", "--package", "etcd-server", "--yes", "--timeout", "30s"];
-    let done = lab.etcdops(&upgrade);
-    assert_eq!(done.code, Some(0), "{done:#?}");
-    assert_eq!(versions(&lab), ["3.5.35"; 3]);
-    let installed = lab.exec("etcd-2", "dpkg-query -W -f '${Version}' etcd-server");
-    assert_eq!(installed, "3.5.35-1");
-    let (_, gap) = writer.end(&lab);
-    assert!(gap < Duration::from_secs(30), "no write was acknowledged for {gap:?}");
-}
-
-/// The whole way and back as far as etcd allows it.
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn from_3_3_to_3_7_and_back_to_3_5_no_acknowledged_write_is_lost() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.3.25", "--disk-mb", "4096"]) else {
-        return;
-    };
-    let folder = programs();
-    let writer = Writer::start(&lab, "3.5.35", &HOSTS);
-    let up = lab.etcdops(&["upgrade", "--to", "3.7", "--binaries", &folder, "--yes", "--timeout", "30s"]);
-    assert_eq!(up.code, Some(0), "{up:#?}");
-    assert_eq!(versions(&lab), ["3.7.3"; 3]);
-    is_healthy(&lab);
-    let down = lab.etcdops(&["downgrade", "--to", "3.5", "--binaries", &folder, "--yes", "--timeout", "30s"]);
-    assert_eq!(down.code, Some(0), "{down:#?}");
-    assert_eq!(versions(&lab), ["3.5.35"; 3]);
-    let (_, gap) = writer.end(&lab);
-    assert!(gap < Duration::from_secs(15), "no write was acknowledged for {gap:?}");
-    is_healthy(&lab);
-    let further = lab.etcdops(&["downgrade", "--to", "3.4", "--binaries", &folder, "--yes", "--timeout", "30s"]);
-    assert!(further.code == Some(3) && further.stderr.contains("backup"), "{further:#?}");
 }
