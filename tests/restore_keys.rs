@@ -1,8 +1,13 @@
 //! Single keys of a backup put back into a running cluster of real etcd.
 
 use etcd_client::{Client, Txn, TxnOp};
+use etcdops::base::duration::Span;
+use etcdops::op::keys::KeyWrite;
+use etcdops::op::{Call, EtcdOp, To, Unwatched};
+use etcdops::transport::Transport;
 
 use crate::backups_boot::{cli_with, serving};
+use crate::health::{cluster_of, transport};
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::keys::key;
@@ -12,14 +17,20 @@ use crate::support::wait_until;
 /// A cluster with these keys, in backup `before`.
 fn backed_up(version: &str, keys: &[(&str, &str)]) -> (Etcds, Cli) {
     let etcds = serving(version, &[]);
-    let cli = cli_with(version);
-    let url = etcds.url(0);
-    cli.write("etcdops.yaml", &format!("clusters:\n  c:\n    endpoints: [{url}]\n    backups: {{store: library}}\n"));
+    let cli = cli_for(&etcds);
     for (key, value) in keys {
         etcds.control(0, &["put", key, value]);
     }
     backup(&etcds, &cli, "before");
     (etcds, cli)
+}
+
+/// A working directory whose inventory names this cluster and a backup store.
+pub fn cli_for(etcds: &Etcds) -> Cli {
+    let cli = cli_with(&etcds.version);
+    let urls = etcds.urls().join(", ");
+    cli.write("etcdops.yaml", &format!("clusters:\n  c:\n    endpoints: [{urls}]\n    backups: {{store: library}}\n"));
+    cli
 }
 
 fn backup(etcds: &Etcds, cli: &Cli, name: &str) {
@@ -108,6 +119,110 @@ fn extra_keys_go_only_if_asked_for_and_keys_of_a_lease_are_left_out() {
     let words = ["restore-keys", "--prefix", "/ap/", "--from", "leased", "--delete-extra", "--yes"];
     let _ = cli.run(words).code(3).says(&["backup leased has none of these keys"]);
     assert_eq!(value(&etcds, "/ap/other"), "1");
+}
+
+/// The versions on both sides of the change to keys-only requests, which have no leases since 3.7.
+const OLD_AND_NEW: [&str; 2] = ["3.3.25", "3.7.3"];
+
+/// Grants a lease, and returns its ID in hex.
+fn grant_lease(etcds: &Etcds) -> String {
+    etcds.control(0, &["lease", "grant", "3600"]).split_whitespace().nth(1).unwrap().to_owned()
+}
+
+/// The keys that are attached to a lease, sorted.
+fn attached_keys(etcds: &Etcds, lease: &str) -> Vec<String> {
+    let text = etcds.control(0, &["lease", "timetolive", "--keys", lease]);
+    let list = text.split_once("([").and_then(|(_, rest)| rest.split_once("])")).unwrap().0;
+    let mut keys: Vec<String> = list.split_whitespace().map(str::to_owned).collect();
+    keys.sort();
+    keys
+}
+
+#[test]
+fn leased_keys_in_the_cluster_are_neither_overwritten_nor_deleted() {
+    for version in OLD_AND_NEW {
+        let (etcds, cli) = backed_up(version, &[("/app/a", "1"), ("/app/leader", "old")]);
+        let lease = grant_lease(&etcds);
+        etcds.control(0, &["put", "--lease", &lease, "/app/leader", "elected"]);
+        etcds.control(0, &["put", "--lease", &lease, "/app/lock", "held"]);
+        etcds.control(0, &["put", "/app/a", "2"]);
+        etcds.control(0, &["put", "/app/extra", "1"]);
+        let words = ["restore-keys", "--prefix", "/app/", "--from", "before", "--delete-extra"];
+        let values = || ["/app/a", "/app/extra", "/app/leader", "/app/lock"].map(|key| value(&etcds, key));
+
+        let plan = cli.run(words.iter().chain(&["--plan"])).code(0);
+        let _ = plan.shows(&["change 1 key, delete 1 key", "belong to a lease"]);
+        let _ = cli.run(words.iter().chain(&["--yes"])).code(0);
+        assert_eq!(values(), ["1", "", "elected", "held"], "{version}");
+        assert_eq!(attached_keys(&etcds, &lease), ["/app/leader", "/app/lock"], "{version}");
+
+        // The flag allows overwriting a leased key, but never deleting one.
+        let _ = cli.run(words.iter().chain(&["--leased", "--yes"])).code(0);
+        assert_eq!(values(), ["1", "", "old", "held"], "{version}");
+        assert_eq!(attached_keys(&etcds, &lease), ["/app/lock"], "{version}");
+    }
+}
+
+#[test]
+fn a_key_that_gains_a_lease_after_the_plan_is_kept_and_reported() {
+    for version in OLD_AND_NEW {
+        let (etcds, cli) = backed_up(version, &[("/app/a", "1"), ("/app/b", "1"), ("/app/c", "1")]);
+        for key in ["/app/a", "/app/b", "/app/c", "/app/extra"] {
+            etcds.control(0, &["put", key, "2"]);
+        }
+        let words = ["restore-keys", "--prefix", "/app/", "--from", "before", "--delete-extra", "--plan-out", "plan"];
+        let _ = cli.run(words).code(0);
+        let lease = grant_lease(&etcds);
+        // `/app/c` gets the value of the backup, but disappears with the lease.
+        for (key, value) in [("/app/b", "2"), ("/app/c", "1"), ("/app/extra", "2")] {
+            etcds.control(0, &["put", "--lease", &lease, key, value]);
+        }
+        let _ = cli.run(["apply", "plan", "--yes"]).code(1).says(&["left as they are: /app/b, /app/c, /app/extra"]);
+        assert_eq!(["/app/a", "/app/b", "/app/extra"].map(|key| value(&etcds, key)), ["1", "2", "2"], "{version}");
+        assert_eq!(attached_keys(&etcds, &lease), ["/app/b", "/app/c", "/app/extra"], "{version}");
+    }
+}
+
+/// A plan that an earlier release made against etcd 3.7 lists leased keys with their current revision.
+#[tokio::test]
+async fn a_write_is_refused_for_a_leased_key_whose_revision_is_unchanged() {
+    for version in OLD_AND_NEW {
+        let etcds = serving(version, &[]);
+        etcds.control(0, &["put", "--lease", &grant_lease(&etcds), "lock", "held"]);
+        let mut client = Client::connect([etcds.url(0)], None).await.unwrap();
+        let seen = client.get("lock", None).await.unwrap().kvs()[0].mod_revision().unsigned_abs();
+        let transport = transport(&cluster_of(&etcds), None);
+        for (unless_leased, expected) in [(true, "held"), (false, "")] {
+            let op = EtcdOp::WriteKeys(vec![KeyWrite { key: b"lock".to_vec(), seen, value: None, unless_leased }]);
+            let call = Call { to: To::Etcd { endpoint: etcds.url(0), op }, timeout: Span::seconds(30) };
+            transport.perform(&call, &Unwatched).await.unwrap();
+            assert_eq!(value(&etcds, "lock"), expected, "{version}");
+        }
+    }
+}
+
+#[test]
+fn requests_are_split_to_fit_a_low_limit_of_transaction_operations() {
+    for version in OLD_AND_NEW {
+        let etcds = serving(version, &["--max-txn-ops=16"]);
+        let cli = cli_for(&etcds);
+        let pods: Vec<String> = (0..40).map(|number| format!("/registry/pods/ns-{number:02}/web")).collect();
+        for pod in &pods {
+            etcds.control(0, &["put", pod, "pod"]);
+        }
+        backup(&etcds, &cli, "before");
+        etcds.control(0, &["del", "--prefix", "/registry/pods/"]);
+        etcds.control(0, &["put", "/registry/namespaces/ns-01", "namespace"]);
+        let words = ["restore-keys", "--prefix", "/registry/pods/", "--from", "before", "--plan-out", "plan"];
+        let _ = cli.run(words).code(0);
+        let plan = std::fs::read_to_string(cli.work().join("plan")).unwrap();
+        assert!(plan.contains("These namespaces do not exist: ns-00, ns-02,"), "{version}: {plan}");
+        etcds.control(0, &["put", &pods[7], "mine"]);
+        let _ = cli.run(["apply", "plan", "--yes"]).code(1).says(&["have changed 1 key since"]);
+        let values = etcds.control(0, &["get", "--prefix", "/registry/pods/", "--print-value-only"]);
+        let expected: Vec<&str> = (0..pods.len()).map(|number| if number == 7 { "mine" } else { "pod" }).collect();
+        assert_eq!(values.lines().collect::<Vec<_>>(), expected, "{version}");
+    }
 }
 
 #[test]

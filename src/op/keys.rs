@@ -12,10 +12,16 @@ pub struct KeySeen {
     pub key: Vec<u8>,
     /// The revision of its last change.
     pub modified: u64,
-    /// It belongs to a lease, and disappears with it.
-    pub leased: bool,
-    /// Empty if it was not requested.
+    /// `None` in the response to a keys-only request.
+    pub content: Option<KeyContent>,
+}
+
+/// The parts of a key that only a full read returns. etcd 3.7 serves keys-only requests from its index, which has no leases.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyContent {
     pub value: Secret<Vec<u8>>,
+    /// The key is attached to a lease, and is deleted when the lease expires.
+    pub leased: bool,
 }
 
 /// A key to write, or to delete.
@@ -26,6 +32,15 @@ pub struct KeyWrite {
     pub seen: u64,
     /// `None`: it is deleted.
     pub value: Option<Secret<Vec<u8>>>,
+    /// The write is refused if the key is attached to a lease.
+    pub unless_leased: bool,
+}
+
+impl KeyWrite {
+    /// The number of comparisons that guard the write. etcd counts them against `--max-txn-ops`.
+    pub fn comparisons(&self) -> usize {
+        1 + usize::from(self.unless_leased)
+    }
 }
 
 /// The keys of a backup that are compared with those of the cluster.

@@ -7,7 +7,7 @@ use etcd_client::{
 use super::convert::{header, signed, unsigned};
 use crate::base::secret::Secret;
 use crate::op::EtcdAnswer;
-use crate::op::keys::{KeySeen, KeyWrite};
+use crate::op::keys::{KeyContent, KeySeen, KeyWrite};
 
 /// The longest answer, in bytes: far more than etcd's largest value.
 const LONGEST: usize = 32 << 20;
@@ -29,7 +29,7 @@ pub(super) async fn list(
     let from = if from.is_empty() { &[0] } else { from };
     let answer = kv(client).get(from, Some(options)).await?;
     Ok(EtcdAnswer::Keys {
-        keys: answer.kvs().iter().map(seen).collect(),
+        keys: answer.kvs().iter().map(without_content).collect(),
         more: answer.more(),
         revision: header(answer.header()).2,
     })
@@ -45,6 +45,7 @@ pub(super) async fn read(client: &Client, keys: &[Vec<u8>], revision: u64, value
         _ => None,
     });
     let found: Vec<GetResponse> = read.collect();
+    let seen = if values { with_content } else { without_content };
     Ok(EtcdAnswer::Keys {
         keys: found.iter().flat_map(GetResponse::kvs).map(seen).collect(),
         more: false,
@@ -53,19 +54,25 @@ pub(super) async fn read(client: &Client, keys: &[Vec<u8>], revision: u64, value
 }
 
 pub(super) async fn write(client: &Client, writes: &[KeyWrite]) -> Result<EtcdAnswer, Error> {
-    let unchanged =
-        writes.iter().map(|write| Compare::mod_revision(write.key.clone(), CompareOp::Equal, signed(write.seen)));
-    let txn = Txn::new().when(unchanged.collect::<Vec<_>>()).and_then(writes.iter().map(written).collect::<Vec<_>>());
+    let txn = Txn::new()
+        .when(writes.iter().flat_map(guards).collect::<Vec<_>>())
+        .and_then(writes.iter().map(written).collect::<Vec<_>>());
     Ok(EtcdAnswer::Written(kv(client).txn(txn).await?.succeeded()))
 }
 
-fn seen(key: &KeyValue) -> KeySeen {
-    KeySeen {
-        key: key.key().to_vec(),
-        modified: unsigned(key.mod_revision()),
-        leased: key.lease() != 0,
-        value: Secret::new(key.value().to_vec()),
-    }
+fn guards(write: &KeyWrite) -> impl Iterator<Item = Compare> {
+    let unchanged = Compare::mod_revision(write.key.clone(), CompareOp::Equal, signed(write.seen));
+    let unleased = write.unless_leased.then(|| Compare::lease(write.key.clone(), CompareOp::Equal, 0));
+    std::iter::once(unchanged).chain(unleased)
+}
+
+fn without_content(key: &KeyValue) -> KeySeen {
+    KeySeen { key: key.key().to_vec(), modified: unsigned(key.mod_revision()), content: None }
+}
+
+fn with_content(key: &KeyValue) -> KeySeen {
+    let content = KeyContent { value: Secret::new(key.value().to_vec()), leased: key.lease() != 0 };
+    KeySeen { content: Some(content), ..without_content(key) }
 }
 
 fn written(write: &KeyWrite) -> TxnOp {

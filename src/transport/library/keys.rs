@@ -11,6 +11,7 @@ mod write;
 
 pub use list::KeyChangeList;
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -18,11 +19,14 @@ use super::{Library, refused, unreadable};
 use crate::base::clock;
 use crate::base::files::safe_name;
 use crate::base::id::RunId;
-use crate::op::keys::{KeySeen, KeysRestored};
+use crate::op::keys::{KeyContent, KeySeen, KeysRestored};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 use crate::snapshot::keys::DatabasePart;
 use crate::transport::etcd::Etcd;
 
+const READ: &str = "read keys";
+/// The default of etcd's `--max-txn-ops`.
+const MOST_AT_ONCE: usize = 128;
 /// The names of the folders begin with this.
 const PREFIX: &str = ".keys-";
 /// A list that was not used for so long belongs to an abandoned run.
@@ -93,16 +97,62 @@ impl AskedMember<'_> {
         self.etcd.perform(self.endpoint, op, self.bound, self.watch).await
     }
 
-    /// Those of these keys that the cluster has at a revision; 0 is the latest one.
-    async fn read(self, keys: Vec<Vec<u8>>, revision: u64, values: bool) -> Result<Vec<KeySeen>, CallError> {
-        match self.ask(&EtcdOp::ReadKeys { keys, revision, values }).await? {
-            EtcdAnswer::Keys { keys, .. } => Ok(keys),
-            _ => Err(self.unexpected_answer("read keys")),
+    /// Reads keys with their content at a revision (0: the latest), and calls `each` for every key that exists.
+    async fn read(
+        self,
+        keys: Vec<Vec<u8>>,
+        revision: u64,
+        mut each: impl FnMut(Vec<u8>, u64, KeyContent) + Send,
+    ) -> Result<(), CallError> {
+        self.read_in_parts(keys, revision, true, |seen| {
+            let content = seen.content.ok_or_else(|| self.unexpected_answer(READ))?;
+            each(seen.key, seen.modified, content);
+            Ok(())
+        })
+        .await
+    }
+
+    /// The keys among these that exist now.
+    async fn existing(self, keys: Vec<Vec<u8>>) -> Result<HashSet<Vec<u8>>, CallError> {
+        let mut found = HashSet::new();
+        self.read_in_parts(keys, 0, false, |seen| {
+            found.insert(seen.key);
+            Ok(())
+        })
+        .await?;
+        Ok(found)
+    }
+
+    /// Halves each request that exceeds a limit of the cluster, such as `--max-txn-ops`.
+    async fn read_in_parts(
+        self,
+        keys: Vec<Vec<u8>>,
+        revision: u64,
+        values: bool,
+        mut each: impl FnMut(KeySeen) -> Result<(), CallError> + Send,
+    ) -> Result<(), CallError> {
+        let mut parts: Vec<Vec<Vec<u8>>> = keys.chunks(MOST_AT_ONCE).map(<[_]>::to_vec).collect();
+        while let Some(mut keys) = parts.pop() {
+            match self.ask(&EtcdOp::ReadKeys { keys: keys.clone(), revision, values }).await {
+                Ok(EtcdAnswer::Keys { keys, .. }) => keys.into_iter().try_for_each(&mut each)?,
+                Ok(_) => return Err(self.unexpected_answer(READ)),
+                Err(error) if is_too_large(&error) && keys.len() > 1 => {
+                    let rest = keys.split_off(keys.len() / 2);
+                    parts.extend([rest, keys]);
+                }
+                Err(error) => return Err(error),
+            }
         }
+        Ok(())
     }
 
     /// An answer that does not fit the question.
     fn unexpected_answer(self, what: &str) -> CallError {
         CallError::new(Fault::Garbage, what, self.endpoint, "an answer of another kind")
     }
+}
+
+/// Whether etcd refused a request because it, or its answer, was too long.
+fn is_too_large(error: &CallError) -> bool {
+    ["too large", "larger than max", "too many operations"].iter().any(|text| error.message.contains(text))
 }

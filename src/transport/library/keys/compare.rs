@@ -9,7 +9,7 @@ use tokio::task::block_in_place;
 
 use super::list::{Difference, ListDraft};
 use super::live::LiveKeys;
-use super::{AskedMember, Library, refused};
+use super::{AskedMember, Library, MOST_AT_ONCE, refused};
 use crate::op::etcd::COMPACTED;
 use crate::op::keys::{CompareKeys, KeySeen, KeysCompared};
 use crate::op::{CallError, LibraryAnswer, Watch};
@@ -17,8 +17,6 @@ use crate::snapshot::keys::{DatabasePart, Keys, Mark, namespace_of};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "compare the cluster with the backup";
-/// The most operations that etcd accepts in one transaction.
-pub(super) const MOST_AT_ONCE: usize = 128;
 /// Bytes of values that are requested at a time. They are counted in the backup; the values in the cluster may be longer.
 const VALUES_AT_ONCE: u64 = 4 << 20;
 /// The most differences that are held in memory.
@@ -97,12 +95,18 @@ async fn compare_all(
     comparison.finish().await
 }
 
+/// The result of a full read of a key in the cluster.
+struct LiveValue {
+    hash: u64,
+    leased: bool,
+}
+
 struct KeyComparison<'a> {
     compare: &'a CompareKeys,
     member: AskedMember<'a>,
     hasher: RandomState,
     draft: ListDraft,
-    /// Differences, and keys that are in both: their values are not compared yet.
+    /// Possible differences. Those whose key is in the cluster are open: their value and lease are not read yet.
     waiting: Vec<(Difference, Mark)>,
     /// The number of open keys, and the bytes of their values in the backup.
     open: (usize, u64),
@@ -115,7 +119,6 @@ impl KeyComparison<'_> {
     /// Takes a key of the backup, of the cluster, or of both.
     async fn take(&mut self, pair: (Option<(Vec<u8>, Mark)>, Option<KeySeen>)) -> Result<(), CallError> {
         let (wanted, seen) = pair;
-        let is_leased = seen.as_ref().is_some_and(|seen| seen.leased);
         let modified = seen.as_ref().map_or(0, |seen| seen.modified);
         let (key, mark) = match (wanted, seen) {
             (Some(wanted), _) => wanted,
@@ -124,13 +127,13 @@ impl KeyComparison<'_> {
         };
         let exists = mark != Mark::default();
         self.found.in_backup += u64::from(exists);
-        if (mark.leased || is_leased) && !(self.compare.leased && exists) {
+        if mark.leased && !self.compare.leased {
             self.found.leased += 1;
             return Ok(());
         }
         let value = exists.then_some((mark.revision.main, mark.revision.sub));
-        let difference = Difference { key, seen: modified, value };
-        if difference.is_in_both() {
+        let difference = Difference { key, seen: modified, value, despite_lease: self.compare.leased && exists };
+        if difference.is_in_cluster() {
             self.open.0 += 1;
             self.open.1 += mark.bytes;
         }
@@ -141,18 +144,30 @@ impl KeyComparison<'_> {
         Ok(())
     }
 
-    /// Compares the values of open keys, and adds all differences to the list.
+    /// Checks the values and leases of open keys, and adds all differences to the list.
     async fn settle(&mut self) -> Result<(), CallError> {
         let waiting = std::mem::take(&mut self.waiting);
         self.open = (0, 0);
-        let open = waiting.iter().filter(|(difference, _)| difference.is_in_both());
+        let open = waiting.iter().filter(|(difference, _)| difference.is_in_cluster());
         let keys: Vec<Vec<u8>> = open.map(|(difference, _)| difference.key.clone()).collect();
-        let values = self.hashes(keys).await?;
+        let mut live = HashMap::new();
+        let hasher = &self.hasher;
+        self.member
+            .read(keys, self.found.revision, |key, _, content| {
+                let hash = hasher.hash_one(content.value.expose().as_slice());
+                live.insert(key, LiveValue { hash, leased: content.leased });
+            })
+            .await?;
         for (difference, mark) in waiting {
+            let live = live.get(&difference.key);
+            if live.is_some_and(|live| live.leased) && !difference.despite_lease {
+                self.found.leased += 1;
+                continue;
+            }
             match (difference.seen, difference.value) {
                 (_, None) => self.found.removed += 1,
                 (0, Some(_)) => self.found.added += 1,
-                _ if values.get(&difference.key) == Some(&mark.value) => {
+                _ if live.is_some_and(|live| live.hash == mark.value) => {
                     self.found.same += 1;
                     continue;
                 }
@@ -168,29 +183,6 @@ impl KeyComparison<'_> {
         Ok(())
     }
 
-    /// The hashes of these keys' values in the cluster.
-    async fn hashes(&self, keys: Vec<Vec<u8>>) -> Result<HashMap<Vec<u8>, u64>, CallError> {
-        let mut found = HashMap::new();
-        let mut groups = vec![keys];
-        while let Some(mut keys) = groups.pop() {
-            if keys.is_empty() {
-                continue;
-            }
-            match self.member.read(keys.clone(), self.found.revision, true).await {
-                Ok(read) => found.extend(read.into_iter().map(|seen| {
-                    let hash = self.hasher.hash_one(seen.value.expose().as_slice());
-                    (seen.key, hash)
-                })),
-                Err(error) if is_too_large(&error) && keys.len() > 1 => {
-                    let rest = keys.split_off(keys.len() / 2);
-                    groups.extend([rest, keys]);
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(found)
-    }
-
     fn note_namespace(&mut self, difference: &Difference) {
         let namespace = namespace_of(&difference.key).filter(|_| difference.seen == 0 && difference.value.is_some());
         if let Some(name) = namespace.filter(|_| self.namespaces.len() < NAMESPACES) {
@@ -203,21 +195,13 @@ impl KeyComparison<'_> {
         let list = self.draft.finish()?;
         let names: Vec<Vec<u8>> = self.namespaces.into_iter().collect();
         let object = |name: &Vec<u8>| [b"/registry/namespaces/", name.as_slice()].concat();
-        let mut missing = Vec::new();
-        for names in names.chunks(MOST_AT_ONCE) {
-            let keys = self.member.read(names.iter().map(object).collect(), 0, false).await?;
-            let is_missing = |name: &&Vec<u8>| {
-                let object = object(name);
-                !self.compare.selection.has(&object) && !keys.iter().any(|seen| seen.key == object)
-            };
-            let shown = names.iter().filter(is_missing);
-            missing.extend(shown.map(|name| String::from_utf8_lossy(name).into_owned()));
-        }
+        let existing = self.member.existing(names.iter().map(object).collect()).await?;
+        let is_missing = |name: &&Vec<u8>| {
+            let object = object(name);
+            !self.compare.selection.has(&object) && !existing.contains(&object)
+        };
+        let missing = names.iter().filter(is_missing).map(|name| String::from_utf8_lossy(name).into_owned()).collect();
         Ok(KeysCompared { list, without_namespace: missing, ..self.found })
     }
 }
 
-/// Whether etcd refused a request because it, or its answer, was too long.
-pub(super) fn is_too_large(error: &CallError) -> bool {
-    ["too large", "larger than max", "too many operations"].iter().any(|text| error.message.contains(text))
-}

@@ -31,6 +31,9 @@ pub struct Difference {
     /// The main and the sub revision of its value in the backup; `None`: the key is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<(u64, u64)>,
+    /// The key is overwritten even if it is attached to a lease (`--leased`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub despite_lease: bool,
 }
 
 impl Difference {
@@ -43,9 +46,8 @@ impl Difference {
         }
     }
 
-    /// The cluster has the key, and the backup a value for it.
-    pub(super) fn is_in_both(&self) -> bool {
-        self.seen > 0 && self.value.is_some()
+    pub(super) fn is_in_cluster(&self) -> bool {
+        self.seen > 0
     }
 
     pub fn revision(&self) -> Option<Revision> {

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use tokio::task::block_in_place;
 
-use super::compare::{MOST_AT_ONCE, is_too_large};
 use super::list::KeyChangeList;
-use super::{AskedMember, Library, refused};
+use super::{AskedMember, Library, MOST_AT_ONCE, is_too_large, refused};
 use crate::base::printable::one_line;
 use crate::base::secret::Secret;
 use crate::op::keys::{KeyWrite, KeysRestored, RestoreKeys};
@@ -66,22 +65,30 @@ impl Library {
 
 /// The writes of the next transaction, and their size in bytes.
 fn next(list: &mut KeyChangeList, values: &KeyValues<'_, DatabasePart>) -> Result<(Vec<KeyWrite>, usize), CallError> {
-    let (mut writes, mut bytes) = (Vec::new(), 0);
-    while writes.len() < MOST_AT_ONCE && bytes < BYTES_AT_ONCE {
+    let (mut writes, mut bytes, mut comparisons) = (Vec::new(), 0, 0);
+    while comparisons < MOST_AT_ONCE && bytes < BYTES_AT_ONCE {
         let before = list.place();
         let Some(difference) = list.next_difference()? else {
             break;
         };
         let value = difference.revision().map(|revision| values.at(revision, &difference.key));
         let value = value.transpose().map_err(|damage| refused(WHAT, damage))?;
-        // The key is sent twice: for the comparison and for the write.
-        let own = 2 * difference.key.len() + value.as_ref().map_or(0, Vec::len);
-        if bytes + own > BYTES_AT_ONCE && !writes.is_empty() {
+        let write = KeyWrite {
+            unless_leased: difference.is_in_cluster() && !difference.despite_lease,
+            key: difference.key,
+            seen: difference.seen,
+            value: value.map(Secret::new),
+        };
+        // The key is sent with each comparison and with the write.
+        let value_size = write.value.as_ref().map_or(0, |value| value.expose().len());
+        let own = (write.comparisons() + 1) * write.key.len() + value_size;
+        comparisons += write.comparisons();
+        if (bytes + own > BYTES_AT_ONCE || comparisons > MOST_AT_ONCE) && !writes.is_empty() {
             list.go_to(before)?;
             break;
         }
         bytes += own;
-        writes.push(KeyWrite { key: difference.key, seen: difference.seen, value: value.map(Secret::new) });
+        writes.push(write);
     }
     Ok((writes, bytes))
 }
@@ -124,27 +131,38 @@ fn count(write: &KeyWrite, restored: &mut KeysRestored) {
     }
 }
 
-/// The writes whose keys have not changed since the comparison.
+/// The state of a key after a transaction was refused.
+struct CurrentKey {
+    modified: u64,
+    leased: bool,
+    has_wanted_value: bool,
+}
+
+/// The writes whose guards still hold.
 async fn unchanged(
     member: AskedMember<'_>,
     writes: Vec<KeyWrite>,
     restored: &mut KeysRestored,
 ) -> Result<Vec<KeyWrite>, CallError> {
     let keys = writes.iter().map(|write| write.key.clone()).collect();
-    let now = member.read(keys, 0, false).await?.into_iter();
-    let now: HashMap<Vec<u8>, u64> = now.map(|seen| (seen.key, seen.modified)).collect();
+    let mut now = HashMap::new();
+    member
+        .read(keys, 0, |key, modified, content| {
+            let wanted = writes.iter().find(|write| write.key == key).and_then(|write| write.value.as_ref());
+            let has_wanted_value = wanted == Some(&content.value);
+            now.insert(key, CurrentKey { modified, leased: content.leased, has_wanted_value });
+        })
+        .await?;
     let mut same = Vec::new();
     for write in writes {
-        let modified = now.get(&write.key).copied().unwrap_or_default();
-        if modified == write.seen {
+        let absent = CurrentKey { modified: 0, leased: false, has_wanted_value: write.value.is_none() };
+        let current = now.remove(&write.key).unwrap_or(absent);
+        if current.modified == write.seen && !(current.leased && write.unless_leased) {
             same.push(write);
             continue;
         }
-        let value = match modified {
-            0 => None,
-            _ => member.read(vec![write.key.clone()], 0, true).await?.pop(),
-        };
-        if value.map(|seen| seen.value) == write.value {
+        // A leased key is not restored, whatever its value: it is deleted when the lease expires.
+        if current.has_wanted_value && !current.leased {
             count(&write, restored);
             continue;
         }
