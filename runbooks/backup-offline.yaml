@@ -7,6 +7,7 @@ parameters:
   boot: {type: bool, default: false, help: Prove it also by starting a throw-away etcd from it.}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
+  data: {do: {members.compare: {member: "${{ host }}"}}}
 let:
   copy_size: ${{ facts.etcd.copy_size + 1048576 }}
 requires:
@@ -14,6 +15,7 @@ requires:
   # The copy, there and here, found out before etcd stops.
   - disk: {of: ["${{ host }}"], own: "${{ copy_size }}", library: "${{ copy_size }}"}
 steps:
+  - {id: alarm, when: facts.data.alarm, do: {note: {text: "${{ facts.data.says }}."}}}
   - id: host_work
     hosts: ${{ host }}
     hold: {config.freeze: {at_most: 4h}}
@@ -32,7 +34,7 @@ steps:
         do: {wait: {}}
         expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
         within: 15m
-      - {id: fetch, do: {backup.fetch: {path: "${{ steps.take.path }}"}}, timeout: 4h}
+      - {id: fetch, do: {backup.fetch: {path: "${{ steps.take.path }}", agreement: "${{ facts.data.agreement }}"}}, timeout: 4h}
   - {id: verify, do: {backup.verify: {backup: "${{ steps.fetch.name }}", boot: "${{ boot }}"}}, timeout: 1h}
   # It would fill the disk that etcd lives on.
   - {id: clear, hosts: "${{ host }}", do: {file.discard: {path: "${{ steps.take.path }}"}}}

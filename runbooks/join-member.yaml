@@ -20,7 +20,9 @@ let:
   # Kubelet ends a pod that is not ready in time, and a learner is not before it is a voter. So many bytes a second arrive on a slow network too.
   hurried: ${{ facts.etcd.ready_within is not none and size / 4194304 > facts.etcd.ready_within }}
   learners: ${{ facts.members.all | map(attribute='max_learners') | min if facts.members.all else 1 }}
+  outsiders: ${{ [] if recovering else cluster.voters | map(attribute='id') | select('in', facts.data.outsiders) | list }}
 facts:
+  data: {do: {members.compare: {}}}
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   # Asked only where another learner may be in the way.
   members:
@@ -51,6 +53,11 @@ requires:
       # Members dial a listed host, whether it has started or not; those of an earlier cluster still dial a host that has its data.
       dialled: ${{ dialled or host.is_member or not facts.etcd.data_dir_empty }}
 steps:
+  # The new member receives the leader's data.
+  - id: source
+    for_each: outsiders
+    steps:
+      - {id: new_leader, do: {leader.move: {away_from: "${{ item }}"}}}
   - id: joined
     hosts: ${{ host }}
     hold: {config.freeze: {at_most: 4h}}
@@ -81,6 +88,7 @@ steps:
             state: existing
             ready_within: "${{ 3600 if hurried else none }}"
       - id: start
+        guard: [{majority: {}}]
         do: {service.start: {enable: true, unfence: true}}
         expect: [{member: {is: "${{ steps.add.id }}", started: true}}]
         within: 2m
@@ -99,6 +107,12 @@ steps:
         title: Wait until all members agree, ${{ host.name }} among them
         do: {wait: {}}
         expect: [{cluster: {quorum: true, leader: true}}, {members: {agree: true, include: ["${{ steps.add.id }}"]}}]
+        within: 2m
+      - id: same_data
+        title: Verify that ${{ host.name }} holds the majority's data
+        when: facts.data.alarm
+        do: {wait: {}}
+        expect: [{majority: {includes: "${{ steps.add.id }}"}}]
         within: 2m
       - id: usual
         title: Let kubelet wait for etcd only as long as before

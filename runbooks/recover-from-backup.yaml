@@ -170,6 +170,8 @@ steps:
                   keys: ${{ backup.keys }}
             within: 5m
           - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
+          # The alarm was about the old members. All new ones start from the same database.
+          - {id: disarm_corrupt, when: "'CORRUPT' in backup.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}
       - {id: members, include: parts/prove-members, with: {hosts: "${{ members }}"}}
   - {id: report, do: {cluster.report: {}}}
   - {id: afterwards, do: {note: {text: "${{ facts.restore.afterwards }}"}}}

@@ -46,6 +46,10 @@ requires:
   - quota: {of: "${{ members }}", above: "${{ facts.rebuild.size }}"}
 steps:
   - {id: loss, when: facts.rebuild.missing > 0, do: {confirm: {question: "${{ facts.rebuild.loss }} Continue?"}}}
+  - id: suspect
+    hosts: ${{ chosen }}
+    when: "'CORRUPT' in facts.copies.alarms"
+    do: {note: {text: "Warning: the data on ${{ chosen }} is suspect. It has a CORRUPT alarm, and no majority is left to verify it."}}
   - id: frozen
     hosts: ${{ facts.rebuild.stopped }}
     hold: {config.freeze: {at_most: 12h}}
@@ -96,6 +100,7 @@ steps:
                   - {id: ready, do: {etcd.configure: {initial_cluster: "${{ with_host }}", state: existing}}}
               - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
               - {id: disarm, when: "'NOSPACE' in facts.copies.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
+              - {id: disarm_corrupt, when: "'CORRUPT' in facts.copies.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}
               - id: peer_url
                 when: "'//localhost' in facts.copies.peer_url and host.peer_url is not none"
                 do: {member.update: {member: "${{ facts.copies.member_id }}", peer_url: "${{ host.peer_url }}"}}

@@ -29,6 +29,7 @@ requires:
   - backup: {is: "${{ backup }}", verified: true}
   - room: {for: "${{ facts.keys.bytes }}"}
 steps:
+  - {id: suspect, when: "backup.suspect != ''", do: {note: {text: "Warning: ${{ backup.suspect }}."}}}
   - id: same
     when: facts.keys.total == 0
     do: {note: {text: "Nothing differs. Keys compared: ${{ facts.keys.same }}."}}

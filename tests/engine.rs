@@ -2,6 +2,7 @@
 
 mod cold;
 mod converge;
+mod corrupt;
 mod defrag;
 mod doubt;
 mod first;

@@ -1,5 +1,6 @@
 //! The playground with real etcd processes on loopback.
 
+mod corrupt;
 mod recovery;
 
 use std::fs;

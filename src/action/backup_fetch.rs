@@ -8,7 +8,7 @@ use super::backup_take::{name, output};
 use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
-use crate::snapshot::{BackupSource, Form};
+use crate::snapshot::{Agreement, BackupSource, Form};
 
 /// Fetches a cold copy from the host into the library, checks its digest and reads its database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -19,6 +19,9 @@ pub struct BackupFetch {
     /// It is the database of a stopped member, and not a copy of its whole data directory: the ID of its cluster, in hex.
     #[serde(default)]
     pub database_of: Option<String>,
+    /// The member's result in `members.compare` before it was stopped. Without it, a copy that contains a CORRUPT alarm is suspect.
+    #[serde(default)]
+    pub agreement: Option<Agreement>,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<BackupFetch>("backup.fetch").gives(OUTPUT);
@@ -74,6 +77,7 @@ impl Action for BackupFetch {
                 member_id: member.and_then(|seen| seen.member.as_ref()).map(|member| member.id),
                 host: Some(site.host_name().to_owned()),
                 version,
+                agreement: self.agreement,
             },
             run: Some(site.run.clone()),
             step: Some(site.step.to_owned()),

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::majority::Majority;
 use super::membership::is_healthy_voter;
 use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
@@ -11,9 +12,10 @@ use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::op::library::TakeSnapshot;
 use crate::op::{Call, CallError, Fault, LibraryOp, Observations, To};
-use crate::snapshot::StoredBackup;
+use crate::snapshot::{Agreement, Manifest, StoredBackup};
 
-/// Takes a backup: a snapshot from a healthy member, verified before it gets its name.
+/// Takes a backup: a snapshot from a healthy member, verified before it gets its name. During a CORRUPT alarm the member is one of
+/// the majority by hash. If there is no majority, the backup is marked as suspect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupTake {}
@@ -45,13 +47,23 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
         "revision": manifest.content.revision,
         "keys": manifest.content.keys,
         SAYS: format!(
-            "{}: {}, revision {}, keys {}",
+            "{}: {}, revision {}, keys {}{}",
             manifest.name,
             bytes(manifest.size),
             manifest.content.revision,
-            manifest.content.keys
+            manifest.content.keys,
+            alarm_note(manifest)
         ),
     })
+}
+
+/// The end of a step's result if the backup was taken during a CORRUPT alarm.
+pub(super) fn alarm_note(manifest: &Manifest) -> String {
+    match (manifest.suspicion(), manifest.agreement()) {
+        (Some(warning), _) => format!("; {warning}"),
+        (None, Some(_)) => "; taken during a CORRUPT alarm from a member with the majority's hash".to_owned(),
+        (None, None) => String::new(),
+    }
 }
 
 impl Action for BackupTake {
@@ -74,15 +86,21 @@ impl Action for BackupTake {
 
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let observed = seen.cluster().ok()?;
-        let candidates = candidates(observed);
+        let majority = Majority::of(seen);
+        let agreement = |seen: &MemberSeen| Some(majority.as_ref()?.agreement(seen.member.as_ref()?.id));
+        let agrees = |seen: &&MemberSeen| agreement(seen) == Some(Agreement::Majority);
+        let mut candidates = candidates(observed);
+        if candidates.iter().any(agrees) {
+            candidates.retain(agrees);
+        }
         // Each attempt uses another member.
         let member = candidates.get(site.attempts as usize % candidates.len().max(1))?;
-        Some(take(site, &member.endpoint, member.host.as_deref()))
+        Some(take(site, &member.endpoint, member.host.as_deref(), agreement(member)))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         let endpoint = site.cluster.endpoints.first().map_or("ENDPOINT", String::as_str);
-        vec![take(site, endpoint, None)]
+        vec![take(site, endpoint, None, None)]
     }
 
     /// After most failures of one member, another one may succeed. But all share this machine's disk, and the users and passwords of the
@@ -105,11 +123,12 @@ impl Action for BackupTake {
     }
 }
 
-fn take(site: &Site<'_>, endpoint: &str, host: Option<&str>) -> Call {
+fn take(site: &Site<'_>, endpoint: &str, host: Option<&str>, agreement: Option<Agreement>) -> Call {
     let take = TakeSnapshot {
         name: name(site),
         endpoint: endpoint.to_owned(),
         host: host.map(str::to_owned),
+        agreement,
         run: Some(site.run.clone()),
         step: Some(site.step.to_owned()),
     };

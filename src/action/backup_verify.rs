@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::backup_take::output;
+use super::backup_take::{alarm_note, output};
 use super::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
 use crate::base::duration::Span;
 use crate::op::{Call, LibraryOp, Observations, To};
@@ -50,8 +50,8 @@ impl Action for BackupVerify {
                 let mut output = output(kept);
                 let digest =
                     verified.digest.map_or_else(String::new, |digest| format!(", its {} is right", digest.name()));
-                output[SAYS] =
-                    json!(format!("every page is whole{digest}{}", boot.map_or_else(String::new, Proof::words)));
+                let boot = boot.map_or_else(String::new, Proof::words);
+                output[SAYS] = json!(format!("every page is whole{digest}{boot}{}", alarm_note(manifest)));
                 Ok(output)
             }
             _ => not_yet(format!("backup {} is not verified by this run", manifest.name)),

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, Risk, Site, unknown};
+use super::{Action, ActionKind, Output, Probe, Risk, Site, majority, unknown};
 use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{LibraryOp, Look, Observations};
 use crate::snapshot::keys::Selection;
@@ -69,6 +69,12 @@ impl Action for KeysCompare {
         let Some(endpoint) = &self.endpoint else {
             return unknown("no voter of the cluster answers: without a quorum nothing can be written");
         };
+        // The member that is compared may have diverged.
+        if majority::has_alarm(seen.cluster()?) {
+            return unknown(
+                "cannot restore keys: etcd refuses writes while a CORRUPT alarm is active. Next: etcdops alarms",
+            );
+        }
         let found: &KeysCompared = seen.read(&Look::Library(LibraryOp::CompareKeys(CompareKeys {
             backup: self.backup.clone(),
             selection: self.selection(),

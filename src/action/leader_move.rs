@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::majority::Majority;
 use super::membership::is_healthy_voter;
 use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
@@ -70,7 +71,7 @@ impl Action for LeaderMove {
         if id != Some(leader) {
             return Ok(json!({ "leader": leader }));
         }
-        if successor(observed).is_none() {
+        if successor(observed, None).is_none() {
             return Ok(json!({ "leader": leader, "alone": true }));
         }
         not_yet(format!("{} leads", self.away_from))
@@ -81,7 +82,7 @@ impl Action for LeaderMove {
         let leader = observed.by_id(observed.leader?)?;
         let to = match &self.to {
             Some(to) => new_leader(observed, to).ok()?,
-            None => successor(observed)?.member.as_ref()?.id,
+            None => successor(observed, Majority::of(seen).as_ref())?.member.as_ref()?.id,
         };
         Some(site.call(To::Etcd { endpoint: leader.endpoint.clone(), op: EtcdOp::MoveLeader { to } }))
     }
@@ -108,13 +109,16 @@ fn new_leader(observed: &Observed, word: &str) -> Result<Id, String> {
     Ok(able.id)
 }
 
-/// The healthy voter, other than the leader, that is furthest in the log.
-fn successor(observed: &Observed) -> Option<&MemberSeen> {
+/// The healthy voter, other than the leader, that is furthest in the log. During a CORRUPT alarm, members of the majority come first.
+fn successor<'o>(observed: &'o Observed, majority: Option<&Majority>) -> Option<&'o MemberSeen> {
+    let is_excluded = |seen: &MemberSeen| {
+        seen.member.as_ref().zip(majority).is_some_and(|(member, majority)| majority.excludes(member.id))
+    };
     observed
         .members
         .iter()
         .filter(|seen| seen.standing == Standing::Healthy && seen.role == Some(Role::Follower))
-        .max_by_key(|seen| seen.raft_applied_index.or(seen.raft_index))
+        .max_by_key(|seen| (!is_excluded(seen), seen.raft_applied_index.or(seen.raft_index)))
 }
 
 #[cfg(test)]

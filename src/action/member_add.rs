@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::majority::{DataRisk, Majority};
 use super::{Action, ActionKind, Output, Probe, Site, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::{Id, Member};
@@ -153,6 +154,10 @@ impl Action for MemberAdd {
         Ok(())
     }
 
+    fn check_majority(&self, _site: &Site<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
+        Majority::in_model(seen, model).map_or(Ok(()), |majority| majority.check_new_voter())
+    }
+
     fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let urls = self.urls();
@@ -166,7 +171,13 @@ impl Action for MemberAdd {
                     other.name,
                     other.peer_urls.join(", ")
                 )),
-                None => not_yet(format!("no member has the peer URL {}", self.peer_url)),
+                None => {
+                    if let Some(majority) = Majority::of(seen) {
+                        majority.check_new_voter()?;
+                        majority.check_leader(observed.leader)?;
+                    }
+                    not_yet(format!("no member has the peer URL {}", self.peer_url))
+                }
             };
         };
         // This step has not added a member that existed before its first attempt.

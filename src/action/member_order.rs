@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::majority::Majority;
 use super::{Action, ActionKind, Output, Probe, Risk, Site, member_add, membership, observation};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::Ambiguous;
@@ -122,8 +123,17 @@ impl MemberOrder {
         Ok(member_add::listed(urls.chain([format!("{}={url}", self.host)])))
     }
 
-    fn output(&self, site: &Site<'_>, observed: &Observed) -> Result<Value, Ambiguous> {
-        let Order { add_first, why } = self.order(&observed.model())?;
+    fn output(&self, site: &Site<'_>, observed: &Observed, majority: Option<&Majority>) -> Result<Value, Ambiguous> {
+        let model = observed.model();
+        let is_outsider =
+            |old: &&ModelMember| old.id.zip(majority).is_some_and(|(id, majority)| majority.outsiders().contains(&id));
+        let Order { add_first, why } = match model.find(&self.member)?.filter(is_outsider).zip(majority) {
+            Some((old, majority)) => Order {
+                add_first: false,
+                why: format!("{}. {} leaves first, so that its data cannot be copied.", majority.summary(), old.name),
+            },
+            None => self.order(&model)?,
+        };
         let initial_cluster = self.initial_cluster(site, observed)?;
         Ok(json!({ "add_first": add_first, "initial_cluster": initial_cluster, "why": why }))
     }
@@ -139,7 +149,7 @@ impl Action for MemberOrder {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        Ok(self.output(site, membership::list(seen)?)?)
+        Ok(self.output(site, membership::list(seen)?, Majority::of(seen).as_ref())?)
     }
 }
 

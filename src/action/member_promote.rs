@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::majority::{DataRisk, Majority};
 use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
@@ -58,12 +59,19 @@ impl Action for MemberPromote {
         ))
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn check_majority(&self, _site: &Site<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
+        Majority::in_model(seen, model).map_or(Ok(()), |majority| majority.check_new_voter())
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let found = observation::member_to_change(observed, self.id.known_text())?;
         match found {
             None => conflict(format!("{} is not in the member list", self.id.known_text())),
-            Some(member) if member.learner => not_yet(format!("{} is a learner", self.id.known_text())),
+            Some(member) if member.learner => {
+                self.check_majority(site, &observed.model(), seen)?;
+                not_yet(format!("{} is a learner", self.id.known_text()))
+            }
             Some(member) => Ok(json!({ "id": member.id })),
         }
     }

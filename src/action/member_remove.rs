@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::majority::{DataRisk, Majority};
 use super::{Action, ActionKind, Output, Probe, Risk, Site, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
@@ -73,12 +74,22 @@ impl Action for MemberRemove {
         ))
     }
 
+    fn check_majority(&self, _site: &Site<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
+        let id = model.find(&self.member).ok().flatten().and_then(|member| member.id);
+        id.zip(Majority::in_model(seen, model)).map_or(Ok(()), |(id, majority)| majority.check_removal(id))
+    }
+
     fn probe(&self, _site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let id = self.id(before, observed)?;
         let members = observation::members(observed).count();
         match id {
-            Some(id) if observed.by_id(id).is_some() => not_yet(format!("{} is still a member", self.member)),
+            Some(id) if observed.by_id(id).is_some() => {
+                if let Some(majority) = Majority::of(seen) {
+                    majority.check_removal(id)?;
+                }
+                not_yet(format!("{} is still a member", self.member))
+            }
             _ => Ok(json!({ "id": id, "members": members })),
         }
     }

@@ -47,11 +47,13 @@ pub mod http_request;
 pub mod keys_compare;
 pub mod keys_restore;
 pub mod leader_move;
+pub mod majority;
 pub mod member_add;
 pub mod member_order;
 pub mod member_promote;
 pub mod member_remove;
 pub mod member_update;
+pub mod members_compare;
 pub mod members_tell;
 pub mod membership;
 pub mod messages;
@@ -80,6 +82,7 @@ use crate::op::{Call, CallError, Observations, Reply, To};
 use crate::service::ServiceSeen;
 
 pub use deferred::Deferred;
+use majority::DataRisk;
 pub use output::{Output, OutputType, SAYS};
 use registry::ActionKind;
 
@@ -219,6 +222,10 @@ pub trait Action: Send + Sync {
     }
     /// The effect on the model; an error refuses the plan with its reason.
     fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+        Ok(())
+    }
+    /// Refuses a change that could lose the majority's data during a CORRUPT alarm. Every plan checks this, whatever its runbook requires.
+    fn check_majority(&self, _site: &Site<'_>, _model: &Model, _seen: &Observations) -> Result<(), DataRisk> {
         Ok(())
     }
     /// Whether the goal is already reached. It asks `seen` for all that it needs, and so do `before` and `call`.

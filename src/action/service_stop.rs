@@ -235,7 +235,8 @@ mod tests {
         })));
         let no_file = Observation::Host(StatSeen::default().into());
         let no_backup = Observation::Library(LibraryAnswer::Found(None));
-        let fetch = BackupFetch { path: Deferred::Known("/db".to_owned()), database_of: Some("1".to_owned()) };
+        let fetch =
+            BackupFetch { path: Deferred::Known("/db".to_owned()), database_of: Some("1".to_owned()), agreement: None };
         let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None };
         let seen = "unit is inactive, but data directory held by 4711 rsync";
         site_on("etcd-1", |site| {

@@ -231,10 +231,14 @@ impl BackupCommands<'_> {
 
     /// The named backup; the newest if none is named.
     fn find<'s>(&self, library: &'s Shelf, name: Option<&str>) -> Result<&'s StoredBackup, Failure> {
-        match name {
-            Some(name) => find(&self.settings.cluster.name, library, name),
-            None => library.backups.first().ok_or_else(|| self.no_backups()),
+        let kept = match name {
+            Some(name) => find(&self.settings.cluster.name, library, name)?,
+            None => library.backups.first().ok_or_else(|| self.no_backups())?,
+        };
+        if let Some(warning) = kept.manifest.suspicion() {
+            self.context.ui.warn(&warning);
         }
+        Ok(kept)
     }
 
     fn no_backups(&self) -> Failure {

@@ -17,6 +17,7 @@ pub mod fenced;
 pub mod http;
 pub mod listens;
 pub mod log_level_reset;
+pub mod majority;
 pub mod member;
 pub mod member_store;
 pub mod members;

@@ -6,98 +6,12 @@ use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::look::losses::Lost;
-use crate::look::{Depth, Evidence, observe, stores};
+use crate::look::{Depth, Evidence, observe, observe_with_evidence, stores};
 use crate::op::StoreSeen;
+use crate::op::comparison::{CORRUPT, place_of, votes};
 use crate::transport::Transport;
 
-/// Members that hold the same.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EqualMembers {
-    /// Hosts; endpoints if the inventory has no host for them.
-    pub places: Vec<String>,
-    pub store: StoreSeen,
-}
-
-/// The members' content at one revision.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Comparison {
-    pub revision: u64,
-    /// The largest group first.
-    pub groups: Vec<EqualMembers>,
-    /// Members that could not be compared, and why.
-    pub unknown: Vec<(String, String)>,
-    /// They hold the same data at `revision`, but the same entries have brought them to different revisions.
-    pub by_revision: bool,
-}
-
-impl Comparison {
-    fn of(revision: u64, stores: stores::Stores) -> Self {
-        let mut found = Self { revision, ..Self::default() };
-        for (place, store) in stores {
-            let store = match store {
-                Ok(store) => store,
-                Err(why) => {
-                    found.unknown.push((place, why));
-                    continue;
-                }
-            };
-            match found.groups.iter_mut().find(|group| holds_the_same(&group.store, &store)) {
-                Some(group) => group.places.push(place),
-                None => found.groups.push(EqualMembers { places: vec![place], store }),
-            }
-        }
-        found.groups.sort_by_key(|group| std::cmp::Reverse(group.places.len()));
-        found
-    }
-
-    /// Groups the members by their own revision: they hold the same data at the lowest one, but the same entries have brought them to
-    /// different ones, as after restores from backups of different age.
-    fn by_revision(mut self, evidence: &Evidence) -> Self {
-        let Some(same) = self.groups.pop() else { return self };
-        let mut groups: BTreeMap<u64, EqualMembers> = BTreeMap::new();
-        for seen in answering(&evidence.observed) {
-            let place = stores::place(seen);
-            let Some(revision) = seen.revision.filter(|_| same.places.contains(&place)) else {
-                continue;
-            };
-            let keys = evidence.counts.get(&seen.endpoint).map(|counted| counted.keys);
-            let group = groups.entry(revision).or_insert_with(|| EqualMembers {
-                places: Vec::new(),
-                store: StoreSeen { revision, keys: keys.unwrap_or(same.store.keys), ..same.store },
-            });
-            group.places.push(place);
-        }
-        self.by_revision = true;
-        self.groups = groups.into_values().collect();
-        self.groups.sort_by_key(|group| std::cmp::Reverse(group.places.len()));
-        self
-    }
-
-    pub fn differs(&self) -> bool {
-        self.groups.len() > 1
-    }
-
-    /// The content that more than half of all members share, and the groups with other content. `None`: there is no majority.
-    pub fn majority(&self) -> Option<(&EqualMembers, &[EqualMembers])> {
-        let (first, others) = self.groups.split_first()?;
-        let compared: usize = self.groups.iter().map(|group| group.places.len()).sum();
-        (first.places.len() * 2 > compared + self.unknown.len()).then_some((first, others))
-    }
-
-    /// Places that hold keys which the majority lacks.
-    pub fn with_more(&self) -> Vec<&String> {
-        let Some((most, others)) = self.majority() else {
-            return Vec::new();
-        };
-        let more = others.iter().filter(|group| group.store.keys > most.store.keys);
-        more.flat_map(|group| &group.places).collect()
-    }
-}
-
-/// A hash covers what compaction has left: those of members with different compact revisions cannot be compared.
-fn holds_the_same(one: &StoreSeen, other: &StoreSeen) -> bool {
-    one.keys == other.keys && (one.hash == other.hash || one.compacted != other.compacted)
-}
+pub use crate::op::comparison::{Comparison, EqualMembers};
 
 /// Compares the members if there is a reason to: an alarm, lost data, statuses that do not fit together, or because it is asked for.
 pub async fn compare(
@@ -107,7 +21,7 @@ pub async fn compare(
     bound: Span,
     is_wanted: bool,
 ) -> Option<Comparison> {
-    let alarmed = evidence.alarms.iter().any(|alarm| alarm.kind == "CORRUPT");
+    let alarmed = evidence.alarms.iter().any(|alarm| alarm.kind == CORRUPT);
     let missed = evidence.findings().any(|finding| matches!(finding.lost, Lost::Revision { .. }));
     let observed = &evidence.observed;
     // During a write, a member may report the new revision with the old index: a second look excludes that.
@@ -117,7 +31,51 @@ pub async fn compare(
     }
     let revision = answering(observed).filter_map(|seen| seen.revision).min()?;
     let found = Comparison::of(revision, stores::all(observed, revision, transport, bound).await);
-    Some(if apart && !found.differs() { found.by_revision(evidence) } else { found })
+    Some(if apart && !found.differs() { by_revision(found, evidence) } else { found })
+}
+
+/// Compares the voters, for a run that relies on the result. Learners report no hash.
+pub async fn compare_voters(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Comparison {
+    let mut evidence = observe_with_evidence(cluster, transport, bound, Depth::Brief).await;
+    evidence.observed.members.retain(votes);
+    let found = compare(&evidence, cluster, transport, bound, true).await.unwrap_or_default();
+    let Some((most, others)) = found.majority() else {
+        return found;
+    };
+    // A lagging member lowers the revision of the comparison, which then says nothing about later writes.
+    let mut agreeing = evidence.observed;
+    agreeing.members.retain(|seen| most.places.contains(&place_of(seen)));
+    let Some(latest) = agreeing.highest_revision().filter(|latest| *latest > found.revision) else {
+        return found;
+    };
+    let mut later = Comparison::of(latest, stores::all(&agreeing, latest, transport, bound).await);
+    later.groups.extend_from_slice(others);
+    later.groups.sort_by_key(|group| std::cmp::Reverse(group.places.len()));
+    later.unknown.extend_from_slice(&found.unknown);
+    later
+}
+
+/// Groups the members by their own revision: they hold the same data at the lowest one, but the same entries have brought them to
+/// different ones, as after restores from backups of different age.
+fn by_revision(mut found: Comparison, evidence: &Evidence) -> Comparison {
+    let Some(same) = found.groups.pop() else { return found };
+    let mut groups: BTreeMap<u64, EqualMembers> = BTreeMap::new();
+    for seen in answering(&evidence.observed) {
+        let place = place_of(seen);
+        let Some(revision) = seen.revision.filter(|_| same.places.contains(&place)) else {
+            continue;
+        };
+        let keys = evidence.counts.get(&seen.endpoint).map(|counted| counted.keys);
+        let group = groups.entry(revision).or_insert_with(|| EqualMembers {
+            places: Vec::new(),
+            store: StoreSeen { revision, keys: keys.unwrap_or(same.store.keys), ..same.store },
+        });
+        group.places.push(place);
+    }
+    found.by_revision = true;
+    found.groups = groups.into_values().collect();
+    found.groups.sort_by_key(|group| std::cmp::Reverse(group.places.len()));
+    found
 }
 
 fn answering(observed: &Observed) -> impl Iterator<Item = &MemberSeen> {
@@ -183,6 +141,14 @@ mod tests {
     }
 
     #[test]
+    fn a_member_at_another_compaction_hides_no_difference_between_the_others() {
+        let found = compared(&[store(1, 5, 3), store(2, 5, 7), store(3, 5, 7)]);
+        assert!(found.differs());
+        let all = ["etcd-1", "etcd-2", "etcd-3"].map(str::to_owned);
+        assert!(found.verified_among(&all).majority().is_none(), "the same number of keys is not a vote");
+    }
+
+    #[test]
     fn one_index_has_one_revision_and_one_revision_has_one_number_of_keys() {
         let seen = |rows| Observed { members: rows, ..Observed::default() };
         assert!(revisions_differ(&seen(vec![row(1, 9, 5), row(2, 9, 4)])));
@@ -207,7 +173,7 @@ mod tests {
             ..Evidence::default()
         };
         let stores = (1..=3).map(|number| (format!("http://e{number}"), Ok(store(7, 100, 0))));
-        let found = Comparison::of(101, stores.collect()).by_revision(&evidence);
+        let found = by_revision(Comparison::of(101, stores.collect()), &evidence);
         let (most, others) = found.majority().unwrap();
         assert_eq!((most.store.revision, most.places.len()), (201, 2));
         assert_eq!((others[0].store.revision, others[0].places.as_slice()), (101, &["http://e1".to_owned()][..]));

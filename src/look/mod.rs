@@ -200,6 +200,9 @@ pub fn see<'a>(
                 let observed = observe(cluster, transport, bound, Depth::Brief).await;
                 return Observation::Hashes(stores::all(&observed, *revision, transport, bound).await);
             }
+            Look::Comparison => {
+                return Observation::Comparison(Box::pin(compare::compare_voters(cluster, transport, bound)).await);
+            }
             Look::Host { host, op } => To::Host { host: host.clone(), op: op.clone(), tag: None },
             Look::Http(request) => To::Http(request.clone()),
             Look::Bastion { command, .. } => To::Bastion { command: command.clone(), change: false },

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::op::comparison::place_of;
 use crate::op::etcd::COMPACTED;
 use crate::op::{Call, EtcdAnswer, EtcdOp, Reply, StoreSeen, To, Unwatched};
 use crate::transport::Transport;
@@ -46,18 +47,13 @@ fn are_comparable(stores: &Stores) -> bool {
     known.all(|store| Some(store.compacted) == first.map(|first| first.compacted))
 }
 
-/// The host, or the endpoint if the inventory has no host for it.
-pub(super) fn place(seen: &MemberSeen) -> String {
-    seen.host.clone().unwrap_or_else(|| seen.endpoint.clone())
-}
-
 async fn of_member(
     seen: &MemberSeen,
     revision: u64,
     transport: &dyn Transport,
     bound: Span,
 ) -> (String, Result<StoreSeen, String>) {
-    let place = place(seen);
+    let place = place_of(seen);
     if let (Standing::Unreachable, Some(cause)) = (seen.standing, &seen.cause) {
         return (place, Err(cause.message.clone()));
     }

@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use super::Reply;
+use super::comparison::Comparison;
 use super::copy::CopySeen;
 use super::error::{CallError, Fault};
 use super::host::{
@@ -101,6 +102,7 @@ answers! {
     RunOutput: Observation::Host(HostAnswer::Ran(seen)) | Observation::Ran(seen) => seen,
     HttpAnswer: Observation::Http(seen) => seen,
     StoresSeen: Observation::Hashes(seen) => seen,
+    Comparison: Observation::Comparison(seen) => seen,
     Shelf: Observation::Library(LibraryAnswer::Shelf(seen)) => seen,
     Sent: Observation::Library(LibraryAnswer::Sent(seen)) => seen,
     Option<Box<StoredBackup>>: Observation::Library(LibraryAnswer::Found(seen)) => seen,

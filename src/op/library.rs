@@ -6,7 +6,7 @@ use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
 use crate::snapshot::off_site::{OffSiteCopies, Sent};
-use crate::snapshot::{BackupSource, Form, Shelf, StoredBackup};
+use crate::snapshot::{Agreement, BackupSource, Form, Shelf, StoredBackup};
 
 /// An operation on the library of the transport's cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -65,6 +65,8 @@ pub struct TakeSnapshot {
     pub endpoint: String,
     /// Its host in the inventory.
     pub host: Option<String>,
+    /// Set if its hash was compared because of a CORRUPT alarm.
+    pub agreement: Option<Agreement>,
     pub run: Option<RunId>,
     pub step: Option<String>,
 }

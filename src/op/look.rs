@@ -1,6 +1,7 @@
 //! Looks: the read-only queries of probes, conditions and facts. The module `look` answers each with one or more calls.
 
 use super::Query;
+use super::comparison::Comparison;
 use super::error::CallError;
 use super::host::{HostAnswer, HostOp, RunOutput};
 use super::http::{HttpAnswer, HttpRequest};
@@ -28,6 +29,8 @@ pub enum Look {
     Hashes {
         revision: u64,
     },
+    /// The voters, grouped by the data that they hold.
+    Comparison,
     /// A read-only operation on the library.
     Library(LibraryOp),
 }
@@ -40,6 +43,7 @@ pub enum Observation {
     Http(HttpAnswer),
     /// Host (endpoint, if the inventory has no host for it) → the summary of its store, or the reason why there is none.
     Hashes(StoresSeen),
+    Comparison(Comparison),
     Library(LibraryAnswer),
     Ran(RunOutput),
     /// The look failed.

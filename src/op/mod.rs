@@ -1,6 +1,7 @@
 //! Operations on hosts, etcd and the backup library, and their answers. Nothing here does I/O: `transport` carries out each [`Call`].
 
 pub mod answer;
+pub mod comparison;
 pub mod copy;
 pub mod error;
 pub mod etcd;

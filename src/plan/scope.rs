@@ -332,6 +332,7 @@ impl ExpressionCache<'_> {
             "auth": manifest.content.auth,
             "v2_data": manifest.v2_data,
             "fell": self.sources.library().key_loss_warning(kept).unwrap_or_default(),
+            "suspect": manifest.suspicion().unwrap_or_default(),
             "lacks": manifest.lacks().unwrap_or_default(),
             "dead_quorum": self.dead_quorum(&manifest.content.members),
             "forced_member": forced.map(|forced| forced.member_id.to_string()).unwrap_or_default(),

@@ -9,6 +9,7 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 
 use super::salvage::Salvaged;
+use super::suspect::Agreement;
 use super::wal::Position;
 
 /// The format of manifests.
@@ -64,6 +65,9 @@ pub struct BackupSource {
     pub host: Option<String>,
     /// The version of etcd that it was taken from.
     pub version: Option<Version>,
+    /// Set if its hash was compared because of a CORRUPT alarm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agreement: Option<Agreement>,
 }
 
 /// The content of the database, as our reader found it.
@@ -332,8 +336,14 @@ impl Manifest {
         }
     }
 
-    /// Describes the parts that it lacks, compared with a complete backup.
+    /// Describes how it falls short of a complete and trusted backup.
     pub fn lacks(&self) -> Option<String> {
+        let warnings = self.suspicion().into_iter().chain(self.missing_parts());
+        warnings.reduce(|first, second| format!("{first}; {second}"))
+    }
+
+    /// Describes the parts that it lacks, compared with a complete backup.
+    pub fn missing_parts(&self) -> Option<String> {
         if let Some(salvaged) = &self.salvaged {
             return Some(salvaged.words());
         }

@@ -24,6 +24,7 @@ pub mod salvage;
 mod shelf;
 pub mod source;
 pub mod summary;
+mod suspect;
 pub mod voters;
 pub mod wal;
 
@@ -34,3 +35,4 @@ pub use manifest::{
     BackupContent, BackupSource, Compared, Encrypted, Extracted, Forced, Form, How, Manifest, Proof, Verified,
 };
 pub use shelf::{Shelf, StoredBackup};
+pub use suspect::Agreement;

@@ -123,7 +123,8 @@ fn rules(keep: &Keep) -> [Rule; 5] {
 
 /// Whether the rules apply to this backup.
 fn counts(kept: &StoredBackup) -> bool {
-    kept.manifest.how == How::Live && kept.manifest.is_good() && !kept.manifest.is_logical()
+    let manifest = &kept.manifest;
+    manifest.how == How::Live && manifest.is_good() && !manifest.is_logical() && !manifest.is_suspect()
 }
 
 /// The reason why no rule may remove this backup.
@@ -131,6 +132,7 @@ fn exempt(kept: &StoredBackup) -> Option<String> {
     let why = match kept.manifest.how {
         _ if kept.manifest.damage.is_some() => "damaged: look at it before you remove it",
         _ if kept.manifest.is_logical() => "written from another backup: no rule removes it",
+        _ if kept.manifest.is_suspect() => "suspect, taken during a CORRUPT alarm: no rule removes it",
         How::Cold => "copied from a stopped member: no rule removes it",
         How::Added => "made by others: no rule removes it",
         How::Live if kept.manifest.verified.is_none() => "never verified: no rule removes it",

@@ -72,7 +72,7 @@ impl Shelf {
         let fits = |manifest: &Manifest| manifest.taken < time && (manifest.is_restorable() || manifest.is_cold());
         let newest = self.newest(cluster_id, time, fits)?;
         let id = newest.manifest.source.cluster_id;
-        let is_whole = |manifest: &Manifest| manifest.is_good() && !manifest.is_incomplete();
+        let is_whole = |manifest: &Manifest| manifest.is_good() && !manifest.is_incomplete() && !manifest.is_suspect();
         let same = self.backups.iter().filter(|kept| id.is_some() && kept.manifest.source.cluster_id == id);
         let others = same.filter(|kept| fits(&kept.manifest) && is_whole(&kept.manifest));
         // The first of equal ones is the newest.
@@ -114,7 +114,12 @@ impl Shelf {
         });
         // Each of these is a reason to prefer any backup without it, the first one most. The first of equal ones is the newest.
         good.min_by_key(|StoredBackup { manifest, .. }| {
-            (manifest.is_incomplete(), manifest.is_ahead(now), manifest.source.cluster_id.is_none())
+            (
+                manifest.is_suspect(),
+                manifest.is_incomplete(),
+                manifest.is_ahead(now),
+                manifest.source.cluster_id.is_none(),
+            )
         })
     }
 }

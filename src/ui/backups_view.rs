@@ -73,6 +73,9 @@ fn verified(manifest: &Manifest) -> Cell {
     if let Some(damage) = &manifest.damage {
         return Cell::toned(format!("DAMAGED: {damage}"), Tone::Bad);
     }
+    if manifest.is_suspect() {
+        return Cell::toned("SUSPECT: taken during a CORRUPT alarm", Tone::Warning);
+    }
     match &manifest.verified {
         None => Cell::toned("no", Tone::Warning),
         Some(proof) => match &proof.boot {
@@ -134,7 +137,7 @@ pub fn one(kept: &StoredBackup) -> String {
     if let Some(extracted) = &manifest.extracted {
         lines.push(("taken out of", extracted.from.clone()));
         let none = || "nothing that its log has".to_owned();
-        lines.push(("missing", manifest.lacks().unwrap_or_else(none)));
+        lines.push(("missing", manifest.missing_parts().unwrap_or_else(none)));
     }
     if let Some(encrypted) = &manifest.encrypted {
         lines.extend(encrypted.to.iter().map(|key| ("encrypted to", key.clone())));
@@ -172,7 +175,8 @@ fn verified_words(manifest: &Manifest) -> String {
     };
     let boot = proof.boot.as_ref().map_or_else(String::new, Proof::words);
     let by = proof.digest.map_or_else(String::new, |digest| format!(" by its {}", digest.name()));
-    format!("{}{by}{boot}", rfc3339(proof.at))
+    let suspicion = manifest.suspicion().map_or_else(String::new, |warning| format!("; {warning}"));
+    format!("{}{by}{boot}{suspicion}", rfc3339(proof.at))
 }
 
 /// The line that is printed after a check.

@@ -98,6 +98,8 @@ pub(super) struct Applied {
     pub(super) index: usize,
     /// A member was given a peer URL that cannot be read: every other one ends when it comes to that entry.
     pub(super) illegible: Option<u64>,
+    /// Not 0: a value in the database differs from the log. A member that receives this database gets the same damage.
+    pub(super) damage: u64,
 }
 
 /// The content of a snapshot file.

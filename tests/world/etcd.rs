@@ -244,6 +244,9 @@ impl State {
         let (writes, revision) = self.writes_at(host, at);
         let mut hasher = DefaultHasher::new();
         writes.hash(&mut hasher);
+        if let Some(damage) = self.damage(host).filter(|damage| *damage != 0) {
+            damage.hash(&mut hasher);
+        }
         EtcdAnswer::Hash { hash: u32::try_from(hasher.finish() & 0xffff_ffff).unwrap_or(0), revision, compacted: 0 }
     }
 

@@ -149,6 +149,7 @@ impl State {
             member_id: Some(Id(process.member)),
             host: take.host.clone(),
             version: Some(process.version),
+            agreement: take.agreement,
         };
         let manifest = Manifest {
             run: take.run.clone(),

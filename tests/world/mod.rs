@@ -10,6 +10,7 @@ mod change;
 mod clock;
 mod container;
 mod copy;
+mod corruption;
 mod data;
 mod disk;
 mod drive;

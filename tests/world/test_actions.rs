@@ -293,6 +293,7 @@ impl World {
                 name: name.to_owned(),
                 endpoint: endpoint.clone(),
                 host: None,
+                agreement: None,
                 run: None,
                 step: None,
             };

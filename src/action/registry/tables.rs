@@ -8,8 +8,9 @@ use crate::action::{
     etcd_force, etcd_log_level, etcd_prove, etcd_restore, etcd_restore_for, etcd_send_data, etcd_survey, etcd_swap,
     etcd_upgrade, file_carry, file_discard, file_move, file_move_aside, file_own, file_put, file_swap, file_write,
     host_reboot, host_run, http_request, keys_compare, keys_restore, leader_move, member_add, member_order,
-    member_promote, member_remove, member_update, members_tell, messages, programs_send, raft_snapshot, recovery,
-    service_inspect, service_listen, service_override, service_restart, service_start, service_stop, upgrade_path,
+    member_promote, member_remove, member_update, members_compare, members_tell, messages, programs_send,
+    raft_snapshot, recovery, service_inspect, service_listen, service_override, service_restart, service_start,
+    service_stop, upgrade_path,
 };
 
 /// The actions, in the order of the reference.
@@ -23,6 +24,7 @@ pub static ACTIONS: &[ActionKind] = &[
     member_promote::KIND,
     member_update::KIND,
     member_order::KIND,
+    members_compare::KIND,
     members_tell::KIND,
     service_listen::KIND,
     service_override::KIND,

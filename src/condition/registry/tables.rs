@@ -3,9 +3,9 @@
 use super::ConditionKind;
 use crate::condition::{
     backup, below_quota, bootstrap, certificates, clock, cluster, cluster_version, command, configurable, content,
-    defrag_room, disk, dns, fenced, http, listens, log_level_reset, member, member_store, members, members_listen,
-    newest, next_start, old_copies, old_data, peers, quorum, quota, restorable, room, served, service, spares,
-    unmanaged_voters, unused, v2_data, version,
+    defrag_room, disk, dns, fenced, http, listens, log_level_reset, majority, member, member_store, members,
+    members_listen, newest, next_start, old_copies, old_data, peers, quorum, quota, restorable, room, served, service,
+    spares, unmanaged_voters, unused, v2_data, version,
 };
 
 /// The conditions, in the order of the reference.
@@ -32,6 +32,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
     newest::startable::KIND,
     old_copies::KIND,
     content::KIND,
+    majority::KIND,
     configurable::KIND,
     disk::KIND,
     defrag_room::KIND,

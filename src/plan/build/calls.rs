@@ -77,6 +77,7 @@ impl Builder<'_> {
             planned.risk = planned.risk.max(if is_idle { Risk::Look } else { action.risk() });
             let call = self.call(step, path, host.as_deref(), named, (action.as_ref(), scope))?;
             self.guards(path, host.as_deref(), &call.guard)?;
+            self.check_majority(action.as_ref(), host.as_deref(), path);
             planned.calls.push(call);
             actions.push((action, host));
         }

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::action::{Named, Risk};
+use crate::action::{Action, Named, Risk};
 use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::member::Id;
@@ -86,6 +86,17 @@ impl Builder<'_> {
             }
             let prepared = self.is_prepared(host);
             self.check(&planned.path, NEXT_START, json!({ "on": [host], "prepared": prepared }));
+        }
+    }
+
+    /// Refuses a change that could lose the majority's data. Later changes of the same plan would repeat the advice.
+    pub(super) fn check_majority(&mut self, action: &dyn Action, host: Option<&str>, path: &str) {
+        let site = self.site(host, path);
+        let Some(Err(risk)) = self.known.decide(|seen| action.check_majority(&site, &self.model, seen)) else {
+            return;
+        };
+        if !self.refusals.iter().any(|refusal| refusal.hint.as_ref() == Some(&risk.hint)) {
+            self.refusals.push(Refusal { hint: Some(risk.hint), ..Refusal::at("", risk.why) });
         }
     }
 

@@ -192,6 +192,7 @@ pub static BACKUP: &[Field] = &[
         Type::Text,
         "How many keys fewer it holds than the one before it, if more than a fifth is gone; else empty.",
     ),
+    field("suspect", Type::Text, "A warning if it may hold the data of a corrupt member; else empty."),
     field("lacks", Type::Text, "What it does not hold of the copy that it was taken out of; else empty."),
     field(
         "dead_quorum",

@@ -5,7 +5,7 @@ use std::fs::File;
 use super::{Library, SNAPSHOT, publish};
 use crate::base::draft::FolderDraft;
 use crate::op::{CallError, Watch};
-use crate::snapshot::{Extracted, Inspected, Manifest, StoredBackup};
+use crate::snapshot::{BackupSource, Extracted, Inspected, Manifest, StoredBackup};
 
 /// The new file, and the backup that it was made from.
 pub(super) struct Derived<'a> {
@@ -27,11 +27,13 @@ impl Library {
         watch: &dyn Watch,
     ) -> Result<StoredBackup, CallError> {
         let from = made.from;
+        // The new database may have no alarms.
+        let agreement = from.agreement();
         let keys = from.encrypted.map_or(Vec::new(), |encrypted| encrypted.to);
         let mut manifest = Manifest {
             cluster: from.cluster,
             taken: from.taken,
-            source: from.source,
+            source: BackupSource { agreement, ..from.source },
             extracted: Some(made.extracted),
             salvaged: from.salvaged,
             ..self.new_manifest(made.name, from.how, None, (SNAPSHOT, made.found))

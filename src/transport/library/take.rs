@@ -59,6 +59,7 @@ impl Library {
                 member_id: Some(Id(status.member_id)),
                 host: take.host.clone(),
                 version: status.version,
+                agreement: take.agreement,
             },
             ..self.new_manifest(&take.name, How::Live, take.run.as_ref(), (SNAPSHOT, found))
         };

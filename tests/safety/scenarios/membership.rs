@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{PLAIN, Way, host};
+use crate::world::World;
 
 fn last_member(size: usize) -> Value {
     json!({ "member": host(size), "take_backup": with_backup(size) })
@@ -11,6 +12,12 @@ fn last_member(size: usize) -> Value {
 /// One size of each takes its backup: what comes before the change is then killed and troubled, too.
 fn with_backup(size: usize) -> bool {
     size == 5
+}
+
+fn diverged_leader(world: &World) {
+    world.corrupt("etcd-1");
+    world.make_leader("etcd-1");
+    world.raise_alarm("etcd-2", "CORRUPT");
 }
 
 #[expect(clippy::too_many_lines, reason = "a table: one arm for each runbook")]
@@ -116,6 +123,26 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 refused: |size, _| size == 1,
                 refusal: "is the only voter; without it there is no cluster",
                 parameters: |size| json!({ "member": host(size), "take_backup": false }),
+                ..PLAIN
+            },
+            Way {
+                label: "that has diverged and leads",
+                sizes: &[3],
+                spares: 1,
+                on: |_, version| version.has_learners(),
+                prepare: |world, _| diverged_leader(world),
+                parameters: |_| json!({ "member": "etcd-1", "host": "etcd-4", "take_backup": false }),
+                end: |world| world.corrupt_hosts().first().map(|host| format!("{host} holds corrupt data")),
+                ..PLAIN
+            },
+            Way {
+                label: "of the majority while another has diverged",
+                sizes: &[3],
+                on: |_, version| version.has_learners(),
+                refused: |_, _| true,
+                refusal: "it holds the majority's data",
+                prepare: |world, _| diverged_leader(world),
+                parameters: |_| json!({ "member": "etcd-2", "take_backup": false }),
                 ..PLAIN
             },
             Way {

@@ -204,4 +204,3 @@ impl KeyComparison<'_> {
         Ok(KeysCompared { list, without_namespace: missing, ..self.found })
     }
 }
-

@@ -1,0 +1,225 @@
+//! Which voters hold the majority's data while a CORRUPT alarm is active, and which changes would put that data at risk.
+//!
+//! The alarm may name a member whose data is correct, so only the hashes count.
+
+use super::Undone;
+use crate::base::quote::quote;
+use crate::cluster::member::Id;
+use crate::cluster::model::Model;
+use crate::cluster::observed::{MemberSeen, Observed};
+use crate::op::comparison::{CORRUPT, Comparison, place_of, votes};
+use crate::op::{Look, Observations};
+use crate::snapshot::Agreement;
+
+/// The command that shows the hashes and the steps to take.
+const EXPLAIN: &str = "etcdops alarms";
+
+/// Why a change must not be made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DataRisk {
+    pub why: String,
+    /// The commands to run instead, one on each line.
+    pub hint: String,
+    /// Hashes differ. Otherwise some are only missing, which may be temporary.
+    pub confirmed: bool,
+}
+
+impl From<DataRisk> for Undone {
+    fn from(risk: DataRisk) -> Self {
+        let text = format!("{}. Next: {}", risk.why, risk.hint.replace('\n', ", then "));
+        if risk.confirmed { Self::Conflict(text) } else { Self::Unknown(text) }
+    }
+}
+
+struct Voter {
+    id: Id,
+    /// The name that commands accept.
+    name: String,
+    agreement: Agreement,
+}
+
+/// The voters of a cluster with a CORRUPT alarm, each compared with the majority.
+pub struct Majority {
+    voters: Vec<Voter>,
+    comparison: Comparison,
+}
+
+/// Whether any member reports a CORRUPT alarm.
+pub fn has_alarm(observed: &Observed) -> bool {
+    observed.members.iter().filter_map(|seen| seen.alarms.as_ref()).flatten().any(|alarm| alarm == CORRUPT)
+}
+
+impl Majority {
+    /// Compares the current voters. `None`: there is no CORRUPT alarm, and no hash is requested.
+    pub fn of(seen: &Observations) -> Option<Self> {
+        Self::among(seen, |_| true)
+    }
+
+    /// Compares the current voters that are still members at this point of a plan.
+    pub fn in_model(seen: &Observations, model: &Model) -> Option<Self> {
+        Self::among(seen, |id| model.members.iter().any(|member| member.id == Some(id)))
+    }
+
+    fn among(seen: &Observations, counts: impl Fn(Id) -> bool) -> Option<Self> {
+        let observed = seen.cluster().ok().filter(|observed| has_alarm(observed))?;
+        let rows = observed.members.iter().filter(|row| votes(row));
+        let rows = rows.filter_map(|row| Some((row.member.as_ref()?.id, row)));
+        let rows: Vec<(Id, &MemberSeen)> = rows.filter(|(id, _)| counts(*id)).collect();
+        let places: Vec<String> = rows.iter().map(|(_, row)| place_of(row)).collect();
+        let comparison = seen.read::<Comparison>(&Look::Comparison).cloned().unwrap_or_default();
+        let comparison = comparison.verified_among(&places);
+        let voters = rows.iter().zip(&places).map(|((id, row), place)| Voter {
+            id: *id,
+            name: command_name(observed, row, *id),
+            agreement: agreement(&comparison, place),
+        });
+        Some(Self { voters: voters.collect(), comparison })
+    }
+
+    /// How a member's data compares with the majority's.
+    pub fn agreement(&self, id: Id) -> Agreement {
+        self.voter(id).map_or(Agreement::Unknown, |voter| voter.agreement)
+    }
+
+    /// Whether the member is a voter that is not verified to hold the majority's data.
+    pub fn excludes(&self, id: Id) -> bool {
+        self.voter(id).is_some_and(|voter| voter.agreement != Agreement::Majority)
+    }
+
+    /// The voters that diverged from the majority or were not compared. Empty if there is no majority.
+    pub fn outsiders(&self) -> Vec<Id> {
+        let ids = self.voters.iter().map(|voter| voter.id);
+        ids.filter(|id| self.exists() && self.excludes(*id)).collect()
+    }
+
+    /// A member of the majority stays as long as any voter is outside it.
+    pub fn check_removal(&self, id: Id) -> Result<(), DataRisk> {
+        let Some(voter) = self.voter(id).filter(|_| self.is_disputed()) else {
+            return Ok(());
+        };
+        let refusal = format!("cannot remove {}", voter.name);
+        self.require_majority(&refusal)?;
+        if voter.agreement != Agreement::Majority {
+            return Ok(());
+        }
+        Err(self.replace_outsiders(&format!("{refusal}: it holds the majority's data")))
+    }
+
+    /// The majority must last even if the new voter receives the wrong data, because leadership can change while it catches up.
+    pub fn check_new_voter(&self) -> Result<(), DataRisk> {
+        if !self.is_disputed() {
+            return Ok(());
+        }
+        let refusal = "cannot add a voter";
+        self.require_majority(refusal)?;
+        if self.names(Agreement::Majority).len() * 2 > self.voters.len() + 1 {
+            return Ok(());
+        }
+        Err(self.replace_outsiders(&format!("{refusal}: it could receive corrupt data and outvote the majority")))
+    }
+
+    /// A new member receives its data from the leader.
+    pub fn check_leader(&self, leader: Option<Id>) -> Result<(), DataRisk> {
+        if !self.is_disputed() {
+            return Ok(());
+        }
+        let refusal = "cannot copy data to a new member";
+        self.require_majority(refusal)?;
+        let Some(leader) = leader.and_then(|id| self.voter(id)) else {
+            let risk = self.risk(&format!("{refusal}: there is no leader"), "etcdops health".to_owned());
+            return Err(DataRisk { confirmed: false, ..risk });
+        };
+        if leader.agreement == Agreement::Majority {
+            return Ok(());
+        }
+        let refusal = format!("{refusal}: the leader, {}, is not in the majority", leader.name);
+        Err(self.risk(&refusal, format!("etcdops move-leader {}", self.first_of_majority())))
+    }
+
+    /// The member must be verified to hold the majority's data.
+    pub fn check_member(&self, id: Id) -> Result<(), DataRisk> {
+        let name = self.voter(id).map_or_else(|| id.to_string(), |voter| voter.name.clone());
+        let refusal = format!("cannot verify the data of {name}");
+        self.require_majority(&refusal)?;
+        if self.agreement(id) == Agreement::Majority {
+            return Ok(());
+        }
+        Err(self.replace_outsiders(&format!("{refusal}: it is not in the majority")))
+    }
+
+    /// The result of the comparison in sentences, without the last period.
+    pub fn summary(&self) -> String {
+        let mut sentences = vec![format!("A {CORRUPT} alarm is active")];
+        if self.exists() {
+            sentences.push(format!("Majority by hash: {}", self.names(Agreement::Majority).join(", ")));
+        } else {
+            sentences.push("No majority of the voters has the same hash".to_owned());
+        }
+        let diverged = self.names(Agreement::Minority);
+        if !diverged.is_empty() {
+            sentences.push(format!("Diverged: {}", diverged.join(", ")));
+        }
+        let unknown = self.comparison.unknown.iter();
+        sentences.extend(unknown.map(|(place, why)| format!("Not compared: {place} ({why})")));
+        sentences.join(". ")
+    }
+
+    fn exists(&self) -> bool {
+        self.comparison.majority().is_some()
+    }
+
+    /// Whether voters may hold different data.
+    fn is_disputed(&self) -> bool {
+        self.voters.len() > 1 && self.voters.iter().any(|voter| voter.agreement != Agreement::Majority)
+    }
+
+    fn voter(&self, id: Id) -> Option<&Voter> {
+        self.voters.iter().find(|voter| voter.id == id)
+    }
+
+    fn names(&self, agreement: Agreement) -> Vec<&str> {
+        let voters = self.voters.iter().filter(|voter| voter.agreement == agreement);
+        let mut names: Vec<&str> = voters.map(|voter| voter.name.as_str()).collect();
+        names.sort_unstable();
+        names
+    }
+
+    fn first_of_majority(&self) -> String {
+        self.names(Agreement::Majority).first().map(|name| quote(name)).unwrap_or_default()
+    }
+
+    fn require_majority(&self, refusal: &str) -> Result<(), DataRisk> {
+        if self.exists() {
+            return Ok(());
+        }
+        Err(self.risk(&format!("{refusal}: it is unknown which data is correct"), EXPLAIN.to_owned()))
+    }
+
+    /// Unreachable members come first: etcd accepts no new member while one is down.
+    fn replace_outsiders(&self, refusal: &str) -> DataRisk {
+        let names = [self.names(Agreement::Unknown), self.names(Agreement::Minority)].concat();
+        let commands: Vec<String> =
+            names.iter().map(|name| format!("etcdops replace-member {}", quote(name))).collect();
+        self.risk(refusal, if commands.is_empty() { EXPLAIN.to_owned() } else { commands.join("\n") })
+    }
+
+    fn risk(&self, refusal: &str, hint: String) -> DataRisk {
+        DataRisk { why: format!("{refusal}. {}", self.summary()), hint, confirmed: self.comparison.differs() }
+    }
+}
+
+fn agreement(comparison: &Comparison, place: &String) -> Agreement {
+    match comparison.majority() {
+        Some((most, _)) if most.places.contains(place) => Agreement::Majority,
+        Some((_, others)) if others.iter().any(|group| group.places.contains(place)) => Agreement::Minority,
+        _ => Agreement::Unknown,
+    }
+}
+
+/// The member's host, or its name if that is unique, or its ID.
+fn command_name(observed: &Observed, row: &MemberSeen, id: Id) -> String {
+    let names = || observed.members.iter().filter_map(|seen| Some(&seen.member.as_ref()?.name));
+    let name = row.member.as_ref().map(|member| &member.name);
+    let unique = name.filter(|name| names().filter(|other| other == name).count() == 1);
+    row.host.as_ref().or(unique).cloned().unwrap_or_else(|| id.to_string())
+}

@@ -1,0 +1,115 @@
+//! The result of comparing the members' data by hash.
+
+use std::cmp::Reverse;
+
+use super::{StoreSeen, StoresSeen};
+use crate::cluster::observed::MemberSeen;
+
+/// The alarm that etcd raises when the hashes of two members differ.
+pub const CORRUPT: &str = "CORRUPT";
+
+/// A member's name in a comparison: its host, or its endpoint if the inventory has no host for it.
+pub fn place_of(seen: &MemberSeen) -> String {
+    seen.host.clone().unwrap_or_else(|| seen.endpoint.clone())
+}
+
+/// Whether the member's data counts toward a majority. A member that has never started has none.
+pub fn votes(seen: &MemberSeen) -> bool {
+    seen.member.as_ref().is_some_and(|member| member.started() && !member.learner)
+}
+
+/// Members that hold the same.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EqualMembers {
+    /// Hosts; endpoints if the inventory has no host for them.
+    pub places: Vec<String>,
+    pub store: StoreSeen,
+}
+
+/// The members' content at one revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Comparison {
+    pub revision: u64,
+    /// The largest group first.
+    pub groups: Vec<EqualMembers>,
+    /// Members that could not be compared, and why.
+    pub unknown: Vec<(String, String)>,
+    /// They hold the same data at `revision`, but the same entries have brought them to different revisions.
+    pub by_revision: bool,
+    /// Places that are in their group only by their number of keys, because they are compacted up to another revision.
+    pub by_count: Vec<String>,
+}
+
+impl Comparison {
+    /// Groups the members by their content.
+    pub fn of(revision: u64, stores: StoresSeen) -> Self {
+        let mut found = Self { revision, ..Self::default() };
+        let mut known = Vec::new();
+        for (place, store) in stores {
+            match store {
+                Ok(store) => known.push((place, store)),
+                Err(why) => found.unknown.push((place, why)),
+            }
+        }
+        // A hash covers only what compaction has left. The members at the most common compact revision form the groups.
+        let compactions: Vec<u64> = known.iter().map(|(_, store)| store.compacted).collect();
+        known.sort_by_key(|(_, store)| Reverse(compactions.iter().filter(|at| **at == store.compacted).count()));
+        for (place, store) in known {
+            let fits = |other: &StoreSeen| {
+                other.keys == store.keys && (other.hash == store.hash || other.compacted != store.compacted)
+            };
+            let Some(group) = found.groups.iter_mut().find(|group| fits(&group.store)) else {
+                found.groups.push(EqualMembers { places: vec![place], store });
+                continue;
+            };
+            if group.store.compacted != store.compacted {
+                found.by_count.push(place.clone());
+            }
+            group.places.push(place);
+        }
+        found.groups.sort_by_key(|group| Reverse(group.places.len()));
+        found
+    }
+
+    /// The comparison of only these places. A place whose hash was not compared is unknown.
+    #[must_use]
+    pub fn verified_among(&self, places: &[String]) -> Self {
+        let mut groups = self.groups.clone();
+        for group in &mut groups {
+            group.places.retain(|place| places.contains(place) && !self.by_count.contains(place));
+        }
+        groups.retain(|group| !group.places.is_empty());
+        groups.sort_by_key(|group| Reverse(group.places.len()));
+        let missing = places.iter().filter(|place| !groups.iter().any(|group| group.places.contains(place)));
+        let unknown = missing.map(|place| (place.clone(), self.why_unknown(place).to_owned())).collect();
+        Self { groups, unknown, by_count: Vec::new(), ..*self }
+    }
+
+    fn why_unknown(&self, place: &String) -> &str {
+        match self.unknown.iter().find(|(unknown, _)| unknown == place) {
+            Some((_, why)) => why,
+            None if self.by_count.contains(place) => "it is compacted up to a different revision",
+            None => "it reported no hash",
+        }
+    }
+
+    pub fn differs(&self) -> bool {
+        self.groups.len() > 1
+    }
+
+    /// The content that more than half of all members share, and the groups with other content. `None`: there is no majority.
+    pub fn majority(&self) -> Option<(&EqualMembers, &[EqualMembers])> {
+        let (first, others) = self.groups.split_first()?;
+        let compared: usize = self.groups.iter().map(|group| group.places.len()).sum();
+        (first.places.len() * 2 > compared + self.unknown.len()).then_some((first, others))
+    }
+
+    /// Places that hold keys which the majority lacks.
+    pub fn with_more(&self) -> Vec<&String> {
+        let Some((most, others)) = self.majority() else {
+            return Vec::new();
+        };
+        let more = others.iter().filter(|group| group.store.keys > most.store.keys);
+        more.flat_map(|group| &group.places).collect()
+    }
+}

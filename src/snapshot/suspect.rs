@@ -1,0 +1,84 @@
+//! Backups that were taken during a CORRUPT alarm. Their files are intact, but their keys may be wrong.
+
+use serde::{Deserialize, Serialize};
+
+use super::manifest::Manifest;
+
+/// How a member's data compared with that of the majority of the voters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Agreement {
+    /// It had the majority's hash.
+    Majority,
+    /// It had a different hash.
+    Minority,
+    /// It was not compared, or there was no majority.
+    Unknown,
+}
+
+impl Manifest {
+    /// The recorded comparison. Without one, an alarm in the database itself shows that a comparison was needed. This covers files of other
+    /// tools, backups of earlier releases, and etcd 3.3, whose status has no alarms.
+    pub fn agreement(&self) -> Option<Agreement> {
+        let has_alarm = self.content.alarms.iter().any(|alarm| alarm == "CORRUPT");
+        self.source.agreement.or(has_alarm.then_some(Agreement::Unknown))
+    }
+
+    pub fn is_suspect(&self) -> bool {
+        self.agreement().is_some_and(|agreement| agreement != Agreement::Majority)
+    }
+
+    /// The warning for a suspect backup.
+    pub fn suspicion(&self) -> Option<String> {
+        let source = match self.agreement()? {
+            Agreement::Majority => return None,
+            Agreement::Minority => "had diverged from the majority",
+            Agreement::Unknown => "was not verified against a majority",
+        };
+        Some(format!(
+            "backup {} is suspect: it was taken during a CORRUPT alarm from a member that {source}",
+            self.name
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::cluster::host::Keep;
+    use crate::snapshot::manifest::tests::sample;
+    use crate::snapshot::{Shelf, StoredBackup, retention};
+
+    fn during_alarm(name: &str, second: i64, agreement: Option<Agreement>) -> StoredBackup {
+        let mut kept = sample(name, Timestamp::from_second(second).unwrap());
+        kept.manifest.content.alarms = vec!["CORRUPT".to_owned()];
+        kept.manifest.source.agreement = agreement;
+        kept
+    }
+
+    #[test]
+    fn only_a_backup_from_the_majority_is_trusted_during_an_alarm() {
+        assert_eq!(during_alarm("b", 1, Some(Agreement::Majority)).manifest.lacks(), None);
+        for agreement in [None, Some(Agreement::Minority), Some(Agreement::Unknown)] {
+            let warning = during_alarm("b", 1, agreement).manifest.lacks().unwrap();
+            assert!(warning.starts_with("backup b is suspect"), "{warning}");
+        }
+    }
+
+    #[test]
+    fn a_suspect_backup_is_chosen_last_and_displaces_no_other() {
+        let mut suspect = during_alarm("suspect", 9, None);
+        suspect.manifest.content.revision += 100;
+        let good = |name, second| during_alarm(name, second, Some(Agreement::Majority));
+        let mut shelf = Shelf { backups: vec![suspect, good("good", 8), good("older", 7)], broken: Vec::new() };
+        let now = Timestamp::from_second(10).unwrap();
+        let keep = Keep { last: Some(2), ..Keep::default() };
+        assert_eq!(retention::leaving(&shelf.backups, &keep, now), Vec::<String>::new());
+        assert_eq!(shelf.newest_verified(None, now).unwrap().manifest.name, "good");
+        assert_eq!(shelf.furthest(None, now).unwrap().manifest.name, "good");
+        shelf.backups.truncate(1);
+        assert_eq!(shelf.newest_verified(None, now).unwrap().manifest.name, "suspect");
+    }
+}

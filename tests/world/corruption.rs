@@ -1,0 +1,40 @@
+//! Members whose database has diverged from the others'.
+
+use super::World;
+use super::state::State;
+
+impl State {
+    /// The damage in the database of the member that runs on the host.
+    pub(super) fn damage(&self, host: usize) -> Option<u64> {
+        Some(self.copies[self.hosts[host].process.as_ref()?.copy].applied.damage)
+    }
+}
+
+impl World {
+    /// Changes a value in the member's database. All logs are compacted, so that a new member receives the leader's database.
+    pub fn corrupt(&self, host: &str) {
+        let mut state = self.state();
+        let place = state.find(host).unwrap();
+        let own = state.hosts[place].process.as_ref().unwrap().copy;
+        state.copies[own].applied.damage = place as u64 + 1;
+        for copy in 0..state.copies.len() {
+            state.copies[copy].snapped = true;
+        }
+    }
+
+    /// Transfers leadership to the member on the host.
+    pub fn make_leader(&self, host: &str) {
+        let leader = self.leader().unwrap();
+        let to = self.member_id(host).unwrap();
+        let op = etcdops::op::EtcdOp::MoveLeader { to };
+        self.state().rpc(&format!("http://{leader}:2379"), &op).unwrap();
+        assert_eq!(self.leader().as_deref(), Some(host));
+    }
+
+    /// The hosts on which a member runs with a damaged database.
+    pub fn corrupt_hosts(&self) -> Vec<String> {
+        let state = self.state();
+        let damaged = (0..state.hosts.len()).filter(|host| state.damage(*host).is_some_and(|damage| damage != 0));
+        damaged.map(|host| state.hosts[host].name.clone()).collect()
+    }
+}
