@@ -46,16 +46,27 @@ fn the_package_installs_on_a_bare_host() {
     ] {
         assert!(files.lines().any(|line| line == file), "{file} is not in\n{files}");
     }
-    // The timer runs the command of its cluster, which says what is missing here.
-    let units = "systemd-analyze verify --man=no etcdops-backup@prod.timer etcdops-backup@prod.service 2>&1";
-    assert_eq!(lab.exec("etcd-1", units), "");
-    let started =
-        "systemctl enable --quiet --now etcdops-backup@prod.timer && systemctl is-active etcdops-backup@prod.timer";
-    assert_eq!(lab.exec("etcd-1", started), "active\n");
-    let ended = lab.try_exec("etcd-1", "systemctl start etcdops-backup@prod; journalctl -o cat -u etcdops-backup@prod");
-    assert!(ended.stdout.contains("prod"), "{ended:#?}");
-    let _ = lab.exec("etcd-1", "systemctl disable --now etcdops-backup@prod.timer && dpkg --purge etcdops");
+    the_timer_finds_its_cluster(&lab);
+    let _ = lab.exec("etcd-1", "dpkg --purge etcdops");
     assert_ne!(lab.try_exec("etcd-1", "ls /usr/bin/etcdops /usr/share/doc/etcdops").code, Some(0));
+}
+
+/// Each cluster has its own port, where nothing listens. The error of the backup shows which cluster was selected.
+fn the_timer_finds_its_cluster(lab: &Lab) {
+    let clusters = [("tools-k8s", "tools-k8s", 11), ("a-b", r"a\x2db", 12), ("eu+us", r"eu\x2bus", 13)];
+    let entries = clusters.map(|(name, _, port)| format!("  {name}: {{endpoints: [\"http://127.0.0.1:{port}\"]}}\n"));
+    let inventory = format!("clusters:\n{}", entries.concat());
+    lab.exec("etcd-1", &format!("mkdir -p /etc/etcdops && printf %s '{inventory}' >/etc/etcdops/etcdops.yaml"));
+    for (_, instance, port) in clusters {
+        let [timer, service] = ["timer", "service"].map(|kind| format!("'etcdops-backup@{instance}.{kind}'"));
+        assert_eq!(lab.exec("etcd-1", &format!("systemd-analyze verify --man=no {timer} {service} 2>&1")), "");
+        let enable = format!("systemctl enable --quiet --now {timer} && systemctl is-active {timer}");
+        assert_eq!(lab.exec("etcd-1", &enable), "active\n");
+        let ended = lab
+            .try_exec("etcd-1", &format!("systemctl start {service}; journalctl --sync; journalctl -o cat -t etcdops"));
+        assert!(ended.stdout.contains(&format!("127.0.0.1:{port}")), "{instance}: {ended:#?}");
+        lab.exec("etcd-1", &format!("systemctl disable --now {timer}"));
+    }
 }
 
 /// `cargo install --git` looks at every package outside hidden folders, and refuses to choose between two with programs.

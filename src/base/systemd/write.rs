@@ -38,6 +38,19 @@ pub fn name_part(text: &str) -> String {
     out
 }
 
+/// Reverts the `\xNN` escapes in a part of a unit's name. Unlike `%I`, it keeps dashes. Text with an invalid escape is returned unchanged.
+pub fn unescape_name_part(text: &str) -> String {
+    let mut parts = text.split(r"\x");
+    let first = parts.next().unwrap_or_default().as_bytes().to_vec();
+    let bytes = parts.try_fold(first, |mut bytes, part| {
+        let (hex, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(hex, 16).ok()?);
+        bytes.extend(rest.as_bytes());
+        Some(bytes)
+    });
+    bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| text.to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -54,6 +67,17 @@ mod tests {
         assert_eq!(argument("a\nb"), None);
         assert_eq!(name_part("prod-1"), "prod-1");
         assert_eq!(name_part("a b/c%"), r"a\x20b\x2fc\x25");
+    }
+
+    #[test]
+    fn escapes_in_an_instance_name_are_reverted_and_dashes_are_kept() {
+        for name in ["tools-k8s", "a+b@c", "zürich-1", "100%"] {
+            assert_eq!(unescape_name_part(&name_part(name)), name);
+        }
+        assert_eq!(unescape_name_part(r"tools\x2dk8s"), "tools-k8s");
+        for invalid in [r"a\x", r"a\xzz", r"a\xff", r"a\x1ü"] {
+            assert_eq!(unescape_name_part(invalid), invalid);
+        }
     }
 
     proptest! {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::inventory_trust::Trusted;
 use super::overrides::GivenEndpoints;
 use super::{ClusterEntry, GlobalOptions, Inventory, Surroundings};
+use crate::base::systemd::write::unescape_name_part;
 use crate::base::text::plain;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::cluster::inventory::address;
@@ -131,6 +132,8 @@ pub(super) fn cluster(
     let mut notes = loaded.notes.clone();
     let variable = || surroundings.environment.get("ETCDOPS_CLUSTER");
     if let Some(name) = global.cluster.as_deref().or_else(variable) {
+        // The packaged timer passes its instance name, which systemd may have escaped. No cluster name contains a backslash.
+        let name = &unescape_name_part(name);
         let is_free = loaded.file.is_none() && given.is_some();
         let named = || is_free.then(|| ClusterEntry::empty(name));
         let found = loaded.inventory.cluster(name).cloned().or_else(named);
