@@ -10,7 +10,7 @@ use crate::cluster::version::Version;
 const ENGINES: [&str; 3] = ["podman", "docker", "nerdctl"];
 
 /// Options of `run` that take no value.
-const SWITCHES: [&str; 22] = [
+const SWITCHES: [&str; 26] = [
     "detach",
     "disable-content-trust",
     "env-host",
@@ -31,8 +31,12 @@ const SWITCHES: [&str; 22] = [
     "replace",
     "rm",
     "rmi",
+    "rootfs",
     "sig-proxy",
+    "tls-verify",
     "tty",
+    "unsetenv-all",
+    "use-api-socket",
 ];
 /// One-letter options of `run` that take no value.
 const LETTERS: &str = "ditPq";
@@ -90,6 +94,8 @@ fn option<'w>(word: &'w str, next: Option<&'w str>) -> (&'w str, Option<&'w str>
         return match long.split_once('=') {
             Some((key, value)) => (key, Some(value), 1),
             None if SWITCHES.contains(&long) => (long, None, 1),
+            // An unknown switch must not consume the option after it.
+            None if next.is_some_and(|next| next.starts_with("--")) => (long, None, 1),
             None => (long, next, 2),
         };
     }

@@ -109,3 +109,19 @@ fn a_shell_may_start_the_container() {
     assert_eq!(config.value("data-dir"), Some("/srv/e"));
     assert!(config.unreadable().unwrap().contains("a shell starts the container"));
 }
+
+#[test]
+fn a_switch_does_not_consume_the_next_word() {
+    for options in [
+        "--tls-verify -v /srv/e:/data",
+        "--unsetenv-all -v /srv/e:/data",
+        "-v /srv/e:/data --tls-verify",
+        "-v /srv/e:/data --use-api-socket",
+        "--future-switch --volume /srv/e:/data",
+        "--oom-score-adj -999 -v /srv/e:/data",
+    ] {
+        let config = seen(&format!("/usr/bin/podman run {options} etcd:3.5 etcd --data-dir=/data"));
+        assert_eq!(config.value("data-dir"), Some("/srv/e"), "{options}");
+        assert_eq!(config.container.unwrap().image, "etcd:3.5", "{options}");
+    }
+}
