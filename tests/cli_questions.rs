@@ -181,14 +181,34 @@ fn a_command_without_its_host_asks_for_one() {
     assert!(home.contains("3 of 3 voters healthy") && home.contains("etcdops backup"), "{home}");
     let quiet = world.0.run(["stop", "etcd-3", "--yes", "-q"]).code(0);
     assert!(!quiet.stderr.contains("stop etcd"), "no plan: {}", quiet.stderr);
+    a_digit_selects_the_member_whose_name_ends_with_it(&world);
     let mut home = world.terminal("");
     home.sees("etcdops start etcd-3");
     home.sees(MENU);
-    home.types("1\r");
+    home.types("start\r");
     home.sees("p: full plan] ");
     home.types("y\r");
     home.ends(0);
     let _ = world.0.run(["health"]).code(0);
+}
+
+/// etcd-3 is stopped, so it is listed first, with an address that contains other digits.
+fn a_digit_selects_the_member_whose_name_ends_with_it(world: &World) {
+    for digit in ["1", "2", "3"] {
+        let mut menu = world.terminal("replace-member --no-backup");
+        menu.sees(MENU);
+        let first = menu.sees("etcd-3  cannot be reached");
+        assert_eq!(first.trim(), ">", "a row starts with its name");
+        menu.types(&format!("{digit}\r"));
+        menu.sees(&format!("{digit}|"));
+        menu.sees(&format!("  etcd-{digit}\r\n"));
+        if digit == "3" {
+            assert!(menu.sees("p: full plan] ").contains("Replace etcd-3 by"));
+            menu.types("n\r");
+        }
+        // The quorum does not allow replacing a healthy member.
+        menu.ends(if digit == "3" { 4 } else { 3 });
+    }
 }
 
 #[test]

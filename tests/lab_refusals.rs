@@ -99,9 +99,9 @@ fn declined_while_one_is_dead(lab: &Lab) {
         lab,
         &[
             (bare, &[(MENU, ESC)]),
-            (bare, &[(MENU, "1"), (PLAN, "")]),
-            (bare, &[(MENU, "1"), (PLAN, "y"), (YES_NO, "n")]),
-            ("replace-member --host etcd-4 --no-backup", &[(MENU, "1"), (PLAN, "n")]),
+            (bare, &[(MENU, ""), (PLAN, "")]),
+            (bare, &[(MENU, ""), (PLAN, "y"), (YES_NO, "n")]),
+            ("replace-member --host etcd-4 --no-backup", &[(MENU, ""), (PLAN, "n")]),
         ],
     );
 }
@@ -114,7 +114,7 @@ fn agreed_to_while_one_is_dead(lab: &Lab) {
         line.unwrap().split(',').next().unwrap().to_owned()
     };
     let before = id();
-    let answers = [(MENU, "1"), (PLAN, "y"), (YES_NO, "y")];
+    let answers = [(MENU, ""), (PLAN, "y"), (YES_NO, "y")];
     answering(lab.bastion(), "replace-member", &answers, 0);
     healthy_with(lab, &["etcd-1", "etcd-2", "etcd-3"]);
     assert_ne!(id(), before, "the dead one was replaced");
@@ -130,7 +130,7 @@ fn agreed_to_while_one_is_dead(lab: &Lab) {
 
 /// If the host is lost as well, the new member's host is asked for.
 fn elsewhere(lab: &Lab) {
-    declined(lab, &[("replace-member", &[(MENU, "1"), (MENU, ESC)])]);
+    declined(lab, &[("replace-member", &[(MENU, ""), (MENU, ESC)])]);
     declined(lab, &[("replace-member etcd-3", &[(MENU, "etcd-4"), (PLAN, "n")])]);
 }
 

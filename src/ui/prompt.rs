@@ -1,5 +1,6 @@
-//! Every question. dialoguer reads the answers; what counts as consent is decided here.
+//! Every question. dialoguer reads typed lines; what counts as consent is decided here.
 
+mod menu;
 mod terminal;
 
 use std::fmt;
@@ -9,8 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dialoguer::theme::Theme;
-use dialoguer::{FuzzySelect, Input, Password};
+use dialoguer::{Input, Password};
 
+use self::menu::Menu;
+#[cfg(test)]
+pub(super) use self::menu::rows;
 use self::terminal::Terminal;
 use super::{Ui, text};
 use crate::base::printable::printable;
@@ -23,8 +27,6 @@ pub const PATIENCE: Duration = Duration::from_secs(600);
 const TRIES: usize = 3;
 const KEYS: &str = "Type to filter, Enter to select, Esc to cancel:";
 const KEYS_SHORT: &str = "Esc to cancel:";
-/// The width of dialoguer's marker, and one free column.
-const MARKER: usize = 3;
 /// From this width on, `KEYS` fits together with typed text.
 const WIDE: usize = 70;
 
@@ -126,11 +128,8 @@ impl Prompt {
         let columns = self.ui.screen.talk_width();
         self.ui.talk(&format!("\n{}", paragraph("", question, columns)));
         let how = if columns < WIDE { KEYS_SHORT } else { KEYS };
-        let rows = rows(options, columns - MARKER);
-        let chosen = terminal.ask(self.patience, move |term| {
-            let menu = FuzzySelect::with_theme(&AsWritten).with_prompt(how).report(false);
-            menu.items(rows).default(0).interact_on_opt(term)
-        });
+        let menu = Menu::new(how, options, columns);
+        let chosen = terminal.ask(self.patience, move |term| Ok(menu.interact(term)?));
         let Some(chosen) = self.closed(chosen.await).answer().flatten() else {
             return Ok(None);
         };
@@ -250,20 +249,6 @@ fn judge(kind: &QuestionKind, line: &str) -> TypedAnswer {
     }
 }
 
-/// The rows of a menu, each at most `room` columns wide: dialoguer cannot redraw wrapped rows correctly. The number comes first, because
-/// dialoguer prefers rows that begin with the typed text.
-pub(super) fn rows(options: &[(String, String)], room: usize) -> Vec<String> {
-    let names: Vec<String> = options.iter().map(|(name, _)| text::one_line(name)).collect();
-    let widest = names.iter().map(|name| text::width(name)).max().unwrap_or(0);
-    let rows = names.iter().zip(options).enumerate().map(|(at, (name, (_, meaning)))| {
-        let head = format!("{}  {}  ", at + 1, text::pad(name, widest));
-        let left = room.saturating_sub(text::width(&head));
-        let row = format!("{head}{}", text::cut(&text::one_line(meaning), left));
-        row.trim_end().to_owned()
-    });
-    rows.collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::terminal::within;
@@ -322,16 +307,5 @@ mod tests {
         assert_eq!(PATIENCE, Duration::from_mins(10));
         assert_eq!(Prompt::new(&ui).unanswered(), OperatorAnswer::Unanswered);
         assert!(captured.talk().contains("No answer within 10 minutes."));
-    }
-
-    #[test]
-    fn a_menu_names_each_option_whole_behind_its_number() {
-        let options = [("start", "loses nothing"), (HOST, "drops the tail")];
-        let options = options.map(|(name, meaning)| (name.to_owned(), meaning.to_owned()));
-        let rows = rows(&options, 100);
-        assert!(rows[0].starts_with("1  start  ") && rows[0].ends_with("  loses nothing"), "{rows:?}");
-        assert_eq!(rows[1], format!("2  {HOST}  drops the tail"));
-        let short = super::rows(&options, 80);
-        assert!(short[1].starts_with(&format!("2  {HOST}  ")) && text::width(&short[1]) <= 80, "{short:?}");
     }
 }

@@ -1,0 +1,184 @@
+//! A menu that is filtered by typing. Only names are searched: a description may contain any digit, for example in an address.
+
+use std::io;
+
+use console::{Key, Term};
+
+use crate::ui::text;
+
+/// The width of the marker before a row, and one free column.
+const MARKER: usize = 3;
+
+/// The options, the typed filter and the selection.
+pub(super) struct Menu {
+    prompt: &'static str,
+    /// In lower case.
+    names: Vec<String>,
+    rows: Vec<String>,
+    typed: String,
+    /// The position of the selected option among those that match.
+    selected: usize,
+}
+
+impl Menu {
+    /// `options`: name and description. Rows are cut to `columns`, but names are not.
+    pub(super) fn new(prompt: &'static str, options: &[(String, String)], columns: usize) -> Self {
+        let names = options.iter().map(|(name, _)| text::one_line(name).to_lowercase()).collect();
+        Self { prompt, names, rows: rows(options, columns.saturating_sub(MARKER)), typed: String::new(), selected: 0 }
+    }
+
+    /// Returns the index of the chosen option. `None`: the menu was canceled.
+    pub(super) fn interact(mut self, term: &Term) -> io::Result<Option<usize>> {
+        term.hide_cursor()?;
+        loop {
+            let (height, width) = term.size();
+            let lines = self.lines(usize::from(height).saturating_sub(2).max(1));
+            term.write_line(&lines.join("\n"))?;
+            term.flush()?;
+            let key = term.read_key()?;
+            let wrapped = |line: &String| text::width(line).div_ceil(usize::from(width).max(1)).max(1);
+            term.clear_last_lines(lines.iter().map(wrapped).sum())?;
+            match (&key, self.matches().get(self.selected)) {
+                (Key::Escape, _) => return Ok(None),
+                (Key::Enter, Some(index)) => return Ok(Some(*index)),
+                _ => self.press(&key),
+            }
+        }
+    }
+
+    fn press(&mut self, key: &Key) {
+        let count = self.matches().len().max(1);
+        self.selected = match key {
+            Key::ArrowDown | Key::Tab => (self.selected + 1) % count,
+            Key::ArrowUp | Key::BackTab => (self.selected + count - 1) % count,
+            Key::Backspace => {
+                self.typed.pop();
+                0
+            }
+            Key::Char(letter) if !letter.is_control() => {
+                self.typed.push(*letter);
+                0
+            }
+            _ => self.selected,
+        };
+    }
+
+    /// The indexes of the options whose names contain every typed word, the best match first.
+    fn matches(&self) -> Vec<usize> {
+        let typed = self.typed.trim().to_lowercase();
+        let contains = |index: &usize| typed.split_whitespace().all(|word| self.names[*index].contains(word));
+        let mut found: Vec<usize> = (0..self.names.len()).filter(contains).collect();
+        if !typed.is_empty() {
+            found.sort_by_key(|index| Match::of(&self.names[*index], &typed));
+        }
+        found
+    }
+
+    /// The prompt, and at most `height` rows that include the selected one.
+    fn lines(&self, height: usize) -> Vec<String> {
+        let hidden = (self.selected + 1).saturating_sub(height);
+        let rows = self.matches().into_iter().enumerate().skip(hidden).take(height).map(|(position, index)| {
+            let marker = if position == self.selected { '>' } else { ' ' };
+            format!("{marker} {}", self.rows[index])
+        });
+        std::iter::once(format!("{} {}|", self.prompt, self.typed)).chain(rows).collect()
+    }
+}
+
+/// Where a name contains the typed text, from the best match to the worst.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Match {
+    Exact,
+    /// `2` in `2. backup nightly`.
+    FirstWord,
+    /// `3` in `etcd-3` or `etcd03`, but not in `etcd-13`.
+    LastNumber,
+    /// `3` in `etcd-3.dc1`.
+    Part,
+    Prefix,
+    Elsewhere,
+}
+
+impl Match {
+    fn of(name: &str, typed: &str) -> Self {
+        let last_number = name.rsplit(|letter: char| !letter.is_ascii_digit()).next().unwrap_or_default();
+        if name == typed {
+            Self::Exact
+        } else if name.split(' ').next().is_some_and(|word| word.trim_end_matches('.') == typed) {
+            Self::FirstWord
+        } else if last_number.parse::<u64>().is_ok_and(|number| typed.parse() == Ok(number)) {
+            Self::LastNumber
+        } else if name.split(|letter: char| !letter.is_alphanumeric()).any(|part| part == typed) {
+            Self::Part
+        } else if name.starts_with(typed) {
+            Self::Prefix
+        } else {
+            Self::Elsewhere
+        }
+    }
+}
+
+/// The rows of a menu. Descriptions are cut so that a row fits in `room` columns.
+pub(in crate::ui) fn rows(options: &[(String, String)], room: usize) -> Vec<String> {
+    let names: Vec<String> = options.iter().map(|(name, _)| text::one_line(name)).collect();
+    let widest = names.iter().map(|name| text::width(name)).max().unwrap_or(0);
+    let rows = names.iter().zip(options).map(|(name, (_, description))| {
+        let head = format!("{}  ", text::pad(name, widest));
+        let left = room.saturating_sub(text::width(&head));
+        let row = format!("{head}{}", text::cut(&text::one_line(description), left));
+        row.trim_end().to_owned()
+    });
+    rows.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A menu after typing. Every description contains all digits.
+    fn menu(names: &[&str], typed: &str) -> Menu {
+        let options: Vec<_> = names.iter().map(|name| ((*name).to_owned(), "1.2.3.4:567890".to_owned())).collect();
+        let mut menu = Menu::new("Filter:", &options, 80);
+        typed.chars().for_each(|letter| menu.press(&Key::Char(letter)));
+        menu
+    }
+
+    #[test]
+    fn typed_text_selects_by_name_and_never_by_position_or_description() {
+        for (names, typed, expected) in [
+            (&["etcd-3", "etcd-1", "etcd-2"][..], "3", Some("etcd-3")),
+            (&["etcd-3", "etcd-1", "etcd-2"], "2", Some("etcd-2")),
+            (&["etcd-13", "etcd-30", "etcd-03"], "3", Some("etcd-03")),
+            (&["k3s-1", "k3s-3"], "3", Some("k3s-3")),
+            (&["etcd-10", "etcd-1"], "ETCD-1", Some("etcd-1")),
+            (&["e-13.dc1.example", "e-1.dc1.example"], "1", Some("e-1.dc1.example")),
+            (&["configure", "restore"], "re", Some("restore")),
+            (&["1. survivor etcd-2", "2. backup nightly"], "2", Some("2. backup nightly")),
+            (&["etcdops start a", "etcdops stop a"], "stop a", Some("etcdops stop a")),
+            (&["alpha", "beta"], "1", None),
+        ] {
+            assert_eq!(menu(names, typed).matches().first().map(|index| names[*index]), expected, "{typed}");
+        }
+    }
+
+    #[test]
+    fn the_selection_wraps_around_and_stays_visible() {
+        let mut menu = menu(&["a", "b", "c"], "x");
+        menu.press(&Key::ArrowDown);
+        assert_eq!(menu.lines(2), ["Filter: x|"]);
+        menu.press(&Key::Backspace);
+        menu.press(&Key::ArrowUp);
+        assert_eq!(menu.lines(2), ["Filter: |", "  b  1.2.3.4:567890", "> c  1.2.3.4:567890"]);
+    }
+
+    #[test]
+    fn descriptions_are_cut_and_names_are_not() {
+        let long = "a".repeat(70);
+        let options = [("start".to_owned(), "loses nothing".to_owned()), (long.clone(), "drops the tail".to_owned())];
+        let wide = rows(&options, 100);
+        assert!(wide[0].starts_with("start  ") && wide[0].ends_with("  loses nothing"), "{wide:?}");
+        assert_eq!(wide[1], format!("{long}  drops the tail"));
+        let narrow = rows(&options, 80);
+        assert!(narrow[1].starts_with(&long) && text::width(&narrow[1]) <= 80, "{narrow:?}");
+    }
+}
