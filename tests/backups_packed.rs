@@ -117,3 +117,35 @@ fn a_file_is_judged_before_its_name() {
     let _ = cli.run(["backups", "add", "s.db.gz", "--name", "s-2"]).code(0);
     assert_eq!(listed(&cli).len(), 2);
 }
+
+#[test]
+fn an_archive_with_a_link_never_enters_the_backup_store() {
+    let (_etcds, _, data) = saved();
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", INVENTORY);
+    let with_link = |root: &str| {
+        let mut archive = tar::Builder::new(Vec::new());
+        // An archive with sparse files is always repacked.
+        archive.sparse(false);
+        archive.append_dir_all(format!("{root}member"), data.join("member")).unwrap();
+        let mut header = tar::Header::new_gnu();
+        header.set_entry_type(tar::EntryType::Symlink);
+        header.set_size(0);
+        archive.append_link(&mut header, format!("{root}member/wal/zz.wal"), cli.work().join("target")).unwrap();
+        archive.into_inner().unwrap()
+    };
+    write_private(&cli.work().join("a.tar"), &with_link("")).unwrap();
+    gzip(&with_link("v2/"), &cli.work().join("b.tar.gz"));
+    for name in ["a.tar", "b.tar.gz"] {
+        let refused = cli.run(["backups", "add", name]).code(3);
+        let words = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(words.contains("member/wal/zz.wal is a symbolic link"), "{words}");
+    }
+    assert_eq!(listed(&cli), [Value::Null; 0]);
+
+    // An archive with another layout is repacked from its regular files.
+    write_private(&cli.work().join("c.tar"), &with_link("var/lib/etcd/")).unwrap();
+    let _ = cli.run(["backups", "add", "c.tar"]).code(0);
+    let stored = fs::read(cli.work().join("library/c/c/data.tar")).unwrap();
+    assert_eq!(etcdops::snapshot::archive::check_safe(stored.as_slice()), Ok(()));
+}

@@ -1,5 +1,6 @@
 //! Finds the files of a data directory in a tar archive.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read, Seek, SeekFrom};
 
 use tar::{EntryType, Header};
@@ -48,13 +49,55 @@ pub fn entries<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damag
 
 /// Like `entries`, but also accepts sparse files.
 pub fn files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
+    Ok(list(source)?.files)
+}
+
+/// Accepts only regular files and directories that are safe to unpack with any tool: relative paths without `..`, no duplicates, and no
+/// setuid or setgid files.
+pub fn check_safe<S: ReadAt + ?Sized>(source: &S) -> Result<(), Damage> {
+    list(source)?.first_unsafe.map_or(Ok(()), |entry| {
+        Err(Damage::file(format!(
+            "the archive is unsafe: {entry}. A backup may contain only regular files and directories. Repack it without that entry"
+        )))
+    })
+}
+
+/// The contents of an archive.
+#[derive(Default)]
+struct Listing {
+    files: Vec<ArchiveFile>,
+    /// The first entry that is unsafe to unpack, with the reason.
+    first_unsafe: Option<String>,
+}
+
+/// Why an entry is unsafe to unpack.
+fn hazard(header: &Header, path: &str) -> Option<&'static str> {
+    const SETUID_OR_SETGID: u32 = 0o6000;
+    /// A directory in an incremental archive of GNU tar.
+    const DUMPED_DIRECTORY: u8 = b'D';
+    match header.entry_type() {
+        // It holds attributes, and its name is not a path.
+        EntryType::XGlobalHeader => None,
+        _ if path.starts_with('/') || path.split('/').any(|part| part == "..") => Some("is outside the data directory"),
+        EntryType::Regular | EntryType::GNUSparse => {
+            header.mode().is_ok_and(|mode| mode & SETUID_OR_SETGID != 0).then_some("is a setuid or setgid file")
+        }
+        kind if kind.is_dir() || kind.as_byte() == DUMPED_DIRECTORY => None,
+        EntryType::Symlink => Some("is a symbolic link"),
+        EntryType::Link => Some("is a hard link"),
+        _ => Some("is a device or another special file"),
+    }
+}
+
+fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
     let at = |offset: u64, why: &str| Damage::file(format!("archive, byte {offset}: {why}"));
     let unread = |offset: u64, error: &io::Error| match error.kind() {
         io::ErrorKind::UnexpectedEof => at(offset, "it is cut off"),
         io::ErrorKind::Other | io::ErrorKind::InvalidData => at(offset, &format!("no file begins there ({error})")),
         _ => Damage::reading(None, error),
     };
-    let mut found = Vec::new();
+    let mut found = Listing::default();
+    let mut names = BTreeSet::new();
     let mut end = 0;
     let mut archive = tar::Archive::new(ArchiveReader::new(source));
     let files = archive.entries_with_seek().map_err(|error| unread(end, &error))?;
@@ -69,9 +112,15 @@ pub fn files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage>
             .and_then(|size| offset.checked_add(size))
             .filter(|next| *next <= source.size())
             .ok_or_else(|| at(end, &format!("it is cut off in {path}")))?;
-        if kind.is_file() || sparse {
-            found.push(ArchiveFile {
-                path: path.trim_start_matches("./").to_owned(),
+        let name = path.trim_start_matches("./");
+        let is_file = kind.is_file() || sparse;
+        let is_duplicate = is_file && !names.insert(name.to_owned());
+        if let Some(why) = hazard(file.header(), &path).or(is_duplicate.then_some("occurs more than once")) {
+            found.first_unsafe.get_or_insert_with(|| format!("{} {why}", path.escape_debug()));
+        }
+        if is_file {
+            found.files.push(ArchiveFile {
+                path: name.to_owned(),
                 offset,
                 size,
                 modified: file.header().mtime().unwrap_or_default(),
@@ -174,6 +223,37 @@ mod tests {
             entries(changed.as_slice()).unwrap_err().to_string(),
             "archive, byte 512: no file begins there (archive header checksum mismatch)"
         );
+    }
+
+    #[test]
+    fn only_regular_files_and_directories_are_safe() {
+        let with = |name: &str, kind: EntryType, mode: u32| {
+            let mut archive = Vec::new();
+            add(&mut archive, "./member/snap/db", b"database");
+            let mut header = Header::from_byte_slice(&head(name, Some(0), 7).unwrap()).clone();
+            header.set_entry_type(kind);
+            header.set_mode(mode);
+            header.set_cksum();
+            [&archive[..], header.as_bytes(), &[0; 1024]].concat()
+        };
+        for (name, kind, mode, why) in [
+            ("./member/wal/1.wal", EntryType::Symlink, 0o777, "is a symbolic link"),
+            ("./member/wal/1.wal", EntryType::Link, 0o600, "is a hard link"),
+            ("./member/disk", EntryType::Block, 0o600, "is a device"),
+            ("./member/pipe", EntryType::Fifo, 0o600, "is a device"),
+            ("./member/sh", EntryType::Regular, 0o4755, "is a setuid"),
+            ("./member/sh", EntryType::Regular, 0o2755, "is a setuid"),
+            ("./member/../../x", EntryType::Regular, 0o600, "is outside"),
+            ("/etc/x/", EntryType::Directory, 0o700, "is outside"),
+            ("member/snap/db", EntryType::Regular, 0o600, "occurs more than once"),
+        ] {
+            let archive = with(name, kind, mode);
+            let refused = check_safe(archive.as_slice()).unwrap_err().to_string();
+            assert!(refused.contains(&format!("{name} {why}")), "{refused}");
+            assert_eq!(entries(archive.as_slice()).unwrap()[0].path, "member/snap/db", "a stored backup still opens");
+        }
+        assert_eq!(check_safe(with("./member/", EntryType::Directory, 0o2750).as_slice()), Ok(()));
+        assert_eq!(check_safe(with("./member/a..b", EntryType::Regular, 0o644).as_slice()), Ok(()));
     }
 
     #[test]

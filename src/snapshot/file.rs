@@ -56,10 +56,11 @@ pub fn form_of(size: u64) -> Result<Form, Damage> {
     }
 }
 
-/// Inspects a file of any form, with both digests.
+/// Inspects a file of any form before it enters the backup store, with both digests.
 pub fn inspect_any(file: File) -> Result<Inspected, Damage> {
     let source = FileSource::new(file.try_clone()?)?;
     if archive::is_archive(&source) {
+        archive::check_safe(&source)?;
         return inspect_archive(file, WantedDigests::Both);
     }
     if let Some(kind) = Foreign::of(&source) {

@@ -25,7 +25,9 @@ op_cold_copy() {
   trap 'rm -rf -- "$part" "$part.v2"; let_start' EXIT
   rm -rf -- "$part" "$part.v2"
   # Only the member's own files: only those were measured before etcd was stopped, and a data directory may contain much else.
-  try tar -C "$data" --no-recursion -cf "$part" . ./member
+  try tar -C "$data" --no-recursion -cf "$part" .
+  # Stored as a directory even if `member` is a symbolic link.
+  try tar -C "$data/member" --no-recursion --transform='s,^[.],./member,' -rf "$part" .
   try tar -C "$data" -rf "$part" ./member/snap
   # Without the 64 MB of zeros that etcd keeps ready for the next segment of its log, and creates again.
   set --

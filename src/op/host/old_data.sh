@@ -5,7 +5,7 @@ used() {
   [ $# = 0 ] || du -skc -- "$@" 2>/dev/null | { while read -r k rest; do :; [ "$rest" != total ] || echo "$((k * 1024))"; done; }
 }
 op_old_data() {
-  refusal
+  refusal_to_pack
   put refused "$why"
   [ -z "$why" ] || return 0
   leaves "$data" || { [ -n "$log" ] && leaves "$log"; } || return 0

@@ -7,6 +7,9 @@ use crate::base::hash::sha256_hex;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 
+/// The only code that unpacks an archive on a host.
+const EXTRACT: &str = include_str!("extract.sh");
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
     /// `etcdutl` or `etcdctl`; `tar` if the file is an archive of a data directory, which is unpacked.
@@ -65,7 +68,7 @@ impl Op for Restore {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let inside = self.inside.clone().unwrap_or_default();
-        Ok(Script::new(&[FILE, rename::FUNCTIONS, include_str!("restore.sh")], "op_restore")
+        Ok(Script::new(&[FILE, rename::FUNCTIONS, EXTRACT, include_str!("restore.sh")], "op_restore")
             .with("tool", &self.tool)
             .with("file", &self.file)
             .with("sha256", &self.sha256)
@@ -81,7 +84,6 @@ impl Op for Restore {
             .with("token", &self.token)
             .with("bump", self.bump)
             .flag("pack", self.pack)
-            .with("strip", inside.matches('/').count())
             .with("inside", inside))
     }
 
@@ -90,16 +92,21 @@ impl Op for Restore {
     }
 }
 
+/// The body of the function in `EXTRACT`, for `--manual`.
+fn extract_on_one_line() -> String {
+    let statements: Vec<&str> = EXTRACT.lines().filter(|line| line.starts_with(' ')).map(str::trim).collect();
+    statements.join("; ").replace("; do; ", "; do ").replace("|| return", "|| exit")
+}
+
 fn typed(restore: &Restore) -> Vec<String> {
     let owner = restore.user.as_deref().unwrap_or("root");
     let dressed = std::iter::once(&restore.into)
         .chain(&restore.wal_into)
         .map(|path| join(["chown", "-R", &format!("{owner}:"), path]));
     if let Some(inside) = &restore.inside {
-        let strip = format!("--strip-components={}", inside.matches('/').count());
         let mut lines = vec![
             join(["mkdir", "-m", "700", &restore.into]),
-            join(["tar", "-C", &restore.into, &strip, "-xf", &restore.file, inside]),
+            join(["sh", "-c", &extract_on_one_line(), "sh", &restore.file, inside, &restore.into]),
         ];
         let log = format!("{}/member/wal", restore.into);
         lines.extend(restore.wal_into.iter().map(|path| join(["mv", "-T", &log, path])));

@@ -7,7 +7,7 @@ give_up() {
 leave_rooms() { part_done; [ -z "$wal_place" ] || leave_room 7 8; }
 whole() { { [ "$inside" = ./v2/member ] || [ -s "$part/member/snap/db" ]; } && ls "${wal_part:-$part/member/wal}"/*.wal >/dev/null 2>&1; }
 unpack() {
-  mkdir -p -- "$part" && tar -C "$part" --strip-components="$strip" -xf "$file" "$inside" && mkdir -p -- "$part/member/snap" || return
+  extract_data "$file" "$inside" "$part" || return
   # An archive does not keep preallocated space: there are holes where etcd had allocated some.
   for log in "$part"/member/wal/*.wal; do fallocate -l "$(stat -c %s -- "$log")" -- "$log" 2>/dev/null || :; done
   if [ -n "$wal_part" ]; then mkdir -p -- "${wal_part%/*}" && mv -T -- "$part/member/wal" "$wal_part"; fi

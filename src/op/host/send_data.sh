@@ -1,5 +1,5 @@
 op_pack_data() {
-  refusal
+  refusal_to_pack
   [ -z "$why" ] || fail refused "$why: nothing was sent"
   stopped_for_good sent
   size=$(packed_size)

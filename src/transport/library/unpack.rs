@@ -139,7 +139,8 @@ impl<'a> Unpacker<'a> {
             BackupInArchive::DataDir(prefix) => {
                 let inner = |(number, (name, _)): (usize, &(String, u64))| {
                     let name = name.strip_prefix(&prefix)?;
-                    name.starts_with("member/").then(|| (number, name.to_owned()))
+                    // A zip archive also lists its directories.
+                    (name.starts_with("member/") && !name.ends_with('/')).then(|| (number, name.to_owned()))
                 };
                 let wanted: Vec<(usize, String)> = (0..).zip(&names).filter_map(inner).collect();
                 let total = wanted.iter().fold(0, |total: u64, (number, _)| total.saturating_add(names[*number].1));

@@ -33,6 +33,18 @@ refusal() {
     [ ! -e "$data/member/wal" ] || ! leaves "$log" || why="there is a log in $data/member/wal and another one in $log: one of them is not etcd's"
   }
 }
+# Like `refusal`, and also refuses what an archive must not contain, because root will unpack it by hand. Skipping it would lose it.
+refusal_to_pack() {
+  refusal
+  [ -z "$why" ] || return 0
+  for directory in "$data" ${log:+"$log"}; do
+    for entry in "$directory"/* "$directory"/.[!.]* "$directory"/..?*; do
+      stays "$entry" && continue
+      special=$(find "$entry" ! -type d \( ! -type f -o -perm /6000 \) -print -quit 2>/dev/null)
+      [ -z "$special" ] || why="$special is a link, a special file or a setuid file and cannot be archived. Move it out of $directory"
+    done
+  done
+}
 # Writes the same bytes each time, as long as nothing has changed. A separate log gets its default place in the data directory.
 pack_to() {
   to=$1
@@ -44,7 +56,7 @@ pack_to() {
     for e in "$log"/* "$log"/.[!.]* "$log"/..?*; do stays "$e" || set -- "$@" "--add-file=${log##*/}/${e##*/}"; done
   fi
   [ -d "$data" ] && in=$data || in=/
-  tar --format=gnu --sort=name --totals --transform='s,^([^./][^/]*|[.][^/]+)/,./member/wal/,xS' -cf "$to" -C "$in" "$@"
+  tar --format=gnu --sort=name --hard-dereference --totals --transform='s,^([^./][^/]*|[.][^/]+)/,./member/wal/,xS' -cf "$to" -C "$in" "$@"
 }
 packed_size() { pack_to /dev/null 2>&1 | sed -n 's/^Total bytes written: \([0-9]*\).*/\1/p'; }
 # The fence is in place, the unit is stopped, and no process has any of the files open.

@@ -30,7 +30,7 @@ impl Old {
         write(world.path("data/keep.etcdops-1.old/older"), "older");
         write(world.path("data/.hidden 'x' $(y)"), "hidden");
         write(format!("{log}/0.wal"), "log");
-        symlink("/nowhere", world.path("data/member/link")).unwrap();
+        fs::hard_link(world.path("data/.hidden 'x' $(y)"), world.path("data/member/link")).unwrap();
         let kept = world.path("goal/c-h-1.tar");
         Self { world, data, log, kept }
     }
@@ -159,7 +159,8 @@ async fn deleted_data_can_be_restored_from_the_archive() {
     let into = old.unpacked().await;
     assert!(fs::read(format!("{into}/member/snap/db")).unwrap() == database);
     assert_eq!(fs::read_to_string(format!("{into}/member/wal/0.wal")).unwrap(), "log");
-    assert_eq!(fs::read_link(format!("{into}/member/link")).unwrap(), Path::new("/nowhere"));
+    assert_eq!(fs::read_to_string(format!("{into}/member/link")).unwrap(), "hidden");
+    assert_eq!(crate::snapshot::archive::check_safe(fs::read(&old.kept).unwrap().as_slice()), Ok(()));
     assert_eq!(fs::read_to_string(format!("{into}/.hidden 'x' $(y)")).unwrap(), "hidden");
 }
 
@@ -210,4 +211,20 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
         refused(world.change(delete.into(), words).await, words);
     }
     assert!(Path::new(&world.path("foreign/letter")).exists());
+}
+
+#[tokio::test]
+async fn data_with_a_link_or_a_setuid_file_is_not_sent() {
+    let old = Old::new();
+    old.fence();
+    let (link, setuid) = (old.world.path("data/member/snap/link"), format!("{}/shell", old.log));
+    symlink("/nowhere", &link).unwrap();
+    assert!(old.seen().await.refused.is_some_and(|why| why.contains(&link)));
+    refused(old.send("link").await, "cannot be archived");
+    fs::remove_file(&link).unwrap();
+    write(&setuid, "");
+    fs::set_permissions(&setuid, fs::Permissions::from_mode(0o4700)).unwrap();
+    refused(old.send("setuid").await, &setuid);
+    assert_eq!(fs::read_dir(old.world.path("goal")).unwrap().count(), 0);
+    old.is_there();
 }
