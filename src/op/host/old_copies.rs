@@ -1,7 +1,7 @@
 //! Lists the copies of data that runs have left on the host.
 
 use super::inspect_service;
-use super::script::{COPIES, FILE, Script, Values};
+use super::script::{COPIES, FILE, OWNER, Script, Values};
 use super::{Inspection, Op, Query};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -96,10 +96,14 @@ fn copy(text: &str) -> Option<OldCopy> {
 
 /// A script that visits every copy.
 pub(super) fn on_copies(host: &Host, functions: &'static str, call: &'static str) -> Script {
-    Script::new(&[FILE, manager(host).script(), inspect_service::FUNCTIONS, COPIES, functions], call)
+    Script::new(&[FILE, manager(host).script(), inspect_service::FUNCTIONS, OWNER, COPIES, functions], call)
 }
 
-/// The folders next to which copies are searched.
+/// The directories next to which copies are searched, and etcd's user.
 pub(super) fn folders(seen: &ServiceSeen) -> Values {
-    vec![("data", seen.data_dir.clone().unwrap_or_default()), ("log", seen.wal_dir.clone().unwrap_or_default())]
+    vec![
+        ("data", seen.data_dir.clone().unwrap_or_default()),
+        ("log", seen.wal_dir.clone().unwrap_or_default()),
+        ("user", seen.user.clone().unwrap_or_default()),
+    ]
 }

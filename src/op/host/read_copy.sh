@@ -21,10 +21,20 @@ op_list() {
   last_end
 }
 device_of() { p=$1; until [ -e "$p" ] || [ -z "$p" ]; do p=${p%/*}; done; stat -L -c %d -- "${p:-/}"; }
+# Whether the directory $1 may be offered. If it may not, reports the account that is the reason.
+is_trusted() {
+  account=$(foreign_owner "$1")
+  [ -z "$account" ] || { put foreign "$account
+$1"; return 1; }
+  account=$(foreign_parent_owner "$1")
+  [ -z "$account" ] || { put foreign_parent "$account
+$1"; return 1; }
+}
 # Old data of members, wherever a person may have put it, with the time of its last change: a data directory, or only the folder `member`.
 op_old_data() {
   around=${data%/*} above=${data%/*} told=
   above=${above%/*}
+  find_trusted_accounts "$user" "$data"
   for d in "$data"?* "$data"/?* "$around"/* "$around"/.[!.]* "$above"/* "$above"/*/* /root/* /home/*/* /srv/* /srv/*/* /opt/* /mnt/* /mnt/*/* \
     /tmp/* /var/tmp/* /var/backups/* /backup/*; do
     if [ -f "$d/member/snap/db" ]; then m=$d/member what=data place=$data
@@ -32,13 +42,13 @@ op_old_data() {
     else continue; fi
     case $told in *"<$m>"*) continue ;; esac
     told="$told<$m>"
-    if [ "$m" -ef "$data/member" ] || [ -L "$d" ]; then continue; fi
+    if [ "$m" -ef "$data/member" ] || [ -L "$d" ] || ! is_trusted "$d"; then continue; fi
     far=; [ "$(device_of "$d")" = "$(device_of "$place")" ] || far=far-
     put old "$(stat -c %Y -- "$m/snap/db") $far$what $d"
   done
   [ -n "$log" ] || return 0
   for d in "$log"?* "${log%/*}"/*; do
-    for f in "$d"/*.wal; do [ ! -e "$f" ] || [ "$d" -ef "$log" ] || put old_log "$d"; break; done
+    for f in "$d"/*.wal; do [ ! -e "$f" ] || [ "$d" -ef "$log" ] || ! is_trusted "$d" || put old_log "$d"; break; done
   done
 }
 # A part of a file, unchanged.

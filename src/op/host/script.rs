@@ -9,6 +9,7 @@ pub const COMMAND: &str = include_str!("script/command.sh");
 pub const COPIES: &str = include_str!("script/copies.sh");
 pub const DATA: &str = include_str!("script/data.sh");
 pub const FILE: &str = concat!(include_str!("script/folder.sh"), include_str!("script/file.sh"));
+pub const OWNER: &str = include_str!("script/owner.sh");
 pub const PEER: &str = include_str!("script/peer.sh");
 pub const RECORD: &str = include_str!("script/record.sh");
 

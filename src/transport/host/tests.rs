@@ -4,6 +4,7 @@ mod carry;
 mod certificates;
 mod cold;
 mod folders;
+mod foreign_data;
 mod idle;
 mod lease;
 mod links;

@@ -4,10 +4,11 @@ run_of() { r=${1##*.etcdops-}; r=${r%%.*}; case $r in 20[0-9][0-9]-*) printf '%s
 is_in_use() { cat "$root"/*.run 2>/dev/null | grep -q -F "\"run\":\"$1"; }
 # Calls $1 with each copy and its run.
 each_copy() {
+  find_trusted_accounts "$user" "$data"
   for d in "$data" "$log"; do
     [ -n "$d" ] || continue
     for c in "$d".etcdops-* "$d"/*.etcdops-*; do
-      case $c in *.old | *.new | *.unproved) [ -L "$c" ] || [ ! -d "$c" ] || "$1" "$c" "$(run_of "$c")" ;; esac
+      case $c in *.old | *.new | *.unproved) [ -L "$c" ] || [ ! -d "$c" ] || [ -n "$(foreign_owner "$c")" ] || "$1" "$c" "$(run_of "$c")" ;; esac
     done
   done
   for c in "$root"/*/files/*; do
@@ -23,7 +24,7 @@ each_copy() {
     [ -s "$note" ] || continue
     IFS= read -r c <"$note"
     r=${c%.tar}
-    [ -L "$c" ] || [ ! -f "$c" ] || "$1" "$c" "${r#"${r%????????????????????}"}"
+    [ -L "$c" ] || [ ! -f "$c" ] || [ -n "$(foreign_owner "$c")" ] || "$1" "$c" "${r#"${r%????????????????????}"}"
   done
   for note in "$root"/rooms/*; do
     [ -s "$note" ] || continue

@@ -1,12 +1,15 @@
 //! Data of this member that was moved aside, by an earlier run or by a person, and from which etcd could start.
 
+use std::collections::BTreeSet;
+
 use super::HostCall;
+use crate::base::printable::one_line;
 use crate::cluster::inventory::address::parse_url;
 use crate::op::CallError;
 use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::host::read_copy;
-use crate::op::host::script::Script;
-use crate::service::ServiceSeen;
+use crate::op::host::script::{OWNER, Script};
+use crate::service::{ServiceSeen, titled};
 use crate::transport::host::frame::Frame;
 
 /// The most folders that are read.
@@ -58,6 +61,23 @@ fn all(frame: &Frame) -> Vec<Old> {
     found
 }
 
+/// Notes about directories that were not read because of their owner.
+fn ignored(frame: &Frame, data: &str) -> Vec<String> {
+    let found = |key| {
+        let records = titled(frame, key).into_iter().collect::<BTreeSet<_>>().into_iter().take(MOST);
+        records.map(|(owner, path)| (owner, one_line(&path)))
+    };
+    let owned = found("foreign").map(|(owner, path)| {
+        format!("Ignored {path}: it contains data owned by {owner}, not by root or etcd's account.")
+    });
+    let below = found("foreign_parent").map(|(owner, path)| {
+        format!(
+            "Ignored {path}: {owner} owns a directory above it and could replace it. To use it, move it next to {data}."
+        )
+    });
+    below.chain(owned).collect()
+}
+
 impl HostCall<'_> {
     /// Adds old data that can be used to `copy`; if that is intact and has served, only data of the same cluster that goes further. If the log has a
     /// separate folder, the data must fit that log, or one that was moved aside, too.
@@ -69,8 +89,12 @@ impl HostCall<'_> {
     ) -> Result<(), CallError> {
         let separate = service.wal_dir.as_ref().filter(|_| service.log_inside().is_none());
         let log = separate.map_or("", String::as_str);
-        let look = Script::new(&[read_copy::FUNCTIONS], "op_old_data").with("data", data).with("log", log);
+        let look = Script::new(&[OWNER, read_copy::FUNCTIONS], "op_old_data")
+            .with("data", data)
+            .with("log", log)
+            .with("user", service.user.as_deref().unwrap_or_default());
         let frame = self.look(&look).await?;
+        copy.notes.extend(ignored(&frame, data));
         let old_logs = frame.all("old_log");
         for old in all(&frame) {
             let member = old.member();

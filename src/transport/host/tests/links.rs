@@ -20,16 +20,23 @@ struct Planted {
     kept: String,
 }
 
+/// Only root can give files to another account. `false`: this process is not root, and the test has passed in a second one, through sudo.
+pub(super) async fn runs_as_root() -> bool {
+    if rustix::process::geteuid().is_root() {
+        return true;
+    }
+    let program = std::env::current_exe().unwrap().display().to_string();
+    let name = std::thread::current().name().unwrap().to_owned();
+    let argv = ["sudo", "-n", &program, "--exact", &name];
+    let ended = process::run(&argv, &[], BOUND).await.unwrap();
+    assert!(ended.code == Some(0), "{}{}", ended.stdout, ended.stderr);
+    false
+}
+
 impl Planted {
-    /// Only root can give files to another account. `None`: this process is not root, and the test has passed in a second one, through
-    /// sudo.
+    /// `None`: the test has passed in another process.
     async fn new() -> Option<Self> {
-        if !rustix::process::geteuid().is_root() {
-            let program = std::env::current_exe().unwrap().display().to_string();
-            let name = std::thread::current().name().unwrap().to_owned();
-            let argv = ["sudo", "-n", &program, "--exact", &name];
-            let ended = process::run(&argv, &[], Duration::from_secs(60)).await.unwrap();
-            assert!(ended.code == Some(0), "{}{}", ended.stdout, ended.stderr);
+        if !runs_as_root().await {
             return None;
         }
         let world = World::new();
