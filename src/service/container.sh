@@ -37,34 +37,67 @@ with_host_paths() {
       print ""
     }'
 }
-# Finds the etcd process in a container. It must have started after the unit ($1, in microseconds since the boot).
-find_in_container() {
-  own=$(readlink /proc/self/ns/pid)
-  set -- "$1" ''
-  for p in $(grep -slx etcd /proc/[0-9]*/comm); do
-    p=${p%/comm}
-    [ "$(readlink "$p/ns/pid")" != "$own" ] || continue
-    s=$(cat "$p/stat" 2>/dev/null) || continue
-    s=${s##*) }
-    [ "$(echo "$s" | cut -d' ' -f20)" -ge $((${1:-0} / 10000 - 1)) ] || continue
-    set -- "$1" "$2 ${p#/proc/}"
+# Whether process $1 or one of its ancestors is in the control group $2, as podman's monitor is in that of the unit.
+descends_from_cgroup() {
+  ancestor=$1
+  while [ -n "$2" ] && [ "${ancestor:-0}" -gt 1 ]; do
+    cgroup=$2 awk -F: 'index($3 "/", ENVIRON["cgroup"] "/") == 1 { found = 1 } END { exit !found }' "/proc/$ancestor/cgroup" 2>/dev/null && return 0
+    ancestor=$(awk '$1 == "PPid:" { print $2 }' "/proc/$ancestor/status" 2>/dev/null)
   done
-  case $2 in
-    ' '*' '*)
-      first=$("$engine" inspect -f '{{.State.Pid}}' "$container" 2>/dev/null)
-      for p in $2; do [ "$(readlink "/proc/$p/ns/pid")" != "$(readlink "/proc/$first/ns/pid")" ] || pid=$p; done ;;
-    *) pid=${2# } ;;
-  esac
+  return 1
+}
+# Prints the processes named etcd that run in a container and started after the unit ($1, in microseconds since the boot).
+container_candidates() {
+  for candidate in $(pids_named etcd); do
+    [ "$(readlink "/proc/$candidate/ns/pid")" != "$(readlink /proc/self/ns/pid)" ] || continue
+    status=$(cat "/proc/$candidate/stat" 2>/dev/null) || continue
+    [ "$(echo "${status##*) }" | cut -d' ' -f20)" -lt $((${1:-0} / 10000 - 1)) ] || echo "$candidate"
+  done
+}
+# Sets $pid to the etcd process in the unit's container. $confirmed is set if systemd or the engine vouches for it. $1: the unit's start time.
+find_in_container() {
+  found=$(container_candidates "$1")
+  [ -n "$found" ] || return 0
+  unit_cgroup=$(show ControlGroup)
+  for candidate in $found; do
+    ! descends_from_cgroup "$candidate" "$unit_cgroup" || pid=$candidate confirmed=yes
+  done
+  [ -z "$pid" ] || return 0
+  first=$("$engine" inspect -f '{{.State.Pid}}' "$container" 2>/dev/null)
+  if [ -n "$first" ]; then
+    for candidate in $found; do
+      [ "$(readlink "/proc/$candidate/ns/pid")" != "$(readlink "/proc/$first/ns/pid")" ] || pid=$candidate confirmed=yes
+    done
+    return 0
+  fi
+  # The engine does not know the name, which may be missing or a variable. Accept a single container of root or of the unit's user.
+  # Every other user needs a user namespace to create a container.
+  unit_uid=$(id -u -- "$runs_as" 2>/dev/null)
+  set --
+  for candidate in $found; do
+    if [ "$(readlink "/proc/$candidate/ns/user")" = "$(readlink /proc/self/ns/user)" ] || [ "$(process_uid "$candidate")" = "${unit_uid:-0}" ]; then
+      set -- "$@" "$candidate"
+    fi
+  done
+  [ $# != 1 ] || pid=$1
+}
+# Runs a command in the file system of the container of process $1: as nobody, without a network, and unable to gain privileges or to see
+# other processes of the host.
+run_confined() {
+  target=$1
+  shift
+  timeout -s KILL 10 env -i PATH="$PATH" unshare --net --ipc --pid --kill-child setpriv --no-new-privs \
+    nsenter --target "$target" --mount --root --wd --setuid 65534 --setgid 65534 -- "$@" </dev/null 3<&- 4<&- 5<&- 6<&- 7<&- 8<&- 9<&-
 }
 # Reports the facts of a container. $1: the command line, $2: the time of the unit's start.
 container_facts() {
   find_engine "$1" || return 0
-  pid=
+  pid= confirmed=
   # If the unit does not run, a process found now would be that of another container.
   case $state in active | activating | reloading | deactivating) find_in_container "$2" ;; esac
   put process "$pid"
-  # The image's tag may not be a version, so etcd itself is asked. Not as root, because the program comes from the container.
-  [ -z "$pid" ] || put container_version "$( (exec 6<"/proc/$pid/exe" && setpriv --reuid=65534 --regid=65534 --clear-groups /proc/self/fd/6 --version) 2>/dev/null | head -n 1)"
+  # The image's tag may not be a version, so the binary is asked.
+  [ -z "$confirmed" ] || put container_version "$(run_confined "$pid" "$(readlink "/proc/$pid/exe")" --version 2>/dev/null | head -n 1)"
   for f in $(engine_options "$1" | sed -n 's/^env-file //p'); do files="$files $f"; done
   for f in $(engine_options "$1" | sed -n 's/^volume \([^/.$:][^:]*\):.*/\1/p'); do
     put volume "$f

@@ -13,6 +13,14 @@ pub(super) struct K3s;
 const ALLOWED_GROUPS: [&str; 5] = ["backup.", "keys.", "leader.", "clients.", "host."];
 const ALLOWED_ACTIONS: [&str; 4] = ["etcd.defragment", "etcd.compact", "etcd.alarm_disarm", "etcd.prove"];
 
+const K3S_COMMANDS: &str = "k3s manages etcd there and reverts outside changes. To restart etcd, run `systemctl restart k3s`. To recover \
+    from quorum loss, stop k3s on all servers and run `k3s server --cluster-reset` on one. To restore a snapshot, add \
+    `--cluster-reset-restore-path=FILE`. Servers join and leave through k3s";
+const RKE2_COMMANDS: &str = "rke2 manages etcd there and reverts outside changes. The etcd pod keeps running when rke2-server stops. To \
+    restart etcd, run `rke2-killall.sh`, which stops every pod on the node, and then `systemctl start rke2-server`. To recover from quorum \
+    loss, run `rke2-killall.sh` on all servers and `rke2 server --cluster-reset` on one. To restore a snapshot, add \
+    `--cluster-reset-restore-path=FILE`. Servers join and leave through rke2";
+
 impl ServiceManager for K3s {
     fn script(&self) -> &'static str {
         concat!(include_str!("timers.sh"), include_str!("k3s.sh"))
@@ -64,13 +72,22 @@ impl ServiceManager for K3s {
         let is_allowed =
             ALLOWED_GROUPS.iter().any(|group| action.starts_with(group)) || ALLOWED_ACTIONS.contains(&action);
         let is_rke2 = seen.unit_file.as_deref().is_some_and(|unit| unit.starts_with("rke2"));
-        let (program, unit) = if is_rke2 { ("rke2", "rke2-server") } else { ("k3s", "k3s") };
-        (!is_allowed).then(|| {
-            format!(
-                "etcd is a part of {program} there, whose service undoes what others change. Use its own commands: `systemctl restart {unit}` \
-                 starts it again; with {unit} stopped on all servers, a lost quorum comes back with `{program} server --cluster-reset`, a \
-                 snapshot with `{program} server --cluster-reset --cluster-reset-restore-path=FILE`; a server joins or leaves with its service"
-            )
-        })
+        (!is_allowed).then(|| if is_rke2 { RKE2_COMMANDS } else { K3S_COMMANDS }.to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_for_rke2_stops_the_pod_and_not_only_the_service() {
+        let advice = |unit: &str| {
+            let seen = ServiceSeen { unit_file: Some(unit.to_owned()), ..ServiceSeen::default() };
+            K3s.lacks("service.restart", &seen).unwrap()
+        };
+        let rke2 = advice("rke2-server.service");
+        assert!(rke2.contains("rke2-killall.sh") && !rke2.contains("systemctl restart"), "{rke2}");
+        assert!(advice("k3s.service").contains("`systemctl restart k3s`"));
     }
 }

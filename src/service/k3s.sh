@@ -13,9 +13,16 @@ op_drop_override() { :; }
 op_reload() { :; }
 end_patience() { :; }
 settings_files() { cat -- "$etcd_settings" 2>/dev/null; }
+# Finds the etcd process of rke2. Other pods and other users may run an etcd of their own.
 find_etcd() {
   pid=
-  [ "$distribution" = k3s ] || pid=$(grep -slx etcd /proc/[0-9]*/comm | sed 's|^/proc/||; s|/comm$||; q')
+  [ "$distribution" = rke2 ] || return 0
+  for candidate in $(pids_named etcd); do
+    tr '\0' '\n' 2>/dev/null <"/proc/$candidate/cmdline" | grep -qxF -e "--config-file=$etcd_settings" -e "$etcd_settings" || continue
+    case $(process_uid "$candidate") in
+      0 | "$(stat -L -c %u -- "${etcd_settings%/*}")") pid=$candidate ;;
+    esac
+  done
 }
 op_log() {
   set_most
@@ -42,6 +49,20 @@ facts() {
 find_program() { :; }
 sources() { :; }
 override_counts() { :; }
-run_state() { systemctl show "$service.service" -p ActiveState -p InvocationID --value 2>/dev/null; }
-is_down() { ! systemctl -q is-active "$service.service" 2>/dev/null; }
+# The pod of rke2 keeps running while its service is stopped, and can exit while the service runs, so only the process counts there.
+run_state() {
+  if [ "$distribution" = k3s ]; then
+    systemctl show "$service.service" -p ActiveState -p InvocationID --value 2>/dev/null
+  elif ! is_down; then
+    echo "active $pid"
+  fi
+}
+is_down() {
+  if [ "$distribution" = k3s ]; then
+    ! systemctl -q is-active "$service.service" 2>/dev/null
+  else
+    find_etcd
+    [ -z "$pid" ]
+  fi
+}
 last_end() { :; }

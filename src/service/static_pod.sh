@@ -18,8 +18,11 @@ kubelet_flag() { tr '\0' '\n' <"/proc/$kubelet/cmdline" | sed -n "/^--*$1\$/ { n
 # Finds the manifests with etcd. $in: those in kubelet's folder, $out: those that were moved away.
 find_manifests() {
   manifests= kubelet_config=
-  kubelet=$(grep -slx kubelet /proc/[0-9]*/comm | head -n 1)
-  kubelet=${kubelet#/proc/} kubelet=${kubelet%/comm}
+  # Its flags decide which manifests root reads and moves.
+  kubelet=
+  for candidate in $(pids_named kubelet); do
+    [ -n "$kubelet" ] || [ "$(process_uid "$candidate")" != 0 ] || kubelet=$candidate
+  done
   if [ -n "$kubelet" ]; then manifests=$(kubelet_flag pod-manifest-path) kubelet_config=$(kubelet_flag config); fi
   [ -n "$manifests" ] || manifests=$(sed -n 's/^ *"\{0,1\}staticPodPath"\{0,1\}: *["'\'']\{0,1\}\([^"'\''#, ]*\).*/\1/p' "${kubelet_config:-/var/lib/kubelet/config.yaml}" 2>/dev/null | tail -n 1)
   manifests=${manifests:-/etc/kubernetes/manifests} manifests=${manifests%/}

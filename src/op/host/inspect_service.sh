@@ -72,8 +72,8 @@ on_path() { IFS=:; for d in $PATH; do [ -f "$d/$1" ] && [ -x "$d/$1" ] && { at=$
 # The program may belong to etcd's account, so it does not run as root: it could be anything that this account has put there.
 as_etcd() {
   if [ -z "$runs_as" ] || [ "$(id -u)" != 0 ]; then "$@"; return; fi
-  own=$(id -g -- "$runs_as") || { setpriv --reuid=65534 --regid=65534 --clear-groups "$@"; return; }
-  setpriv --reuid="$runs_as" --regid="$own" --init-groups "$@"
+  own=$(id -g -- "$runs_as") || { setpriv --no-new-privs --reuid=65534 --regid=65534 --clear-groups "$@"; return; }
+  setpriv --no-new-privs --reuid="$runs_as" --regid="$own" --init-groups "$@"
 }
 tell_versions() {
   {

@@ -5,6 +5,7 @@ mod certificates;
 mod cold;
 mod folders;
 mod foreign_data;
+mod foreign_processes;
 mod idle;
 mod lease;
 mod links;

@@ -94,6 +94,10 @@ find_marker() {
     case $l in *"\"unit\":\"$unit\""*) marker=$f; return 0 ;; esac
   done
 }
+# The real UID of process $1. Any user can give a process any name.
+process_uid() { awk '$1 == "Uid:" { print $2 }' "/proc/$1/status" 2>/dev/null; }
+# The PIDs of the processes named $1.
+pids_named() { grep -slx "$1" /proc/[0-9]*/comm | cut -d/ -f3; }
 private_dir() { [ -d "$1" ] || ( umask 077; try mkdir -p -- "$1" ) || exit 1; }
 candidates() {
   # All settings that may name a folder or a config file; etcdops decides which of them count.
