@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
+use etcdops::cluster::certificate::all;
 use serde_json::Value;
 
 use crate::support::lab::Lab;
@@ -82,7 +83,7 @@ fn renewed(version: &str) {
 
 #[test]
 fn a_command_that_breaks_the_certificates_changes_nothing_in_the_end() {
-    let Some(lab) = Lab::up(&["--members", "1", "--etcd", "3.5", "--tls"]) else {
+    let Some(lab) = Lab::up(&["--members", "1", "--etcd", "3.5", "--tls", "--client-cert-auth"]) else {
         return;
     };
     let own =
@@ -96,6 +97,33 @@ fn a_command_that_breaks_the_certificates_changes_nothing_in_the_end() {
     assert!(said.contains("the old certificates are back"), "{said}");
     assert_eq!(own(), before);
     lab.etcdops(&["health"]).good();
+    client_under_an_intermediate(&lab);
+}
+
+/// The client's certificate is renewed with the key of its intermediate CA, and etcd accepts the result.
+fn client_under_an_intermediate(lab: &Lab) {
+    let pki = lab.folder().join("pki");
+    let script = format!(
+        "set -e; cd {}
+         new_key='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+         echo 'basicConstraints=critical,CA:TRUE' >int.ext
+         openssl req -new $new_key -subj /CN=intermediate -keyout int.key \
+           | openssl x509 -req -days 30 -CA ca.crt -CAkey ca.key -set_serial 7 -extfile int.ext -out int.crt
+         echo 'extendedKeyUsage=clientAuth' >me.ext
+         openssl req -new $new_key -subj /CN=me -keyout me.key \
+           | openssl x509 -req -days 1 -CA int.crt -CAkey int.key -set_serial 8 -extfile me.ext -out me.crt
+         cat int.crt >>me.crt",
+        pki.display()
+    );
+    let made = output(lab.bastion().command("sh", &["-c", &script]));
+    assert!(made.0, "{}", made.1);
+    let [cert, key, ca_key] = ["me.crt", "me.key", "int.key"].map(|name| pki.join(name).display().to_string());
+    let before = all(&std::fs::read_to_string(&cert).unwrap());
+    let client = ["--cert", &cert, "--key", &key];
+    lab.etcdops(&[&client[..], &["certs", "renew", "--client", "--ca-key", &ca_key, "--yes"]].concat()).good();
+    let after = all(&std::fs::read_to_string(&cert).unwrap());
+    assert!(after[0] != before[0] && after[1..] == before[1..]);
+    lab.etcdops(&[&client[..], &["health"]].concat()).good();
 }
 
 #[test]

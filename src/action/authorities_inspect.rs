@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
 use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
-use crate::cluster::certificate::{Certificate, all, is_issued_by, pem};
+use crate::cluster::certificate::{Certificate, all, chains_to, pem};
 use crate::op::host::CertificateSeen;
 use crate::op::{self, Observations};
 
@@ -68,12 +68,12 @@ impl AuthoritiesInspect {
         let hosts = self.hosts(site);
         let each = authorities.iter().filter_map(|authority| {
             let is_user = |files: &[CertificateSeen]| {
-                files.iter().any(|file| !is_trusted(file) && is_issued_by(&file.pem, authority))
+                files.iter().any(|file| !is_trusted(file) && chains_to(&file.pem, authority, authorities))
             };
             let users = hosts.iter().zip(files).filter(|(_, files)| is_user(files));
             let mut users: Vec<&str> = users.map(|(host, _)| *host).collect();
             users.sort_unstable();
-            if self.clients.iter().any(|client| is_issued_by(client, authority)) {
+            if self.clients.iter().any(|client| chains_to(client, authority, authorities)) {
                 users.push("a client");
             }
             Some(format!("{} has issued those of {}", Certificate::read(authority)?.subject, users.join(", ")))
@@ -87,8 +87,8 @@ impl AuthoritiesInspect {
     fn content(&self, file: &CertificateSeen, used: &[&str]) -> Vec<CertificateDer<'static>> {
         let mut trusted = all(&file.pem);
         if self.drop_unused {
-            let is_used = |authority: &CertificateDer<'static>| used.iter().any(|one| is_issued_by(one, authority));
-            trusted.retain(is_used);
+            let bundle = trusted.clone();
+            trusted.retain(|authority| used.iter().any(|one| chains_to(one, authority, &bundle)));
         }
         for new in self.add.iter().flat_map(|text| all(text)) {
             if !trusted.contains(&new) {
@@ -197,6 +197,13 @@ mod tests {
             Self(rcgen::CertifiedIssuer::self_signed(params, rcgen::KeyPair::generate().unwrap()).unwrap())
         }
 
+        fn intermediate(&self, name: &str) -> Self {
+            let mut params = rcgen::CertificateParams::default();
+            params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+            params.distinguished_name.push(rcgen::DnType::CommonName, name);
+            Self(rcgen::CertifiedIssuer::signed_by(params, rcgen::KeyPair::generate().unwrap(), &self.0).unwrap())
+        }
+
         fn issue(&self, name: &str) -> String {
             let params = rcgen::CertificateParams::new([name.to_owned()]).unwrap();
             params.signed_by(&rcgen::KeyPair::generate().unwrap(), &self.0).unwrap().pem()
@@ -263,5 +270,29 @@ mod tests {
         );
         let Ok(none) = probed(&look(true), &[vec![]]) else { panic!("it has no certificates") };
         assert_eq!((&none["ready"], &none["trouble"]), (&json!(false), &Value::Null));
+    }
+
+    #[test]
+    fn a_root_that_is_used_through_intermediates_stays_trusted() {
+        let (old, new) = (Authority::new("old"), Authority::new("new"));
+        let upper = old.intermediate("upper");
+        let lower = upper.intermediate("lower");
+        let (roots, intermediates) = (old.0.pem() + &new.0.pem(), lower.0.pem() + &upper.0.pem());
+        let found = |own: String, client: String, trusted: &str| {
+            let action = AuthoritiesInspect { drop_unused: true, clients: vec![client], ..Default::default() };
+            let Ok(found) = probed(&action, &[vec![file("cert-file", &own), file("trusted-ca-file", trusted)]]) else {
+                panic!("a CA is in use");
+            };
+            found
+        };
+        let of_client = found(new.issue("etcd-1"), lower.issue("client") + &intermediates, &roots);
+        assert_eq!(of_client["changed"], false);
+        assert_eq!(of_client["uses"], "new has issued those of etcd-1; old has issued those of a client");
+        let of_host = found(lower.issue("etcd-1") + &intermediates, new.issue("client"), &roots);
+        assert_eq!(of_host["changed"], false);
+        let in_bundle = found(new.issue("etcd-1"), lower.issue("client"), &(roots.clone() + &intermediates));
+        assert_eq!(in_bundle["changed"], false);
+        let unrelated = found(new.issue("etcd-1"), new.issue("client") + &intermediates, &roots);
+        assert_eq!(unrelated["dropped"], "old", "a certificate that merely follows in the file is not an issuer");
     }
 }

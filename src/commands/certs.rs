@@ -14,7 +14,7 @@ use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::certificate::{Authority, Certificate, all};
-use crate::cluster::host::TlsFiles;
+use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::look::certificates::{HERE, Overview};
 use crate::look::see;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
@@ -237,10 +237,18 @@ fn require_trust(tls: &TlsFiles, new: &str, file: &Path) -> Result<(), Failure> 
 
 async fn retire(context: &Context, options: &ActOptions) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
-    let own = client_certificates(&settings.cluster.tls).files.into_iter();
-    let own: Vec<String> = own.filter(|file| file.setting == "cert").map(|file| file.pem).collect();
-    let parameters = Parameters::from([("clients".to_owned(), json!(own))]);
+    let parameters = Parameters::from([("clients".to_owned(), json!(own_chains(&settings.cluster)))]);
     act(context, options, "retire-ca", parameters).await
+}
+
+/// Every client certificate of this machine with its intermediates. A key in the same file is left out: runs record these.
+fn own_chains(cluster: &ClusterConfig) -> Vec<String> {
+    let sets = std::iter::once(&cluster.tls).chain(cluster.hosts.iter().filter_map(|host| host.tls.as_ref()));
+    let files = sets.flat_map(|tls| client_certificates(tls).files).filter(|file| file.setting == "cert");
+    let mut chains: Vec<String> = files.map(|file| crate::cluster::certificate::pem(&all(&file.pem))).collect();
+    chains.sort();
+    chains.dedup();
+    chains
 }
 
 #[cfg(test)]
@@ -263,5 +271,20 @@ mod tests {
         let refused = judged(&old.key).unwrap_err();
         assert_eq!(refused.exit, Exit::Refused);
         assert!(refused.what.ends_with("ca.key cannot sign for new.crt: it is not the key of new"), "{refused:?}");
+    }
+
+    #[test]
+    fn retiring_a_ca_counts_every_client_certificate_and_records_no_key() {
+        let folder = tempfile::tempdir().unwrap();
+        let [(general, first), (special, second)] = ["general", "special"].map(|name| {
+            let (path, made) = (folder.path().join(name), new_authority(name, now()).unwrap());
+            write_private(&path, format!("{}{}", made.certificate, made.key).as_bytes()).unwrap();
+            (TlsFiles { cert: Some(path), ..TlsFiles::default() }, made.certificate)
+        });
+        let host = crate::cluster::host::Host { tls: Some(special), ..crate::cluster::host::Host::named("a") };
+        let chains =
+            own_chains(&ClusterConfig { tls: general, hosts: vec![host], ..ClusterConfig::default() }).concat();
+        assert!(!chains.contains("PRIVATE KEY"));
+        assert!(all(&(first + &second)).iter().all(|certificate| all(&chains).contains(certificate)));
     }
 }

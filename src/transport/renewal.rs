@@ -2,15 +2,15 @@
 //! their hosts.
 
 mod create;
+mod signer;
 
 use std::time::{Duration, Instant};
 
-use rustls::pki_types::CertificateDer;
-
+use self::signer::{Signer, issuers};
 use super::dial::Dialer;
 use super::host::Hosts;
 use crate::base::hash::sha256_hex;
-use crate::cluster::certificate::{Authority, Certificate, Terms, all, is_issued_by, pem};
+use crate::cluster::certificate::{Certificate, Terms, pem};
 use crate::op::host::{
     AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issuer, Renewed, ShownSeen, StatSeen,
     certificate_mismatch,
@@ -38,8 +38,9 @@ impl HostAccess<'_> {
     pub(super) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Option<Result<HostAnswer, CallError>> {
         Some(match op {
             HostOp::ShownCertificates(_) => self.served_certificates().await.map(HostAnswer::ShownCertificates),
-            HostOp::FindAuthority(op::FindAuthority(key)) => self.authority(key).await.map(|(authority, key)| {
-                HostAnswer::Authority(AuthoritySeen { pem: pem(&[authority.certificate]), key })
+            HostOp::FindAuthority(op::FindAuthority(key)) => self.signer(key, "").await.map(|signer| {
+                let pem = pem(&[signer.authority.certificate]);
+                HostAnswer::Authority(AuthoritySeen { pem, key: signer.key_location })
             }),
             HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostAnswer::Authority),
             HostOp::RenewCertificates(renewal) => self.renew(renewal, tag).await.map(|()| HostAnswer::Done),
@@ -89,25 +90,26 @@ impl HostAccess<'_> {
         Ok(futures_util::future::join_all(each).await)
     }
 
-    /// The authority that belongs to a key, and where the key was found.
-    async fn authority(&self, wanted: &AuthorityKey) -> Result<(Authority, String), CallError> {
+    /// The CA that a key belongs to. `client` is the certificate file of a client, which may contain an intermediate CA.
+    async fn signer(&self, wanted: &AuthorityKey, client: &str) -> Result<Signer, CallError> {
         let what = "read the key of the certificate authority";
-        let trusted = self.ask(op::Certificates).await?.files;
-        let trusted = trusted.iter().filter(|file| file.setting.ends_with("trusted-ca-file"));
-        let among = issuers(wanted.certificate.as_deref(), trusted.clone().map(|file| file.pem.as_str()));
+        let files = self.ask(op::Certificates).await?.files;
+        let (trusted, own): (Vec<_>, Vec<_>) = files.iter().partition(|file| file.setting.ends_with("trusted-ca-file"));
+        let among = issuers(
+            wanted.certificate.as_deref(),
+            trusted.iter().map(|file| file.pem.as_str()),
+            own.iter().map(|file| file.pem.as_str()).chain([client]),
+        );
         if let Some(place) = &wanted.key {
             let key = self.key(place).await?;
-            let authority = Authority::of(&key, &among);
-            return authority
-                .map(|authority| (authority, place.clone()))
-                .map_err(|why| self.refused(what, format!("{place}: {why}")));
+            return Signer::new(&key, place, &among).map_err(|why| self.refused(what, format!("{place}: {why}")));
         }
-        for path in key_candidates(trusted.map(|file| file.path.as_str())) {
+        for path in key_candidates(trusted.iter().map(|file| file.path.as_str())) {
             let place = format!("{}:{path}", self.host);
             if let Ok(key) = self.key(&place).await
-                && let Ok(authority) = Authority::of(&key, &among)
+                && let Ok(signer) = Signer::new(&key, &place, &among)
             {
-                return Ok((authority, place));
+                return Ok(signer);
             }
         }
         let why = "no key is next to the authorities that etcd trusts there";
@@ -115,12 +117,10 @@ impl HostAccess<'_> {
     }
 
     async fn issued(&self, issue: &op::IssueCertificate) -> Result<AuthoritySeen, CallError> {
-        let (authority, key) = self.authority(&issue.authority).await?;
+        let signer = self.signer(&issue.authority, &issue.old).await?;
         let terms = Terms { names: &[], now: self.ask(op::Certificates).await?.now, valid_for: issue.valid_for };
-        let new = authority
-            .renew(&first_certificate(&issue.old), terms)
-            .map_err(|why| self.refused("issue a certificate", why))?;
-        Ok(AuthoritySeen { pem: with_issuers(&issue.old, &pem(&[new]), &authority.certificate), key })
+        let pem = signer.renew_file(&issue.old, terms).map_err(|why| self.refused("issue a certificate", why))?;
+        Ok(AuthoritySeen { pem, key: signer.key_location })
     }
 
     async fn key(&self, place: &str) -> Result<Vec<u8>, CallError> {
@@ -142,9 +142,9 @@ impl HostAccess<'_> {
         match &renewal.by {
             _ if open.is_empty() => {}
             Issuer::Authority(key) => {
-                let (authority, _) = self.authority(key).await?;
+                let signer = self.signer(key, "").await?;
                 for (number, file) in open.into_iter().enumerate() {
-                    let write = self.renewed(&authority, file, &seen, renewal).await?;
+                    let write = self.renewed(&signer, file, &seen, renewal).await?;
                     self.change(&write, sub_tag(tag, number).as_ref()).await?;
                 }
             }
@@ -161,7 +161,7 @@ impl HostAccess<'_> {
     /// The new content of a file: the old certificate is replaced by the new one.
     async fn renewed(
         &self,
-        authority: &Authority,
+        signer: &Signer,
         file: &Renewed,
         seen: &CertificatesSeen,
         renewal: &op::RenewCertificates,
@@ -177,10 +177,9 @@ impl HostAccess<'_> {
             return Err(self.refused(&what, why));
         }
         let terms = Terms { names: &file.names, now: seen.now, valid_for: renewal.valid_for };
-        let new = authority.renew(&first_certificate(&text), terms).map_err(|why| self.refused(&what, why))?;
         Ok(op::WriteFile {
             path: file.path.clone(),
-            content: with_issuers(&text, &pem(&[new]), &authority.certificate),
+            content: signer.renew_file(&text, terms).map_err(|why| self.refused(&what, why))?,
             mode: None,
             owner: None,
             was: Some(FileState::File(sha256)),
@@ -233,21 +232,11 @@ impl HostAccess<'_> {
     }
 }
 
-/// The authorities that may issue a certificate: the wanted one, or else those that etcd trusts.
-fn issuers<'a>(wanted: Option<&str>, trusted: impl Iterator<Item = &'a str>) -> Vec<CertificateDer<'static>> {
-    // The key of an authority that is to be replaced must not pass for that of the wanted one.
-    wanted.map_or_else(|| trusted.flat_map(all).collect(), all)
-}
-
 /// Whether the file still contains the certificate that is to be replaced.
 fn is_old(renewed: &Renewed, seen: &CertificatesSeen) -> bool {
     let file = seen.files.iter().find(|file| file.path == renewed.path);
     let now = file.and_then(|file| Certificate::first(&file.pem));
     now.is_some_and(|certificate| certificate.fingerprint == renewed.fingerprint)
-}
-
-fn first_certificate(pem: &str) -> CertificateDer<'static> {
-    all(pem).into_iter().next().unwrap_or_else(|| Vec::new().into())
 }
 
 /// The files of the certificates and of their keys.
@@ -293,37 +282,9 @@ fn key_candidates<'a>(certificates: impl Iterator<Item = &'a str>) -> Vec<String
     found
 }
 
-/// The text with the new certificate in place of the old one. The certificates after it are kept if the same authority issued it.
-fn with_issuers(text: &str, new: &str, authority: &CertificateDer<'_>) -> String {
-    const END: &str = "-----END CERTIFICATE-----";
-    let begin = text.find("-----BEGIN CERTIFICATE-----").unwrap_or(0);
-    let end = text[begin..].find(END).map_or(text.len(), |end| begin + end + END.len());
-    if is_issued_by(text, authority) {
-        return format!("{}{new}{}", &text[..begin], text[end..].trim_start());
-    }
-    let own = pem(std::slice::from_ref(authority));
-    // Clients have the root already: a server does not send it.
-    let issuer = if is_issued_by(&own, authority) { "" } else { &own };
-    format!("{new}{issuer}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::certificate::new_authority;
-
-    #[test]
-    fn only_the_wanted_authority_issues_certificates() {
-        let [old, new] = ["old", "new"].map(|name| new_authority(name, crate::base::clock::now()).unwrap());
-        let trusted = format!("{}{}", old.certificate, new.certificate);
-        let issuer = |key: &str, wanted: Option<&str>| {
-            let found = Authority::of(key.as_bytes(), &issuers(wanted, std::iter::once(trusted.as_str())));
-            found.map(|authority| Certificate::read(&authority.certificate).unwrap().subject)
-        };
-        assert_eq!(issuer(&old.key, None), Ok("old".to_owned()));
-        assert_eq!(issuer(&new.key, Some(&new.certificate)), Ok("new".to_owned()));
-        assert_eq!(issuer(&old.key, Some(&new.certificate)), Err("it is not the key of new".to_owned()));
-    }
 
     #[test]
     fn the_key_of_an_authority_is_searched_next_to_its_certificate() {

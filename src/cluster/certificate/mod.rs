@@ -93,6 +93,38 @@ pub fn is_issued_by(pem: &str, authority: &CertificateDer<'_>) -> bool {
     first.is_some_and(|certificate| is_signed_by(&certificate, authority))
 }
 
+/// Whether the first certificate of a PEM text leads to this CA, directly or through intermediate CAs.
+///
+/// The intermediates may follow it in the text, or be among `known`.
+pub fn chains_to(pem: &str, authority: &CertificateDer<'_>, known: &[CertificateDer<'static>]) -> bool {
+    let mut candidates = all(pem);
+    let Some(first) = candidates.first().cloned() else { return false };
+    candidates.extend_from_slice(known);
+    chain(&first, &candidates).iter().any(|certificate| is_signed_by(certificate, authority))
+}
+
+/// The certificate, followed by each CA among `candidates` that it leads to, the nearest first.
+pub fn chain(first: &CertificateDer<'static>, candidates: &[CertificateDer<'static>]) -> Vec<CertificateDer<'static>> {
+    let is_ca = |der: &&CertificateDer<'static>| Certificate::read(der).is_some_and(|read| read.authority);
+    let authorities: Vec<_> = candidates.iter().filter(is_ca).collect();
+    let mut found = vec![first.clone()];
+    let mut next = 0;
+    while let Some(certificate) = found.get(next).cloned() {
+        for &authority in &authorities {
+            if !found.contains(authority) && is_signed_by(&certificate, authority) {
+                found.push(authority.clone());
+            }
+        }
+        next += 1;
+    }
+    found
+}
+
+/// Whether this is a root: its own key has signed it.
+pub fn is_self_signed(certificate: &CertificateDer<'_>) -> bool {
+    is_signed_by(certificate, certificate)
+}
+
 fn is_signed_by(certificate: &[u8], authority: &[u8]) -> bool {
     let parsed = x509_parser::parse_x509_certificate(certificate);
     let (Ok((_, certificate)), Ok((_, authority))) = (parsed, x509_parser::parse_x509_certificate(authority)) else {
