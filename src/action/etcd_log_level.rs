@@ -9,6 +9,7 @@ use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observat
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::op::host::LogSeen;
 use crate::op::http::HttpRequest;
@@ -152,8 +153,9 @@ fn client_url_of(site: &Site<'_>, service: &ServiceSeen) -> Option<String> {
         return Some(url.trim_end_matches('/').to_owned());
     }
     let advertised = service.setting("advertise-client-urls")?;
-    let mut places = advertised.split(',').filter_map(parse_url);
-    places.find(|place| !place.is_loopback()).map(|place| place.url())
+    let places = advertised.split(',').filter_map(parse_url);
+    let urls: Vec<String> = places.filter(|place| !place.is_loopback()).map(|place| place.url()).collect();
+    UrlPolicy::of(site.cluster).to_contact(&urls).first().map(|url| (*url).to_owned())
 }
 
 fn process(service: &ServiceSeen) -> Value {

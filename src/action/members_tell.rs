@@ -4,8 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, observation};
-use crate::cluster::host::Discovery;
+use crate::cluster::host::{ClusterConfig, Discovery};
 use crate::cluster::member::Member;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Observations;
 
 /// Shows what to update in clients, load balancers, firewalls and discovery records, with the exact new values.
@@ -66,7 +67,8 @@ fn missing<'a>(from: &'a [String], of: &[String]) -> Vec<&'a String> {
 }
 
 /// The necessary updates, grouped by the systems that need them.
-fn updates(before: &MembersTell, clients: &[String], peers: &[String], discovery: Option<&Discovery>) -> String {
+fn updates(before: &MembersTell, clients: &[String], peers: &[String], cluster: &ClusterConfig) -> String {
+    let discovery = cluster.discovery.as_ref();
     let was = (sorted(before.client_urls.iter().cloned()), sorted(before.peer_urls.iter().cloned()));
     if was.0 == clients && was.1 == peers {
         return "all client and peer URLs are unchanged: nothing else needs an update".to_owned();
@@ -79,7 +81,7 @@ fn updates(before: &MembersTell, clients: &[String], peers: &[String], discovery
     };
     let mut lines = vec!["update elsewhere:".to_owned()];
     if was.0 != clients {
-        let all = clients.join(",");
+        let all = UrlPolicy::of(cluster).to_contact(clients).join(",");
         lines.push(format!("clients, such as kube-apiserver: --etcd-servers={all}"));
         lines.push("  nothing for a kube-apiserver that uses the etcd of its own host, as kubeadm makes it".to_owned());
     }
@@ -128,7 +130,7 @@ impl Action for MembersTell {
         Ok(json!({
             "gone": missing(&was, &clients),
             "new": missing(&clients, &was),
-            SAYS: updates(self, &clients, &peers, site.cluster.discovery.as_ref()),
+            SAYS: updates(self, &clients, &peers, site.cluster),
             "client_urls": clients,
             "peer_urls": peers,
         }))
@@ -138,7 +140,7 @@ impl Action for MembersTell {
 #[cfg(test)]
 mod tests {
     use super::{MembersTell, updates};
-    use crate::cluster::host::Discovery;
+    use crate::cluster::host::{ClusterConfig, Discovery};
 
     fn urls(port: u16, hosts: &[u8]) -> Vec<String> {
         hosts.iter().map(|host| format!("https://etcd-{host}:{port}")).collect()
@@ -147,7 +149,7 @@ mod tests {
     #[test]
     fn each_reader_gets_the_exact_new_values() {
         let before = MembersTell { client_urls: urls(2379, &[1, 2, 3]), peer_urls: urls(2380, &[1, 2, 3]) };
-        let text = updates(&before, &urls(2379, &[1, 2, 4]), &urls(2380, &[1, 2, 4]), None);
+        let text = updates(&before, &urls(2379, &[1, 2, 4]), &urls(2380, &[1, 2, 4]), &ClusterConfig::default());
         for line in [
             "--etcd-servers=https://etcd-1:2379,https://etcd-2:2379,https://etcd-4:2379",
             "  - etcd-3:2379",
@@ -159,10 +161,10 @@ mod tests {
         ] {
             assert!(text.contains(line), "{line}\n{text}");
         }
-        let same = updates(&before, &urls(2379, &[1, 2, 3]), &urls(2380, &[1, 2, 3]), None);
+        let same = updates(&before, &urls(2379, &[1, 2, 3]), &urls(2380, &[1, 2, 3]), &ClusterConfig::default());
         assert!(same.contains("nothing else needs an update"), "{same}");
         // A member that never started had no client URL: only those who deal with peers have something to change.
-        let peers = updates(&before, &urls(2379, &[1, 2, 3]), &urls(2380, &[1, 2]), None);
+        let peers = updates(&before, &urls(2379, &[1, 2, 3]), &urls(2380, &[1, 2]), &ClusterConfig::default());
         assert!(peers.contains("  - etcd-3:2380") && !peers.contains("client"), "{peers}");
     }
 
@@ -173,7 +175,12 @@ mod tests {
         let clients = urls(&["https://etcd-4.example.org:2379"]);
         let peers = urls(&["http://10.0.0.5:2380", "http://[fd00::5]:2380", "https://etcd-4.example.org:2380"]);
         let discovery = Discovery { domain: "lab.example.org.".to_owned(), name: Some("c1".to_owned()) };
-        let text = updates(&before, &clients, &peers, Some(&discovery));
+        let text = updates(
+            &before,
+            &clients,
+            &peers,
+            &ClusterConfig { discovery: Some(discovery), ..ClusterConfig::default() },
+        );
         for line in [
             "  + _etcd-client-ssl-c1._tcp.lab.example.org. SRV 0 0 2379 etcd-4.example.org.",
             "  + _etcd-server-ssl-c1._tcp.lab.example.org. SRV 0 0 2380 etcd-4.example.org.",
@@ -183,5 +190,14 @@ mod tests {
         }
         assert!(!text.contains("10.0.0.5."), "{text}");
         assert!(!text.contains("SRV 0 0 2380 ["), "{text}");
+    }
+
+    #[test]
+    fn clients_of_a_tls_cluster_are_given_only_tls_urls() {
+        let before = MembersTell { client_urls: Vec::new(), peer_urls: Vec::new() };
+        let cluster = ClusterConfig { endpoints: urls(2379, &[1]), ..ClusterConfig::default() };
+        let clients = [vec!["http://etcd-1:2378".to_owned()], urls(2379, &[1])].concat();
+        let text = updates(&before, &clients, &[], &cluster);
+        assert!(text.contains("--etcd-servers=https://etcd-1:2379\n"), "{text}");
     }
 }

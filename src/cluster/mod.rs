@@ -10,6 +10,7 @@ pub mod model;
 pub mod observed;
 pub mod tls;
 pub mod upgrade;
+pub mod url_policy;
 pub mod version;
 
 /// Types that serde writes as the text that they print, and reads as the text that they parse.

@@ -10,6 +10,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::edit;
 use crate::cluster::model::{Model, ModelMember};
+use crate::cluster::url_policy::UrlPolicy;
 use crate::look::{Depth, observe, see};
 use crate::op::{Look, Observation};
 use crate::plan::types::Plan;
@@ -25,6 +26,8 @@ struct InventoryChange {
     gone: Vec<String>,
     /// Client URLs that have joined it.
     new: Vec<String>,
+    /// New voters that advertise no client URL that may be written.
+    without_tls: Vec<String>,
     /// Hosts with another peer URL.
     peers: Vec<(String, String)>,
     /// Hosts that are permanently lost.
@@ -63,8 +66,11 @@ pub(super) async fn after(
     let after = seen.model();
     let change = InventoryChange {
         lost: lost_hosts(plan, &after, transport).await,
-        ..change(cluster, &plan.baseline.model, &after)
+        ..change(cluster, &UrlPolicy::of(&settings.cluster), &plan.baseline.model, &after)
     };
+    for member in &change.without_tls {
+        ui.warn(&format!("{member} advertises no https:// client URL, so it is not added to the endpoints in {file}"));
+    }
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,
         Err(error) => return unknown(context, file, write, format!("{file} cannot be read: {error}")),
@@ -146,17 +152,22 @@ fn urls(cluster: &ClusterConfig, member: &ModelMember) -> Vec<String> {
     written.into_iter().chain(member.client_urls.clone()).collect()
 }
 
-fn change(cluster: &ClusterConfig, before: &Model, after: &Model) -> InventoryChange {
+fn change(cluster: &ClusterConfig, policy: &UrlPolicy, before: &Model, after: &Model) -> InventoryChange {
     let all =
         |model: &Model| -> Vec<String> { model.members.iter().flat_map(|member| urls(cluster, member)).collect() };
     let (was, is) = (all(before), all(after));
     // A learner serves no clients: it comes in when it votes.
     let voted: Vec<String> = before.voters().flat_map(|member| urls(cluster, member)).collect();
-    let new = after
-        .voters()
-        .map(|member| urls(cluster, member))
-        .filter(|urls| !urls.iter().any(|url| voted.contains(url)))
-        .filter_map(|urls| urls.into_iter().next());
+    let (mut new, mut without_tls) = (Vec::new(), Vec::new());
+    for member in after.voters().filter(|member| !urls(cluster, member).iter().any(|url| voted.contains(url))) {
+        let host = member.host.as_deref().and_then(|name| cluster.host(name));
+        let written = policy.pick(host.and_then(|host| host.client_url.as_ref()));
+        match written.or_else(|| policy.pick(&member.client_urls)) {
+            Some(url) => new.push(url.to_owned()),
+            None if member.client_urls.is_empty() => {}
+            None => without_tls.push(member.name.clone()),
+        }
+    }
     // Members that left in an earlier run are also removed here, if that run did not write the inventory. A member whose host is unknown
     // might run on any host: then none is removed.
     let all_placed = after.members.iter().all(|member| member.host.is_some());
@@ -168,7 +179,8 @@ fn change(cluster: &ClusterConfig, before: &Model, after: &Model) -> InventoryCh
         }
     }
     InventoryChange {
-        new: new.collect(),
+        new,
+        without_tls,
         gone,
         lost: Vec::new(),
         peers: after.members.iter().filter_map(|member| peer(cluster, member)).collect(),
@@ -187,9 +199,13 @@ fn peer(cluster: &ClusterConfig, member: &ModelMember) -> Option<(String, String
 
 #[cfg(test)]
 mod tests {
-    use super::{InventoryChange, change, edited, nothing_to_write};
+    use super::{InventoryChange, UrlPolicy, edited, nothing_to_write};
     use crate::cluster::host::{ClusterConfig, Discovery, Host};
     use crate::cluster::model::{Model, ModelMember};
+
+    fn change(cluster: &ClusterConfig, before: &Model, after: &Model) -> InventoryChange {
+        super::change(cluster, &UrlPolicy::of(cluster), before, after)
+    }
 
     fn cluster() -> ClusterConfig {
         let host = |number: u8| Host {
@@ -259,5 +275,18 @@ mod tests {
             change(&cluster(), &model(&[1, 2]), &moved).peers,
             [("etcd-2".to_owned(), "http://etcd-2:2390".to_owned())]
         );
+    }
+
+    #[test]
+    fn a_tls_inventory_gets_no_plain_endpoint() {
+        let own = ClusterConfig { endpoints: vec!["https://etcd-1:2379".to_owned()], ..ClusterConfig::default() };
+        let mut after = model(&[1, 2, 3]);
+        after.members[1].client_urls.push("https://10.0.0.2:2379".to_owned());
+        // The cluster of a saved plan may have the advertised http:// URLs as those of its hosts.
+        for planned in [own.clone(), cluster()] {
+            let found = super::change(&planned, &UrlPolicy::of(&own), &model(&[1]), &after);
+            assert_eq!(found.new, ["https://10.0.0.2:2379"]);
+            assert_eq!(found.without_tls, ["etcd-3"]);
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::action::{Risk, registry};
 use crate::cluster::host::Host;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::look::next_start::ask as ask_for_units;
 use crate::op::etcd::EtcdOp;
 use crate::op::{Call, To};
@@ -57,7 +58,7 @@ fn leader_move(plan: &Plan, call: &PlannedCall) -> Option<String> {
     let host = leaving.host.as_deref().and_then(|host| plan.cluster.host(host));
     let endpoint = host.and_then(|host| host.client_url.clone());
     let to = To::Etcd {
-        endpoint: endpoint.or_else(|| leaving.client_urls.first().cloned())?,
+        endpoint: endpoint.or_else(|| UrlPolicy::of(&plan.cluster).pick(&leaving.client_urls).map(str::to_owned))?,
         op: EtcdOp::MoveLeader { to: heir.id? },
     };
     let call = Call { to, timeout: CALL_BOUND };

@@ -11,6 +11,7 @@ use crate::cluster::discover;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::{ClusterEntry, Discovery, Inventory, Origin, Origins};
 use crate::cluster::upgrade::WantedVersion;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::screen::ColorWhen;
 use crate::ui::{Format, OutputOptions};
@@ -262,6 +263,15 @@ async fn discover_endpoints(
             "check this machine's resolver (/etc/resolv.conf), or name the members: --endpoints https://HOST:2379";
         Failure::refused("cannot find the endpoints").cause(error).hint(hint)
     })?;
+    let is_plain = !found.endpoints.iter().any(|url| url.starts_with("https:"));
+    if is_plain && entry.config.tls.is_used() {
+        return Err(Failure::refused(format!(
+            "cannot use TLS: {} does not exist",
+            discovery.record_name("client", true)
+        ))
+        .cause(format!("TLS files are configured, so etcdops does not fall back to {}.", found.records))
+        .hint(format!("to connect without TLS: --endpoints {}", found.endpoints.join(","))));
+    }
     notes.extend(found.note);
     let how = format!("SRV records {}", found.records);
     entry.set_endpoints(found.endpoints, Origin::Discovered(how));
@@ -305,7 +315,15 @@ impl Context {
 fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterConfig {
     let mut cluster = planned.clone();
     if planned.name != own.name {
+        let policy = UrlPolicy::of(&ClusterConfig { hosts: Vec::new(), ..planned.clone() });
+        drop_unaccepted_host_urls(&mut cluster, &policy);
         return cluster;
+    }
+    let policy = UrlPolicy::of(own);
+    drop_unaccepted_host_urls(&mut cluster, &policy);
+    cluster.endpoints.retain(|url| policy.accepts(url) || own.endpoints.contains(url));
+    if cluster.endpoints.is_empty() {
+        cluster.endpoints.clone_from(&own.endpoints);
     }
     // Commands that need a missing one report it.
     let _gone = cluster.take_commands(own);
@@ -323,6 +341,13 @@ fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterCon
         host.peer_url = same.peer_url.clone().or(host.peer_url.take());
     }
     cluster
+}
+
+/// A plan also stores client URLs that members advertised. They must not count as configured by the operator.
+fn drop_unaccepted_host_urls(cluster: &mut ClusterConfig, policy: &UrlPolicy) {
+    for host in &mut cluster.hosts {
+        host.client_url.take_if(|url| !policy.accepts(url));
+    }
 }
 
 #[cfg(test)]

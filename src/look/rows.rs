@@ -13,6 +13,7 @@ use crate::base::printable::one_line;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{EtcdMember, Id, Member};
 use crate::cluster::observed::{Cause, MemberSeen, OwnList, Role, Standing};
+use crate::cluster::url_policy::UrlPolicy;
 use crate::op::etcd::StatusAnswer;
 use crate::op::{Fault, HttpAnswer};
 
@@ -122,7 +123,7 @@ impl Reports<'_> {
         }
         let url = best
             .map(|endpoint| endpoint.url.clone())
-            .or_else(|| member.client_urls.first().cloned())
+            .or_else(|| Some((*UrlPolicy::of(self.cluster).to_contact(&member.client_urls).first()?).to_owned()))
             .or_else(|| host.and_then(|host| host.client_url.clone()))
             .unwrap_or_default();
         let mut row = best.map_or_else(|| MemberSeen::without_answer(&url), fill);

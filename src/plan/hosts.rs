@@ -7,6 +7,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::condition::peers::NO_URL;
 use crate::op::{Answer, CopySeen, Fault, Look, Observation, Observations};
 use crate::service::ServiceSeen;
@@ -90,16 +91,16 @@ pub(super) fn host_of<'a>(config: &'a ClusterConfig, member: &Member, observed: 
 /// member, also after that member was removed.
 fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member], known: &Observations) {
     let before = cluster.clone();
+    let policy = UrlPolicy::of(&before);
     let urls = before.hosts.iter().flat_map(|host| [&host.peer_url, &host.client_url]);
     let mut taken: BTreeSet<String> = urls.flatten().cloned().collect();
     for host in &mut cluster.hosts {
         let here = |member: &&&Member| host_of(&before, member, observed) == Some(host.name.as_str());
         let member = members.iter().find(here).copied();
         let service = known.peek::<ServiceSeen>(&Look::service(&host.name));
-        let mut fill = |url: &mut Option<String>, listed: Option<&Vec<String>>, setting: &str| {
+        let mut fill = |url: &mut Option<String>, listed: Option<&str>, configured: Option<&str>| {
             if url.is_none() {
-                let listed = listed.and_then(|urls| urls.first().cloned());
-                let found = listed.or_else(|| from_settings(service?, setting));
+                let found = listed.or_else(|| configured.and_then(usable_from_settings)).map(str::to_owned);
                 // If the settings were copied from another host, they contain that host's URLs.
                 *url = found.filter(|url| taken.insert(url.clone()));
             }
@@ -108,17 +109,19 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
         if let Some(seen) = service.filter(|seen| kept.assumed && seen.exists) {
             (kept.kind, kept.assumed) = (seen.kind, false);
         }
-        fill(peer_url, member.map(|member| &member.peer_urls), "initial-advertise-peer-urls");
-        fill(client_url, member.map(|member| &member.client_urls), "advertise-client-urls");
+        let setting = |key: &str| service.and_then(|seen| seen.setting(key)).unwrap_or_default().split(',');
+        let listed = member.and_then(|member| member.peer_urls.first());
+        fill(peer_url, listed.map(String::as_str), setting("initial-advertise-peer-urls").next());
+        let listed = member.and_then(|member| policy.pick(&member.client_urls));
+        fill(client_url, listed, policy.pick(setting("advertise-client-urls")));
     }
 }
 
-/// The first URL of a setting. Loopback addresses are ignored: they come from a package's sample settings, unless the whole cluster runs on
+/// A URL of a setting. Loopback addresses are ignored: they come from a package's sample settings, unless the whole cluster runs on
 /// one machine.
-fn from_settings(service: &ServiceSeen, setting: &str) -> Option<String> {
-    let urls = &service.settings.get(setting)?.value;
-    let url = urls.split(',').next()?.trim().trim_end_matches('/');
-    (!parse_url(url)?.is_loopback()).then(|| url.to_owned())
+fn usable_from_settings(url: &str) -> Option<&str> {
+    let url = url.trim().trim_end_matches('/');
+    (!parse_url(url)?.is_loopback()).then_some(url)
 }
 
 #[cfg(test)]
@@ -245,5 +248,19 @@ mod tests {
         stranger.client_urls = vec!["http://elsewhere:2379".to_owned()];
         let with = [members(), vec![stranger]].concat();
         assert_eq!(gone(&known, with, ""), [""; 0], "it may be there");
+    }
+
+    #[test]
+    fn the_hosts_of_a_tls_cluster_get_no_plain_client_url() {
+        let mut cluster = ClusterConfig {
+            endpoints: vec!["https://balancer:2379".to_owned()],
+            hosts: vec![Host::named("etcd-1"), Host::named("etcd-2")],
+            ..ClusterConfig::default()
+        };
+        let (mut both, plain) = (member(1, "https://etcd-1:2380"), member(2, "https://etcd-2:2380"));
+        both.client_urls.push("https://etcd-1:2479".to_owned());
+        super::add_urls(&mut cluster, &Observed::default(), &[&both, &plain], &Observations::default());
+        let urls: Vec<_> = cluster.hosts.iter().map(|host| host.client_url.as_deref()).collect();
+        assert_eq!(urls, [Some("https://etcd-1:2479"), None]);
     }
 }

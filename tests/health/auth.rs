@@ -7,6 +7,8 @@ use etcdops::base::secret::Secret;
 use etcdops::cluster::observed::CauseKind;
 use etcdops::look::verdict::ClusterVerdict;
 use etcdops::look::{Depth, Evidence, observe_with_evidence};
+use etcdops::op::{Call, EtcdOp, To, Unwatched};
+use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
 
 use super::{all_healthy, cause, cluster_of, in_time, judged, look, transport, until};
@@ -33,10 +35,23 @@ async fn a_member_that_also_advertises_a_url_without_tls_gets_no_password_there(
     let credentials = Credentials { user: "root".to_owned(), password: Secret::new("secret".to_owned()) };
     let known = transport(&cluster, Some(credentials));
     let deadline = Instant::now() + std::time::Duration::from_secs(30);
-    while heard.lock().unwrap().is_empty() {
-        assert!(Instant::now() < deadline, "nobody asked at the other URL");
+    loop {
         let evidence = observe_with_evidence(&cluster, &known, Span::seconds(4), Depth::Thorough).await;
         assert!(evidence.observed.members.len() <= 1, "{evidence:#?}");
+        let mut members = evidence.observed.members.iter().filter_map(|seen| seen.member.as_ref());
+        if members.any(|member| member.client_urls.len() == 2) {
+            break;
+        }
+        assert!(Instant::now() < deadline, "the second URL was never advertised");
+    }
+    assert_eq!(*heard.lock().unwrap(), b"", "the member was contacted without TLS");
+
+    // A call that names this URL is sent, but without the password.
+    let to = To::Etcd { endpoint: wire.url("http"), op: EtcdOp::LinearizableRead };
+    let call = Call { to, timeout: Span::seconds(2) };
+    while heard.lock().unwrap().is_empty() {
+        assert!(Instant::now() < deadline, "nothing arrived at the other URL");
+        assert!(known.perform(&call, &Unwatched).await.is_err());
     }
     let heard = heard.lock().unwrap();
     let said = String::from_utf8_lossy(&heard);

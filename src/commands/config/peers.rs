@@ -5,6 +5,7 @@ use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::service::ServiceSeen;
 
 /// `services`: the units of the hosts, in their order, as far as they answered.
@@ -27,7 +28,9 @@ pub(super) fn missing_lines(
             None => of_spare(host, service.as_deref(), is_https),
         }
     });
-    let nowhere = members.iter().filter(|(_, host)| host.is_none()).map(|(member, _)| of_unlisted_member(member));
+    let policy = UrlPolicy::of(cluster);
+    let nowhere =
+        members.iter().filter(|(_, host)| host.is_none()).map(|(member, _)| of_unlisted_member(member, &policy));
     of_hosts.chain(nowhere).collect()
 }
 
@@ -68,9 +71,9 @@ fn of_spare(host: &Host, service: Option<&ServiceSeen>, is_https: bool) -> Optio
     Some(missing_line(&host.name, text, &format!("peer_url: \"{}\"", at.url())))
 }
 
-fn of_unlisted_member(member: &Member) -> Finding {
-    let (client, peer) = (member.client_urls.first(), member.peer_urls.first());
-    let machine = peer.or(client).and_then(|url| parse_url(url)).map_or_else(|| member.name.clone(), |at| at.host);
+fn of_unlisted_member(member: &Member, policy: &UrlPolicy) -> Finding {
+    let (client, peer) = (policy.pick(&member.client_urls), member.peer_urls.first().map(String::as_str));
+    let machine = peer.or(client).and_then(parse_url).map_or_else(|| member.name.clone(), |at| at.host);
     let keys = [("client_url", client), ("peer_url", peer)];
     let keys: Vec<String> = keys.iter().filter_map(|(key, url)| Some(format!("{key}: \"{}\"", (*url)?))).collect();
     let name = if member.name.is_empty() { member.id.to_string() } else { member.name.clone() };

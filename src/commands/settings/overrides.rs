@@ -6,6 +6,7 @@ use super::{ClusterEntry, Discovery, Inputs, Origin};
 use crate::base::duration::Span;
 use crate::cluster::host::TlsFiles;
 use crate::cluster::inventory::address::{self, AddressError};
+use crate::cluster::url_policy::UrlPolicy;
 use crate::commands::Failure;
 
 /// Endpoints, or their source, from a flag or a variable.
@@ -40,7 +41,8 @@ impl GivenEndpoints {
     pub(super) fn apply(self, entry: &mut ClusterEntry) -> Result<(), Failure> {
         match self {
             Self::Urls(texts, origin) => {
-                let is_https = entry.config.tls != TlsFiles::default();
+                // An inventory can use TLS without TLS files, through the system's CAs.
+                let is_https = entry.config.tls != TlsFiles::default() || UrlPolicy::of(&entry.config).expects_tls();
                 let mut urls = Vec::new();
                 for text in &texts {
                     let url = address::address(text, is_https).map_err(|error| malformed(&origin, error))?.url();

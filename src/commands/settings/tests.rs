@@ -331,3 +331,25 @@ fn a_run_is_resumed_with_the_connections_of_the_present_inventory() {
     let other = ClusterConfig { name: "other".to_owned(), ..ours };
     assert_eq!(with_local_access(&theirs, &other), theirs);
 }
+
+#[test]
+fn an_endpoint_without_a_scheme_keeps_the_tls_of_the_inventory() {
+    let settings = World::new(TWO).resolve(&["--cluster", "tools-k8s", "--endpoints", "a:2379"]).unwrap();
+    assert_eq!(settings.cluster.endpoints, ["https://a:2379"]);
+}
+
+#[test]
+fn a_saved_plan_cannot_turn_tls_off() {
+    let cluster = |keys: &str| World::new(&format!("clusters:\n  c: {{{keys}}}\n")).resolve(&[]).unwrap().cluster;
+    let own = cluster("endpoints: ['https://a:2379'], hosts: {a: {}, b: {}}");
+    let advertised = cluster("endpoints: ['https://a:2379'], hosts: {a: {}, b: {client_url: 'http://b:2378'}}");
+    let without_inventory = ClusterConfig { name: "other".to_owned(), ..own.clone() };
+    for own in [&own, &without_inventory] {
+        assert!(!UrlPolicy::of(&with_local_access(&advertised, own)).allows_secret("http://b:2378"));
+    }
+    let corrected = with_local_access(&cluster("endpoints: ['http://a:2378']"), &own);
+    assert_eq!(corrected.endpoints, own.endpoints);
+    assert!(!UrlPolicy::of(&corrected).allows_secret("http://a:2378"));
+    let configured = with_local_access(&advertised, &advertised);
+    assert!(UrlPolicy::of(&configured).allows_secret("http://b:2378"));
+}

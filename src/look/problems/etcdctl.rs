@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Standing};
+use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::look::Evidence;
 
@@ -38,7 +39,7 @@ pub(super) fn command(evidence: &Evidence, cluster: &ClusterConfig, words: &str)
         ("cacert", file(&tls.ca)),
         ("cert", file(&tls.cert)),
         ("key", file(&tls.key)),
-        ("user", cluster.auth.user.clone()),
+        ("user", UrlPolicy::of(cluster).user_for(endpoint).map(str::to_owned)),
         ("command-timeout", Some(format!("{minutes}m"))),
     ];
     let flags = flags.into_iter().filter_map(|(name, value)| Some(format!("--{name}={} ", quote(&value?))));

@@ -89,15 +89,16 @@ pub(super) fn own_urls(member: &Member, all: &[Member]) -> Vec<String> {
     let others = all.iter().filter(|other| other.id != member.id);
     let others: Vec<&String> = others.flat_map(|other| &other.client_urls).collect();
     let is_shared = |url: &String| others.contains(&url);
-    let Some(shared) = member.client_urls.first().filter(|_| member.client_urls.iter().all(is_shared)) else {
+    if !member.client_urls.iter().all(is_shared) {
         return Vec::new();
-    };
-    let beside = |peer: &String| {
+    }
+    let beside = |peer: &String, shared: &String| {
         let (peer, mut url) = (url::Url::parse(peer).ok()?, url::Url::parse(shared).ok()?);
         url.set_host(peer.host_str()).ok()?;
         Some(url.as_str().trim_end_matches('/').to_owned())
     };
-    member.peer_urls.iter().filter_map(beside).collect()
+    let on_peer_host = |peer| member.client_urls.iter().filter_map(move |shared| beside(peer, shared));
+    member.peer_urls.iter().flat_map(on_peer_host).collect()
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use super::Survey;
 use super::destination::own_urls;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::config::quota::DEFAULT;
 use crate::look::Depth;
@@ -227,6 +228,7 @@ impl Survey<'_> {
     /// Asks members that were not known before.
     pub(super) fn learn(&mut self, members: Vec<Member>) {
         let all: Vec<Member> = self.known.iter().chain(&members).cloned().collect();
+        let policy = UrlPolicy::of(self.cluster);
         for member in members {
             if self.known.contains(&member) {
                 continue;
@@ -234,7 +236,7 @@ impl Survey<'_> {
             let host = self.cluster.host_of_member(&member).and_then(|host| host.client_url.as_deref());
             let own = if host.is_none() { own_urls(&member, &all) } else { Vec::new() };
             let urls = member.client_urls.iter().chain(&own).map(String::as_str);
-            for url in urls.chain(host) {
+            for url in policy.to_contact(urls.chain(host)) {
                 self.add_endpoint(url, false, Some(member.id));
             }
             self.known.push(member);

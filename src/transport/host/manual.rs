@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell, TlsFiles, cluster_word};
+use crate::cluster::url_policy::UrlPolicy;
 use crate::op::etcd::EtcdOp;
 use crate::op::host::{HostOp, HostPrompt};
 use crate::op::http::HttpRequest;
@@ -145,7 +146,7 @@ fn etcdctl_call(cluster: &ClusterConfig, endpoint: &str, verb: &[String]) -> (St
     let tls = cluster.host_of_url(endpoint).map_or(&cluster.tls, |host| cluster.tls_for(host));
     let mut words = vec!["etcdctl".to_owned(), format!("--endpoints={endpoint}")];
     words.extend(tls_words(tls));
-    words.extend(cluster.auth.user.iter().map(|user| format!("--user={user}")));
+    words.extend(UrlPolicy::of(cluster).user_for(endpoint).map(|user| format!("--user={user}")));
     words.extend_from_slice(verb);
     let old = "  # etcdctl 3.3: with ETCDCTL_API=3";
     let password = if cluster.auth.user.is_some() { ", asks for the password" } else { "" };
