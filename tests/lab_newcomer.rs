@@ -85,7 +85,7 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
 
 #[test]
 fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
-    let Some(lab) = Lab::up(&["--members", "1", "--tls", "--client-cert-auth"]) else {
+    let Some(lab) = Lab::up(&["--members", "1", "--tls", "--client-cert-auth", "--config", "file"]) else {
         return;
     };
     for ending in ["crt", "key"] {
@@ -94,11 +94,17 @@ fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
         lab.put(&own, "etcd-1", &there, "600");
     }
     let mut newcomer = Newcomer { lab: &lab, questions: 0, lines: 0 };
+    // Another cluster was initialized from a host with the same name.
+    let pki = lab.bastion().home().join(".config/etcdops/pki");
+    let other = format!("mkdir -p {0}/etcd-1 && echo other >{0}/etcd-1/ca.crt", pki.display());
+    assert!(lab.bastion().command("sh", &["-c", &other]).status().unwrap().success());
     let way = format!("init etcd-1 --ssh-config {}/ssh/config", lab.folder().display());
     let answers = [("Agree? [y/N] ", "y"), ("Enter: none): ", ""), ("etcdops.yaml? [y/N] ", "y")];
     let shown = newcomer.types(&way, &answers, 0);
     assert!(shown.contains("etcd-1:/etc/etcd/pki/healthcheck-client.key"), "{shown}");
     assert!(shown.contains("1 of 1 voters healthy"), "{shown}");
+    assert_eq!(std::fs::read_to_string(pki.join("etcd-1/ca.crt")).unwrap(), "other\n");
+    assert!(pki.join("etcd-1-2/client.key").exists());
 }
 
 fn is_never_overwritten(newcomer: &Newcomer, way: &str, file: &Path) {

@@ -1,10 +1,14 @@
 //! Secrets of a run reach the commands that need them, and are in no record, on no host and in no message.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::cli_questions::World;
-use crate::support::cli::Ran;
+use crate::support::cli::{Cli, Ran};
+use crate::support::etcd::{Etcds, USUAL};
+use crate::support::fakes::Fake;
+use crate::support::{dns, wait_until};
 
 const TOKEN: &str = "Tok3n-with-'quotes'-and $HOME";
 const TYPED: &str = "typed at the terminal";
@@ -135,4 +139,76 @@ fn commands_of_the_inventory_are_in_no_record() {
         let found = holding(&folder, &["Geh3im"], &cli.work());
         assert_eq!(found, Vec::<PathBuf>::new());
     }
+}
+
+/// A CLI whose `ssh` connects to nothing.
+fn without_hosts() -> Cli {
+    let mut cli = Cli::new();
+    let ssh = cli.write("bin/ssh", "#!/bin/sh\nexit 255\n");
+    fs::set_permissions(&ssh, fs::Permissions::from_mode(0o755)).unwrap();
+    cli.set("PATH", &format!("{}:/usr/bin:/bin", ssh.parent().unwrap().display()));
+    cli
+}
+
+fn tls_flags(etcds: &Etcds) -> Vec<String> {
+    let authority = etcds.authority.as_ref().unwrap();
+    let (cert, key) = authority.client();
+    let files = [("cacert", &authority.certificate), ("cert", &cert), ("key", &key)];
+    files.map(|(flag, path)| format!("--{flag}={}", path.display())).into()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn init_keeps_tls_if_a_member_also_advertises_plain_http() {
+    let mut etcds = Etcds::start(USUAL, 1, true, &[]);
+    wait_until("etcd is healthy", || etcds.etcdctl(0, &["endpoint", "health"]).status.success());
+    let (wire, heard) = Fake::listening().await;
+    // init leaves out loopback URLs. On Linux 0.0.0.0 leads to loopback, too.
+    let plain = format!("http://0.0.0.0:{}", wire.address.port());
+    etcds.kill(0);
+    etcds.nodes[0].advertised = Some(format!("{plain},{}", etcds.url(0)));
+    etcds.start_again(0);
+    wait_until("both URLs are advertised", || {
+        String::from_utf8_lossy(&etcds.etcdctl(0, &["member", "list"]).stdout).contains(&plain)
+    });
+    etcds.control(0, &["user", "add", "root:Sekr3tPassw0rd"]);
+    etcds.control(0, &["user", "grant-role", "root", "root"]);
+    etcds.control(0, &["auth", "enable"]);
+    let mut cli = without_hosts();
+    cli.set("ETCDOPS_PASSWORD", "Sekr3tPassw0rd");
+    let init = ["init", &etcds.url(0), "--user", "root", "--yes"].map(str::to_owned);
+    let ran = cli.run(init.into_iter().chain(tls_flags(&etcds)));
+    let inventory = fs::read_to_string(cli.folder("config").join("etcdops/etcdops.yaml")).unwrap();
+    assert!(inventory.contains(&etcds.url(0)) && !inventory.contains("http://"), "{inventory}");
+    let _ = ran.shows(&["1 of 1 voters healthy"]);
+    let _ = cli.run(["backup", "--yes"]).code(0);
+    assert_eq!(String::from_utf8_lossy(&heard.lock().unwrap()), "", "the member was contacted without TLS");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn discovery_does_not_fall_back_to_plain_http_if_tls_files_are_given() {
+    let etcds = Etcds::start(USUAL, 1, true, &[]);
+    wait_until("etcd is healthy", || etcds.etcdctl(0, &["endpoint", "health"]).status.success());
+    let (wire, heard) = Fake::listening().await;
+    let record = |name: &str, port| (name.to_owned(), vec![(0, 0, port, "localhost.".to_owned())]);
+    let records = [
+        record("_etcd-client._tcp.plain.test", wire.address.port()),
+        record("_etcd-client-ssl._tcp.secure.test", etcds.nodes[0].client.number),
+    ];
+    let mut cli = without_hosts();
+    cli.set("ETCDOPS_RESOLVER", &dns::serve(records.into()).await.to_string());
+    let init = |domain: &str| {
+        let words = ["init", "--yes", "--discovery-srv", domain].map(str::to_owned);
+        cli.run(words.into_iter().chain(tls_flags(&etcds)))
+    };
+    says(&init("plain.test").code(3), &["_etcd-client-ssl._tcp.plain.test does not exist", "--endpoints http://"]);
+    assert_eq!(*heard.lock().unwrap(), b"");
+    let _ = init("secure.test").shows(&["discovery_srv: {domain: secure.test}", "1 of 1 voters healthy"]);
+}
+
+/// etcd sorts a member's URLs, so the first one is the one without TLS.
+#[test]
+fn no_code_takes_the_first_advertised_client_url() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let found = holding(&source, &["client_urls.first()", "client_urls.iter().next()"], Path::new(""));
+    assert_eq!(found, Vec::<PathBuf>::new(), "use UrlPolicy::pick");
 }

@@ -16,6 +16,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{CauseKind, Observed};
+use crate::cluster::url_policy::UrlPolicy;
 use crate::look::{Depth, observe};
 use crate::transport::real::RealTransport;
 use crate::ui::paint::Tone;
@@ -61,7 +62,9 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
     let (mut draft, secrets, host) = start::begin(context, args).await?;
     context.ui.status(Some("asks the cluster for its members"));
     let observed = members(context, args, &mut draft, &secrets, host).await?;
-    set_endpoints_and_name(context, &mut draft, &observed, &place);
+    let policy = UrlPolicy::of(&draft.cluster().map_err(refused)?);
+    draft.take_advertised_endpoints(&observed, &policy);
+    set_name(context, &mut draft, &observed, &place);
     place.refuse_known(&draft)?;
     context.ui.status(Some("looks at the hosts"));
     let mut found = hosts::find(&mut draft, &secrets, &observed, &args.spare).await?;
@@ -77,7 +80,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
             found.extend(hosts::find(&mut draft, &secrets, &only, &spares).await?);
         }
     }
-    draft.hosts = hosts::lines(&found, &draft.units);
+    draft.hosts = hosts::lines(&found, &draft.units, &policy);
     draft.cluster().map_err(refused)?;
     show(context, &found);
     let text = place.text(&draft)?;
@@ -137,22 +140,9 @@ async fn look(draft: &ClusterDraft, secrets: &Secrets) -> Result<Observed, Failu
     Ok(observe(&cluster, &transport, BOUND, Depth::Brief).await)
 }
 
-/// The endpoints and the name, from what the members say.
-fn set_endpoints_and_name(
-    context: &Context,
-    draft: &mut ClusterDraft,
-    observed: &Observed,
-    place: &write::InventoryFile,
-) {
+/// Names the cluster after its members, unless `--cluster` is given.
+fn set_name(context: &Context, draft: &mut ClusterDraft, observed: &Observed, place: &write::InventoryFile) {
     let members = observed.members.iter().filter_map(|seen| seen.member.as_ref());
-    if draft.discovery.is_none() {
-        let advertised = members.clone().filter_map(|member| member.client_urls.first());
-        let usable = |url: &&String| parse_url(url).is_some_and(|at| !at.is_loopback());
-        let urls: Vec<String> = advertised.filter(usable).map(|url| url.trim_end_matches('/').to_owned()).collect();
-        if urls.len() >= draft.endpoints.len() {
-            draft.endpoints = urls;
-        }
-    }
     if context.global.cluster.is_none() {
         let names: Vec<String> = members.map(|member| member.name.clone()).collect();
         let found = draft.discovery.as_ref().and_then(|found| found.name.clone());

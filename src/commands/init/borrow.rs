@@ -1,22 +1,31 @@
 //! Certificates for this machine, from a host of the cluster that has some for clients, as kubeadm makes them.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use super::draft::ClusterDraft;
 use super::{InitArgs, Secrets, hosts};
 use crate::base::files::{create_private_dir, safe_name, write_private};
-use crate::cluster::host::{ClusterConfig, TlsFiles};
+use crate::cluster::certificate::{all, chains_to};
+use crate::cluster::host::TlsFiles;
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::{Context, Exit, Failure, folders};
+use crate::condition::log_level_reset::tls_file;
+use crate::config::Setting;
 use crate::look::see;
 use crate::op::host::FilePart;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{self, Look};
-use crate::service::ServiceSeen;
-use crate::transport::real::RealTransport;
 
 /// The most that is read of a file; a certificate is smaller.
 const LARGEST: u64 = 256 * 1024;
+
+const CA: &str = "ca.crt";
+const CERTIFICATE: &str = "client.crt";
+const KEY: &str = "client.key";
+
+/// Client certificates, without the extension and relative to the CA's directory: two of kubeadm, then that of k3s and rke2.
+const CLIENT_CERTIFICATES: [&str; 3] = ["healthcheck-client", "/etc/kubernetes/pki/apiserver-etcd-client", "client"];
 
 /// Copies an authority, and if etcd wants one a client certificate with its key, after a question. `false`: the host has none.
 pub(super) async fn certificates(
@@ -32,62 +41,134 @@ pub(super) async fn certificates(
     };
     let cluster = hosts::with_hosts(draft, &names)?;
     let transport = secrets.connect(&cluster)?;
-    let from = HostFiles { host, cluster: &cluster, transport: &transport };
-    let Some(files) = from.files(&service).await else {
+    let read = async |path: &str| {
+        let op = op::ReadPart { path: path.to_owned(), offset: 0, length: LARGEST };
+        let seen = see(&Look::on_host(host, op), &cluster, &transport, HOST_LOOK_BOUND).await;
+        seen.read::<FilePart>().ok().map(|part| part.bytes.clone()).filter(|bytes| !bytes.is_empty())
+    };
+    let Some(files) = client_files(&service.settings, read).await else {
         return Ok(false);
     };
-    let folder = folders::config().join("pki").join(safe_name(&draft.name));
-    let what: Vec<String> = files.iter().map(|(_, path, _)| format!("{host}:{path}")).collect();
+    let folder = free_directory(&folders::config().join("pki"), &safe_name(&draft.name), &files);
+    let what: Vec<String> = files.iter().map(|file| format!("{host}:{}", file.source)).collect();
     let question = format!("Copy what clients of etcd need to {}?", folder.display());
     confirm_yes_no(context, question, what, args.yes, "nothing was written").await?;
     let failed = |error| Failure::of(Exit::Refused, &error);
     create_private_dir(&folder).map_err(failed)?;
-    let mut tls = TlsFiles::default();
-    for (kind, _, content) in files {
-        let path = folder.join(kind);
-        write_private(&path, &content).map_err(failed)?;
-        match kind {
-            "ca.crt" => tls.ca = Some(path),
-            "client.crt" => tls.cert = Some(path),
-            _ => tls.key = Some(path),
-        }
+    for file in &files {
+        write_private(&folder.join(file.name), &file.content).map_err(failed)?;
     }
-    draft.tls = tls;
+    let copied = |name: &str| files.iter().any(|file| file.name == name).then(|| folder.join(name));
+    draft.tls = TlsFiles { ca: copied(CA), cert: copied(CERTIFICATE), key: copied(KEY) };
     Ok(true)
 }
 
-struct HostFiles<'a> {
-    host: &'a str,
-    cluster: &'a ClusterConfig,
-    transport: &'a RealTransport,
+/// A file of the host that this machine needs.
+struct ClientFile {
+    /// The name of the copy.
+    name: &'static str,
+    /// The path on the host.
+    source: String,
+    content: Vec<u8>,
 }
 
-type File = (&'static str, String, Vec<u8>);
+/// Reads the CA, and a client certificate with its key. `None` if a file that etcd requires is not found.
+async fn client_files(
+    settings: &BTreeMap<String, Setting>,
+    read: impl AsyncFn(&str) -> Option<Vec<u8>>,
+) -> Option<Vec<ClientFile>> {
+    let file = async |name, source: String| Some(ClientFile { name, content: read(&source).await?, source });
+    let ca_path = tls_file(settings, "", "trusted-ca-file").or_else(|| tls_file(settings, "", "ca-file"))?;
+    let ca = file(CA, ca_path.to_owned()).await?;
+    let trusted = all(&String::from_utf8_lossy(&ca.content));
+    let is_trusted = |certificate: &ClientFile| {
+        let chain = String::from_utf8_lossy(&certificate.content);
+        trusted.iter().any(|authority| chains_to(&chain, authority, &[]))
+    };
+    // etcd asks for a client certificate as soon as it has a trusted CA, even without `client-cert-auth`.
+    for stem in CLIENT_CERTIFICATES {
+        let stem = Path::new(ca_path).parent()?.join(stem).display().to_string();
+        if let Some(certificate) = file(CERTIFICATE, format!("{stem}.crt")).await.filter(is_trusted)
+            && let Some(key) = file(KEY, format!("{stem}.key")).await
+        {
+            return Some(vec![ca, certificate, key]);
+        }
+    }
+    (tls_file(settings, "", "client-cert-auth") != Some("true")).then(|| vec![ca])
+}
 
-impl HostFiles<'_> {
-    /// What this machine needs: its name here, its path there, its content.
-    async fn files(&self, service: &ServiceSeen) -> Option<Vec<File>> {
-        let setting = |name: &str| service.settings.get(name).map(|setting| setting.value.as_str());
-        let authority = setting("trusted-ca-file").filter(|path| !path.is_empty())?;
-        let mut files = vec![("ca.crt", authority.to_owned(), self.read(authority).await?)];
-        if setting("client-cert-auth") != Some("true") {
-            return Some(files);
-        }
-        let beside = Path::new(authority).parent()?.join("healthcheck-client");
-        for pair in [beside.display().to_string(), "/etc/kubernetes/pki/apiserver-etcd-client".to_owned()] {
-            let (cert, key) = (format!("{pair}.crt"), format!("{pair}.key"));
-            if let (Some(one), Some(other)) = (self.read(&cert).await, self.read(&key).await) {
-                files.push(("client.crt", cert, one));
-                files.push(("client.key", key, other));
-                return Some(files);
-            }
-        }
-        None
+/// `NAME`, `NAME-2`, and so on: the first directory in which no file would be replaced with different content.
+fn free_directory(parent: &Path, name: &str, files: &[ClientFile]) -> PathBuf {
+    let differs = |directory: &Path, file: &ClientFile| {
+        let path = directory.join(file.name);
+        path.symlink_metadata().is_ok() && !std::fs::read(&path).is_ok_and(|content| content == file.content)
+    };
+    let (mut directory, mut number) = (parent.join(name), 1);
+    while files.iter().any(|file| differs(&directory, file)) {
+        number += 1;
+        directory = parent.join(format!("{name}-{number}"));
+    }
+    directory
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::clock::now;
+    use crate::base::duration::Span;
+    use crate::cluster::certificate::{Authority, Terms, new_authority};
+    use crate::config::SettingFrom;
+
+    /// A CA certificate, and a client certificate that it issued.
+    fn ca_and_client() -> (String, String) {
+        let ca = new_authority("ca", now()).unwrap();
+        let signer = Authority::of(ca.key.as_bytes(), &all(&ca.certificate)).unwrap();
+        let client = signer.issue("client", Terms { names: &[], now: now(), valid_for: Span::seconds(3600) });
+        (ca.certificate, client.unwrap().certificate)
     }
 
-    async fn read(&self, path: &str) -> Option<Vec<u8>> {
-        let op = op::ReadPart { path: path.to_owned(), offset: 0, length: LARGEST };
-        let seen = see(&Look::on_host(self.host, op), self.cluster, self.transport, HOST_LOOK_BOUND).await;
-        seen.read::<FilePart>().ok().map(|part| part.bytes.clone()).filter(|bytes| !bytes.is_empty())
+    /// The paths that are copied from a host with these settings and files.
+    async fn copied(settings: &[(&str, &str)], files: &[(&str, &str)]) -> Option<Vec<String>> {
+        let setting = |(key, value): &(&str, &str)| {
+            ((*key).to_owned(), Setting { value: (*value).to_owned(), from: SettingFrom::Flag })
+        };
+        let read = async |path: &str| {
+            files.iter().find(|(known, _)| *known == path).map(|(_, content)| content.as_bytes().to_vec())
+        };
+        let found = client_files(&settings.iter().map(setting).collect(), read).await?;
+        Some(found.into_iter().map(|file| file.source).collect())
+    }
+
+    #[tokio::test]
+    async fn certificates_are_found_through_a_yaml_configuration_as_k3s_writes_it() {
+        let (ca, client) = ca_and_client();
+        let settings = [
+            ("client-transport-security.trusted-ca-file", "/tls/server-ca.crt"),
+            ("client-transport-security.client-cert-auth", "true"),
+        ];
+        let files =
+            [("/tls/server-ca.crt", ca.as_str()), ("/tls/client.crt", client.as_str()), ("/tls/client.key", "key")];
+        assert_eq!(copied(&settings, &files).await.unwrap(), files.map(|(path, _)| path));
+        assert_eq!(copied(&settings, &files[..2]).await, None);
+    }
+
+    #[tokio::test]
+    async fn a_client_certificate_of_another_ca_is_not_copied() {
+        let ((ca, _), (_, foreign)) = (ca_and_client(), ca_and_client());
+        let files = [("/tls/ca.crt", ca.as_str()), ("/tls/client.crt", foreign.as_str()), ("/tls/client.key", "key")];
+        assert_eq!(copied(&[("trusted-ca-file", "/tls/ca.crt")], &files).await.unwrap(), ["/tls/ca.crt"]);
+    }
+
+    #[test]
+    fn the_certificates_of_another_cluster_are_not_overwritten() {
+        let pki = tempfile::tempdir().unwrap();
+        let directory_for = |content: &str| {
+            let file = ClientFile { name: CA, source: String::new(), content: content.into() };
+            let directory = free_directory(pki.path(), "host", &[file]);
+            create_private_dir(&directory).unwrap();
+            write_private(&directory.join(CA), content.as_bytes()).unwrap();
+            directory.strip_prefix(pki.path()).unwrap().display().to_string()
+        };
+        assert_eq!(["one", "two", "one", "three"].map(directory_for), ["host", "host-2", "host", "host-3"]);
     }
 }

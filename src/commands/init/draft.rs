@@ -6,7 +6,10 @@ use std::path::Path;
 
 use crate::base::yaml::SourceFile;
 use crate::cluster::host::{AuthUser, ClusterConfig, Discovery, TlsFiles};
-use crate::cluster::inventory::Inventory;
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::inventory::{Inventory, Origin};
+use crate::cluster::observed::Observed;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::commands::yaml_line::scalar;
 
 /// A longer list of endpoints has a line for each.
@@ -95,6 +98,19 @@ impl ClusterDraft {
         out
     }
 
+    /// Replaces the given endpoints with one advertised URL for each member, unless that leaves fewer endpoints.
+    pub(super) fn take_advertised_endpoints(&mut self, observed: &Observed, policy: &UrlPolicy) {
+        let members = observed.members.iter().filter_map(|seen| seen.member.as_ref());
+        let urls: Vec<String> = members
+            .filter_map(|member| policy.pick(&member.client_urls))
+            .filter(|url| parse_url(url).is_some_and(|address| !address.is_loopback()))
+            .map(|url| url.trim_end_matches('/').to_owned())
+            .collect();
+        if self.discovery.is_none() && urls.len() >= self.endpoints.len() {
+            self.endpoints = urls;
+        }
+    }
+
     /// Adds the units that were found. One that all `members` have is a key of the cluster: later members have it, too.
     pub(super) fn take_units(&mut self, units: BTreeMap<String, String>, members: usize) {
         let mut values = units.values();
@@ -116,7 +132,12 @@ impl ClusterDraft {
             let found = found.into_iter().map(|one| one.message);
             found.collect::<Vec<_>>().join("; ")
         })?;
-        let entry = inventory.clusters.into_iter().next().ok_or("it has no cluster")?;
+        let mut entry = inventory.clusters.into_iter().next().ok_or("it has no cluster")?;
+        // The text has only the domain. Its records were resolved when the draft was created.
+        if let Some(discovery) = &self.discovery {
+            entry.set_endpoints(self.endpoints.clone(), Origin::Discovered("SRV records".to_owned()));
+            entry.config.discovery = Some(discovery.clone());
+        }
         Ok(entry.config)
     }
 }
@@ -148,6 +169,8 @@ pub(super) fn common_name(members: &[String]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::member::{Id, Member};
+    use crate::cluster::observed::MemberSeen;
 
     #[test]
     fn the_written_inventory_can_be_read_back() {
@@ -195,5 +218,26 @@ mod tests {
         assert_eq!(named(&["tools-etcd-01", "tools-etcd-02"]).unwrap(), "tools-etcd");
         assert_eq!(named(&["alpha", "beta"]), None);
         assert_eq!(named(&[]), None);
+    }
+
+    #[test]
+    fn advertised_endpoints_keep_the_scheme_that_was_given() {
+        let endpoints = |given: &str, advertised: &[&[&str]]| {
+            let seen = |urls: &&[&str]| {
+                let client_urls = urls.iter().map(ToString::to_string).collect();
+                let member = Member { id: Id(1), name: "m".to_owned(), peer_urls: vec![], client_urls, learner: false };
+                MemberSeen { member: Some(member), ..MemberSeen::without_answer("") }
+            };
+            let observed = Observed { members: advertised.iter().map(seen).collect(), ..Observed::default() };
+            let mut draft =
+                ClusterDraft { name: "c".to_owned(), endpoints: vec![given.to_owned()], ..ClusterDraft::default() };
+            let policy = UrlPolicy::of(&draft.cluster().unwrap());
+            draft.take_advertised_endpoints(&observed, &policy);
+            draft.endpoints
+        };
+        let both: [&[&str]; 2] = [&["http://a:2378", "https://a:2379"], &["http://b:2378", "https://b:2379"]];
+        assert_eq!(endpoints("https://a:2379", &both), ["https://a:2379", "https://b:2379"]);
+        assert_eq!(endpoints("http://a:2378", &both), ["http://a:2378", "http://b:2378"]);
+        assert_eq!(endpoints("https://a:2379", &[&["http://a:2378"], &["http://b:2378"]]), ["https://a:2379"]);
     }
 }

@@ -12,6 +12,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{host_name, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::commands::{Failure, find_unit};
 use crate::look::see;
 use crate::op::look::HOST_LOOK_BOUND;
@@ -205,26 +206,36 @@ async fn other_units(
 }
 
 /// The inventory's lines for hosts that their endpoints do not describe completely.
-pub(super) fn lines(found: &[FoundHost], units: &BTreeMap<String, String>) -> Vec<HostLine> {
+pub(super) fn lines(found: &[FoundHost], units: &BTreeMap<String, String>, policy: &UrlPolicy) -> Vec<HostLine> {
     let peer = found.iter().find_map(|one| one.member.as_ref()?.peer_urls.first());
-    found.iter().filter_map(|one| line(one, peer.map(String::as_str), units)).collect()
+    found.iter().filter_map(|one| line(one, peer.map(String::as_str), units, policy)).collect()
 }
 
-fn line(found: &FoundHost, peer: Option<&str>, units: &BTreeMap<String, String>) -> Option<HostLine> {
+fn line(
+    found: &FoundHost,
+    peer: Option<&str>,
+    units: &BTreeMap<String, String>,
+    policy: &UrlPolicy,
+) -> Option<HostLine> {
     let mut keys = Vec::new();
+    let mut lacks_tls = false;
     if let Ok(ssh) = &found.ssh
         && *ssh != found.name
     {
         keys.push(("ssh", ssh.clone()));
     }
     match &found.member {
-        Some(member) => {
-            let url = member.client_urls.first();
-            let at = url.and_then(|url| parse_url(url));
-            if let (Some(url), true) = (url, at.is_some_and(|at| at.host != found.name)) {
-                keys.push(("client_url", url.clone()));
+        Some(member) => match policy.pick(&member.client_urls) {
+            Some(url) if parse_url(url).is_some_and(|at| at.host != found.name) => {
+                keys.push(("client_url", url.to_owned()));
             }
-        }
+            None if member.client_urls.iter().any(|url| parse_url(url).is_some()) => {
+                // The peer URL still links the host to its member.
+                keys.extend(member.peer_urls.first().map(|url| ("peer_url", url.clone())));
+                lacks_tls = true;
+            }
+            _ => {}
+        },
         None => {
             let mut at = parse_url(peer?)?;
             at.host.clone_from(&found.name);
@@ -234,6 +245,7 @@ fn line(found: &FoundHost, peer: Option<&str>, units: &BTreeMap<String, String>)
     let unsure = match (&found.ssh, &found.service) {
         (Err(error), _) => Some(format!("ssh does not reach it: {}", error.message.replace('\n', " "))),
         (_, Some(service)) if !service.exists => Some("no unit of etcd was found there".to_owned()),
+        _ if lacks_tls => Some("advertises no https:// client URL; set client_url to allow http://".to_owned()),
         _ => None,
     };
     let unit = found.ssh.as_ref().ok().and_then(|ssh| units.get(ssh)).cloned();
@@ -259,6 +271,10 @@ mod tests {
             client_urls: vec![format!("https://{host}:2379")],
             learner: false,
         }
+    }
+
+    fn tls_policy() -> UrlPolicy {
+        UrlPolicy::of(&ClusterConfig { endpoints: vec!["https://etcd-1:2379".to_owned()], ..ClusterConfig::default() })
     }
 
     fn answer(ssh: &str) -> (String, ServiceAnswer) {
@@ -290,7 +306,7 @@ mod tests {
             certificate: None,
         };
         all.push(spare);
-        let lines = lines(&all, &BTreeMap::new());
+        let lines = lines(&all, &BTreeMap::new(), &tls_policy());
         let line = |name: &str, key, value: &str| HostLine {
             name: name.to_owned(),
             keys: vec![(key, value.to_owned())],
@@ -325,7 +341,7 @@ mod tests {
         let draft = ClusterDraft {
             name: "c".to_owned(),
             endpoints: vec!["https://10.0.0.1:2379".to_owned()],
-            hosts: lines(&found, &BTreeMap::new()),
+            hosts: lines(&found, &BTreeMap::new(), &tls_policy()),
             ..ClusterDraft::default()
         };
         assert_eq!(draft.cluster().map(|cluster| cluster.name), Ok("c".to_owned()));
@@ -341,6 +357,21 @@ mod tests {
         };
         let found = from_answers(one, vec![("etcd-2".to_owned(), Err(refused.clone()))], &|_| true);
         assert_eq!((found.ssh.as_deref(), found.no_sudo.as_ref()), (Ok("etcd-2"), Some(&refused)));
-        assert_eq!(lines(&[found], &BTreeMap::new())[0].unsure, None, "the next command may have the password");
+        assert_eq!(
+            lines(&[found], &BTreeMap::new(), &tls_policy())[0].unsure,
+            None,
+            "the next command may have the password"
+        );
+    }
+
+    #[test]
+    fn no_host_of_a_tls_cluster_gets_a_plain_client_url() {
+        let (mut both, mut plain) = (member("etcd-2", "10.0.0.2"), member("etcd-3", "10.0.0.3"));
+        both.client_urls.insert(0, "http://10.0.0.2:2378".to_owned());
+        plain.client_urls = vec!["http://10.0.0.3:2378".to_owned()];
+        let lines = lines(&found(vec![both, plain]), &BTreeMap::new(), &tls_policy());
+        assert_eq!(lines[0].keys, [("client_url", "https://10.0.0.2:2379".to_owned())]);
+        assert_eq!(lines[1].keys, [("peer_url", "https://10.0.0.3:2380".to_owned())]);
+        assert!(lines[1].unsure.as_ref().unwrap().contains("no https://"));
     }
 }

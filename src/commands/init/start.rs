@@ -2,7 +2,9 @@
 
 use super::draft::ClusterDraft;
 use super::{InitArgs, Secrets, hosts, typed};
+use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::commands::settings::{GlobalOptions, Loaded, resolve_in};
 use crate::commands::{Context, Failure};
 use crate::ui::prompt::Prompt;
@@ -39,7 +41,7 @@ pub(super) async fn begin(
     };
     let secrets = context.secrets(&settings).await?;
     if let Some(host) = &host {
-        settings = resolve(endpoints_of(context, args, host, &secrets).await?).await?;
+        settings = resolve(endpoints_of(context, args, host, &secrets, &settings.cluster).await?).await?;
     }
     for note in &settings.notes {
         context.ui.say(note);
@@ -84,6 +86,7 @@ async fn endpoints_of(
     args: &InitArgs,
     host: &str,
     secrets: &Secrets,
+    assumed: &ClusterConfig,
 ) -> Result<Vec<String>, Failure> {
     context.ui.status(Some(&format!("looks at {host}")));
     let mut draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
@@ -101,18 +104,44 @@ async fn endpoints_of(
             .hint("name a host that runs etcd, or a client URL: etcdops init https://HOST:2379")
     };
     let service = service.ok_or_else(missing)?;
-    let urls = service.settings.get("advertise-client-urls");
-    let urls = urls.map(|urls| urls.value.as_str()).unwrap_or_default();
-    let here = |url: &str| {
+    endpoints_from_setting(host, service.setting("advertise-client-urls").unwrap_or_default(), assumed)
+}
+
+/// The endpoints in a host's `advertise-client-urls`. `assumed` is the cluster at the host's usual `https://` URL.
+fn endpoints_from_setting(host: &str, advertised: &str, assumed: &ClusterConfig) -> Result<Vec<String>, Failure> {
+    let from_here = |url: &str| {
         let mut at = parse_url(url)?;
         if at.is_loopback() {
             at.host = host.to_owned();
         }
         Some(at.url())
     };
-    let urls: Vec<String> = urls.split(',').filter_map(here).collect();
+    let mut urls: Vec<String> = advertised.split(',').filter_map(from_here).collect();
     if urls.is_empty() {
-        return Ok(vec![format!("http://{host}:2379")]);
+        urls.push(format!("http://{host}:2379"));
     }
-    Ok(urls)
+    let policy = UrlPolicy::of(assumed);
+    if assumed.tls.is_used() && policy.pick(&urls).is_none() {
+        return Err(Failure::refused(format!("cannot use TLS: etcd on {host} advertises no https:// client URL"))
+            .cause("TLS files are given, so etcdops does not fall back to plain HTTP. Nothing was written.")
+            .hint(format!("to connect without TLS: etcdops init {}", urls[0])));
+    }
+    Ok(policy.to_contact(&urls).into_iter().map(str::to_owned).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_is_contacted_with_tls_if_it_offers_tls() {
+        let mut assumed = ClusterConfig { endpoints: vec![usual_url("a")], ..ClusterConfig::default() };
+        let both = "http://a:2378,https://127.0.0.1:2379";
+        assert_eq!(endpoints_from_setting("a", both, &assumed).unwrap(), ["https://a:2379"]);
+        assert_eq!(endpoints_from_setting("a", "http://a:2378", &assumed).unwrap(), ["http://a:2378"]);
+        assert_eq!(endpoints_from_setting("a", "", &assumed).unwrap(), ["http://a:2379"]);
+        assumed.tls.ca = Some("ca.crt".into());
+        let refused = endpoints_from_setting("a", "http://a:2378", &assumed).unwrap_err();
+        assert!(refused.hint.unwrap().ends_with("etcdops init http://a:2378"));
+    }
 }
