@@ -82,6 +82,8 @@ pub fn allow_many_files() {
 
 /// Variables that may contain a password of etcd. Programs that etcdops starts do not need them, and ssh would even pass them to a
 /// `ProxyCommand`.
+///
+/// The `AWS_*` variables are inherited on purpose. A `ProxyCommand` or a `Match exec` that calls the AWS CLI needs them.
 const SECRET: [&str; 4] = ["ETCDOPS_PASSWORD", "ETCDOPS_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER"];
 
 /// The variables of etcdctl among them, for commands of the operator that call it.
