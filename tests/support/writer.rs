@@ -1,52 +1,53 @@
-//! A client that puts numbered keys, one after another, and remembers which were acknowledged.
+//! The lab's standard workload: a writer that puts numbered keys, a watcher of those keys, and a keep-alive for a leased key.
+//!
+//! The watcher and the keep-alive start on the first host. They move to the next host when their member stops responding, and the watcher
+//! continues from its last revision. End the workload before a recovery or a compaction, after which etcd promises neither events nor leases.
 
 #![expect(clippy::disallowed_methods, reason = "tests start processes of their own")]
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use super::lab::Lab;
-use super::wait_until;
+use super::{say, wait_until};
 
-/// Puts `writer/N` with a bound of two seconds each, some in a second: an etcdctl that is started again and again leaves no time to the
-/// hosts. A line `N seconds` for each that was acknowledged.
-const SCRIPT: &str = r#"
-number=0
-while [ -e "$1" ]; do
-    number=$((number + 1))
-    if timeout 3 "$ETCDCTL" --command-timeout=2s put "writer/$number" "$number" >/dev/null 2>&1; then
-        echo "$number $EPOCHREALTIME"
-    fi
-    sleep 0.4
-done
-"#;
+const SCRIPT: &str = include_str!("writer.py");
 
-/// Writes until it is stopped.
+/// The events that the clients have reported so far.
+#[derive(Default)]
+struct Events {
+    /// The number of each acknowledged write, with its time in seconds.
+    acknowledged: Vec<(u64, f64)>,
+    watched: BTreeSet<u64>,
+    renewals: usize,
+    /// Reconnects and errors.
+    notes: Vec<String>,
+}
+
+/// Runs until it is ended or dropped.
 pub struct Writer {
     child: Child,
     go: PathBuf,
     endpoints: String,
-    acknowledged: PathBuf,
+    log: PathBuf,
 }
 
 impl Writer {
-    /// Starts; returns when the first key is acknowledged. `version` is the lab's, exactly.
+    /// Returns once the watcher has received a write and the lease was renewed. `version` is the lab's, exactly.
     pub fn start(lab: &Lab, version: &str, hosts: &[&str]) -> Self {
         let home = lab.bastion().home();
-        let (go, acknowledged) = (home.join("writer.go"), home.join("writer.log"));
+        let (go, log) = (home.join("writer.go"), home.join("writer.log"));
         fs::write(&go, "").unwrap();
         let pki = lab.folder().join("pki");
         let scheme = if pki.exists() { "https" } else { "http" };
         let urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{host}:2379")).collect();
         let endpoints = urls.join(",");
         let cache = std::env::var("ETCDOPS_CACHE").unwrap_or_else(|_| "/var/cache/etcdops".to_owned());
-        let mut environment = vec![
-            format!("ETCDCTL={cache}/etcd/{version}/etcdctl"),
-            "ETCDCTL_API=3".to_owned(),
-            format!("ETCDCTL_ENDPOINTS={endpoints}"),
-        ];
+        let etcdctl = format!("{cache}/etcd/{version}/etcdctl");
+        let mut environment = vec!["ETCDCTL_API=3".to_owned(), format!("ETCDCTL_ENDPOINTS={endpoints}")];
         if pki.exists() {
             for (name, file) in [("CACERT", "ca.crt"), ("CERT", "client.crt"), ("KEY", "client.key")] {
                 environment.push(format!("ETCDCTL_{name}={}", pki.join(file).display()));
@@ -57,55 +58,78 @@ impl Writer {
         }
         let mut words: Vec<&str> = environment.iter().map(String::as_str).collect();
         let flag = go.display().to_string();
-        words.extend(["bash", "-c", SCRIPT, "writer", &flag]);
+        words.extend(["python3", "-c", SCRIPT, &etcdctl, &flag]);
         let child = lab
             .bastion()
             .command("env", &words)
             .stdin(Stdio::null())
-            .stdout(fs::File::create(&acknowledged).unwrap())
-            .stderr(Stdio::null())
+            .stdout(fs::File::create(&log).unwrap())
             .spawn()
             .unwrap();
-        let writer = Self { child, go, endpoints, acknowledged };
-        wait_until("the first key is acknowledged", || !writer.lines().is_empty());
+        let mut writer = Self { child, go, endpoints, log };
+        writer.wait_for("the watcher and the keep-alive are connected", |events| {
+            !events.watched.is_empty() && events.renewals > 0
+        });
         writer
     }
 
-    fn lines(&self) -> Vec<(u64, f64)> {
-        let text = fs::read_to_string(&self.acknowledged).unwrap_or_default();
-        let parsed = text.lines().filter_map(|line| {
-            let (number, at) = line.split_once(' ')?;
-            Some((number.parse().ok()?, at.parse().ok()?))
-        });
-        parsed.collect()
+    fn events(&self) -> Events {
+        let text = fs::read_to_string(&self.log).unwrap_or_default();
+        let mut events = Events::default();
+        for line in text.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')) {
+            match line.split(' ').collect::<Vec<_>>()[..] {
+                ["acknowledged", number, at] => {
+                    events.acknowledged.push((number.parse().unwrap(), at.parse().unwrap()));
+                }
+                ["watched", number] => drop(events.watched.insert(number.parse().unwrap())),
+                ["renewed"] => events.renewals += 1,
+                _ => events.notes.push(line.to_owned()),
+            }
+        }
+        events
     }
 
-    /// Ends it, once a write has been acknowledged after all that was done: each acknowledged key must be there. How many, and the longest
-    /// time without an acknowledged write.
+    fn wait_for(&mut self, what: &str, is_true: impl Fn(&Events) -> bool) {
+        wait_until(what, || {
+            assert_eq!(self.child.try_wait().unwrap(), None, "the workload exited early");
+            is_true(&self.events())
+        });
+    }
+
+    /// Ends the workload after one more acknowledged write. Asserts that every acknowledged key exists, that the watcher received every
+    /// acknowledged write, and that the leased key survived. Returns the number of writes and the longest time between two of them.
     #[track_caller]
     pub fn end(mut self, lab: &Lab) -> (usize, Duration) {
-        let done = self.lines().len();
-        wait_until("one more write is acknowledged", || self.lines().len() > done);
+        let done = self.events().acknowledged.len();
+        self.wait_for("one more write is acknowledged", |events| events.acknowledged.len() > done);
+        let (newest, _) = self.events().acknowledged[done];
+        self.wait_for("the watcher catches up", |events| events.watched.last() >= Some(&newest));
         fs::remove_file(&self.go).unwrap();
-        self.child.wait().unwrap();
-        let lines = self.lines();
-        let all = ["get", "--prefix", "--keys-only", "writer/"];
-        let held = lab.etcdctl(&[&["--endpoints", &self.endpoints], &all[..]].concat());
-        let held: std::collections::BTreeSet<&str> = held.lines().collect();
-        let lost: Vec<u64> = lines
-            .iter()
-            .map(|(number, _)| *number)
-            .filter(|number| !held.contains(format!("writer/{number}").as_str()))
-            .collect();
+        assert!(self.child.wait().unwrap().success(), "the workload failed");
+
+        let Events { acknowledged, watched, .. } = self.events();
+        let numbers = || acknowledged.iter().map(|(number, _)| *number);
+        let get = |arguments: &[&str]| lab.etcdctl(&[&["--endpoints", &self.endpoints, "get"], arguments].concat());
+        let stored = get(&["--prefix", "--keys-only", "writer/"]);
+        let stored: BTreeSet<&str> = stored.lines().collect();
+        let lost: Vec<u64> = numbers().filter(|number| !stored.contains(format!("writer/{number}").as_str())).collect();
         assert!(lost.is_empty(), "{} acknowledged writes are lost: {lost:?}", lost.len());
-        let gaps = lines.windows(2).map(|pair| pair[1].1 - pair[0].1);
-        (lines.len(), Duration::from_secs_f64(gaps.fold(0.0, f64::max)))
+        let missed: Vec<u64> = numbers().filter(|number| *number <= newest && !watched.contains(number)).collect();
+        assert!(missed.is_empty(), "the watcher missed {} acknowledged writes: {missed:?}", missed.len());
+        assert_eq!(get(&["--print-value-only", "leased"]), "alive\n", "the leased key is lost");
+
+        let gaps = acknowledged.windows(2).map(|pair| pair[1].1 - pair[0].1);
+        (acknowledged.len(), Duration::from_secs_f64(gaps.fold(0.0, f64::max)))
     }
 }
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        // After a failed test the loop ends automatically.
+        // After a failed test the clients exit on their own.
         let _gone = fs::remove_file(&self.go);
+        if std::thread::panicking() {
+            let notes = self.events().notes;
+            say(&format!("last notes of the workload:\n{}", notes[notes.len().saturating_sub(20)..].join("\n")));
+        }
     }
 }
