@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
-use crate::op::host::BOOT_ID;
-use crate::op::{self, Call, CallError, Observations};
+use crate::op::host::{BOOT_ID, DetachedState, Tag};
+use crate::op::{self, Answered, Call, CallError, Observations};
 
 /// Restarts the host and waits until it has booted again. A host that does not come back within the step's `within` fails the step; `resume`
 /// continues once it is back.
@@ -33,6 +33,21 @@ fn boot<'s>(site: &Site<'_>, seen: &'s Observations) -> Result<&'s str, String> 
     id.ok_or_else(|| format!("the host has no {BOOT_ID}"))
 }
 
+/// The state of this step's last reboot request on the host. `None`: the step has made no request.
+fn request<'s>(site: &Site<'_>, seen: &'s Observations) -> Option<Answered<'s, DetachedState>> {
+    let tag = Tag::of(site.run, site.step, Some(site.host_name()), site.last_attempt);
+    (site.attempts > 0).then(|| seen.ask(site.host_name(), op::Detached { tag }))
+}
+
+/// Whether the request has reached the host and was not refused. The shutdown often kills the request before it records an exit status.
+fn is_accepted(request: &DetachedState) -> bool {
+    match request {
+        DetachedState::Absent => false,
+        DetachedState::Running { .. } | DetachedState::Vanished => true,
+        DetachedState::Ended(ran) => ran.code == 0,
+    }
+}
+
 impl Action for HostReboot {
     fn describe(&self, _site: &Site<'_>) -> String {
         "reboot the host, and wait until it is back".to_owned()
@@ -49,15 +64,25 @@ impl Action for HostReboot {
     }
 
     fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let (host, now, request) = (site.host_name(), boot(site, seen), request(site, seen));
         let Some(first) = before.and_then(|before| before.get("boot")?.as_str()) else {
-            boot(site, seen)?;
+            now?;
             return not_yet("not rebooted yet");
         };
-        match boot(site, seen) {
-            Err(why) => not_yet(format!("{} has not come back yet: {why}", site.host_name())),
-            Ok(now) if first == now => not_yet(format!("{} still runs since its last boot", site.host_name())),
-            Ok(now) => Ok(json!({ "boot": now })),
+        match (now, request) {
+            (Ok(now), _) if first != now => Ok(json!({ "boot": now })),
+            (Err(why), _) => not_yet(format!("{host} has not come back yet: {why}")),
+            (_, Some(Err(error))) => not_yet(format!("{host} has not come back yet: {error}")),
+            (_, Some(Ok(request))) if is_accepted(request) => {
+                not_yet(format!("{host} has not come back yet: it accepted the reboot and is still shutting down"))
+            }
+            _ => not_yet(format!("{host} still runs since its last boot")),
         }
+    }
+
+    /// A host stays reachable while it shuts down, for example for the seconds that etcd waits for its watchers, but starts nothing new.
+    fn is_under_way(&self, site: &Site<'_>, seen: &Observations) -> bool {
+        request(site, seen).is_some_and(|request| request.map_or_else(CallError::is_connection_fault, is_accepted))
     }
 
     fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
@@ -83,9 +108,9 @@ impl Action for HostReboot {
         true
     }
 
-    /// A host that is shutting down refuses connections.
+    /// A host that was already shutting down refuses connections, and its systemd refuses to start units.
     fn is_temporary(&self, error: &CallError) -> bool {
-        error.is_connection_fault()
+        error.is_connection_fault() || error.message.contains("is destructive")
     }
 
     fn patience(&self) -> Span {
@@ -98,7 +123,7 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::{WithAnswers, site_of};
-    use crate::op::host::{HostAnswer, StatSeen};
+    use crate::op::host::{HostAnswer, RunOutput, StatSeen};
     use crate::op::{Fault, Observation};
 
     fn seen(boot: &str) -> Observation {
@@ -120,6 +145,31 @@ mod tests {
             assert!(matches!(probe(Some(&before), seen("a")), Err(Undone::NotYet(why)) if why.contains("still runs")));
             assert_eq!(probe(Some(&before), seen("b")), Ok(json!({ "boot": "b" })));
             assert_eq!(reboot.called(site, &[gone()]), None);
+        });
+    }
+
+    #[test]
+    fn the_request_is_repeated_only_if_the_host_has_not_accepted_it() {
+        let state = |state| Observation::Host(HostAnswer::Detached(state));
+        let exited =
+            |code| state(DetachedState::Ended(RunOutput { code, stdout: String::new(), stderr: String::new() }));
+        let blind = |fault| Observation::Blind(CallError::new(fault, "look", "etcd-1", "failed"));
+        let reboot = HostReboot { starts_etcd: true };
+        site_of(|site| {
+            assert!(!reboot.is_under_way(site, &Observations::default()), "nothing was requested");
+            let site = Site { attempts: 1, last_attempt: 1, ..*site };
+            for (request, waits) in [
+                (state(DetachedState::Vanished), true),
+                (state(DetachedState::Running { seconds: 1 }), true),
+                (exited(0), true),
+                (blind(Fault::Connect), true),
+                (state(DetachedState::Absent), false),
+                (exited(1), false),
+                (blind(Fault::Sudo), false),
+            ] {
+                let answers: Observations = reboot.asks(&site).into_iter().zip([seen("a"), request.clone()]).collect();
+                assert_eq!(reboot.is_under_way(&site, &answers), waits, "{request:?}");
+            }
         });
     }
 }

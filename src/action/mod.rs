@@ -240,6 +240,11 @@ pub trait Action: Send + Sync {
     fn call(&self, _site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         None
     }
+    /// The host has accepted an earlier call and is still completing it. Meanwhile only the probe is repeated: no call is made, and an error
+    /// that the earlier call reported does not fail the step.
+    fn is_under_way(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
+        false
+    }
     /// The calls for a person to make, without any observations: for `--manual`.
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         self.call(site, &Observations::default()).into_iter().collect()

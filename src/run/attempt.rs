@@ -183,6 +183,9 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         seen: &Observations,
         early_guards: Option<EarlyGuards<'d>>,
     ) -> Result<Turn, Halt> {
+        if self.action.is_under_way(&self.site(), seen) {
+            return Ok(self.wait_for_effect(&saw));
+        }
         if let Some(error) = self.failure.take() {
             return Ok(self.after_failure(&error, &saw, seen));
         }
@@ -202,12 +205,17 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
                 Ok(self.unknown(why, so_far, seen))
             }
             Some(call) => self.start(call, so_far, seen, early_guards).await,
-            None if self.has_time() => {
-                self.waiting(&saw);
-                Ok(Turn::Again)
-            }
-            None => Ok(Turn::End(CallEnd::Failed { why: format!("out of time; last seen: {saw}"), hint: None })),
+            None => Ok(self.wait_for_effect(&saw)),
         }
+    }
+
+    /// Repeats the probe without a call, until the step's timeout.
+    fn wait_for_effect(&self, saw: &str) -> Turn {
+        if !self.has_time() {
+            return Turn::End(CallEnd::Failed { why: format!("out of time; last seen: {saw}"), hint: None });
+        }
+        self.waiting(saw);
+        Turn::Again
     }
 
     async fn start(
