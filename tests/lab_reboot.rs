@@ -1,4 +1,4 @@
-//! Reboots of real hosts under a client that writes.
+//! Reboots of real hosts under the standard workload.
 
 use std::fs;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use etcdops::base::files::write_private;
 
 use crate::support::lab::Lab;
-use crate::support::runs::run_id;
+use crate::support::runs::{begun, journal, killed, run_id};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -31,13 +31,16 @@ fn a_host_that_does_not_come_back_stops_the_reboots_and_resume_continues() {
     lab.etcdops(&["runbooks", "new", "rolling-reboot", "--from", "reboot"]).good();
     let own = lab.bastion().home().join(".config/etcdops/runbooks/rolling-reboot.yaml");
     let text = fs::read_to_string(&own).unwrap();
-    let impatient = text.replacen("within: 15m", "within: 15s", 1);
-    assert_ne!(impatient, text);
+    let step = text.lines().find(|line| line.contains("host.reboot")).expect("the step that reboots");
+    let patient = step.replace("id: reboot,", "id: reboot, when: host.name != 'etcd-2',");
+    let impatient = step.replace("id: reboot,", "id: power_off, when: host.name == 'etcd-2',").replace("15m", "20s");
+    let impatient = text.replace(step, &format!("{patient}\n{impatient}"));
     write_private(&own, impatient.as_bytes()).unwrap();
     let before = boots(&lab);
 
-    let all = HOSTS.join(",");
-    let stopped = lab.etcdops(&["run", "rolling-reboot", "--set", &format!("hosts={all}"), "--yes"]);
+    a_slow_shutdown_is_requested_once(&lab);
+
+    let stopped = lab.etcdops(&["run", "rolling-reboot", "--set", "hosts=etcd-2,etcd-3", "--yes"]);
     assert_eq!(stopped.code, Some(1), "{stopped:#?}");
     let said = format!("{} {}", stopped.stdout, stopped.stderr);
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -55,6 +58,42 @@ fn a_host_that_does_not_come_back_stops_the_reboots_and_resume_continues() {
         assert_ne!(one, other, "{host} has not booted again");
     }
     wait_until("the cluster is healthy", || lab.etcdops(&["health"]).code == Some(0));
+    a_resumed_restart_waits_for_systemd(&lab);
     let (_, gap) = writer.end(&lab);
     assert!(gap < Duration::from_secs(15), "no write was acknowledged for {gap:?}");
+}
+
+/// The number of calls that the newest run has made for a step.
+fn calls(lab: &Lab, step: &str) -> usize {
+    let journal = fs::read_to_string(journal(lab.bastion()).unwrap()).unwrap();
+    journal.matches(&format!(r#""call-started":{{"step":"{step}""#)).count()
+}
+
+/// The watcher starts on etcd-1, which therefore stays reachable for some seconds of its shutdown. The shutdown kills the request before it
+/// exits about every second time, and always with this slow `systemctl`.
+fn a_slow_shutdown_is_requested_once(lab: &Lab) {
+    lab.exec(
+        "etcd-1",
+        r#"printf '%s\n' '#!/bin/sh' '/bin/systemctl "$@" || exit' '[ "$1" != reboot ] || sleep 3' >/usr/local/bin/systemctl
+           chmod +x /usr/local/bin/systemctl"#,
+    );
+    lab.etcdops(&["reboot", "etcd-1", "--yes"]).good();
+    assert_eq!(calls(lab, "each[etcd-1]/reboot"), 1);
+}
+
+/// The run is killed while etcd is stopping. A second restart would stop the new process, and look like a crash.
+fn a_resumed_restart_waits_for_systemd(lab: &Lab) {
+    lab.exec(
+        "etcd-3",
+        "mkdir -p /etc/systemd/system/etcd.service.d
+         printf '[Service]\\nExecStop=/bin/sleep 6\\n' >/etc/systemd/system/etcd.service.d/slow-stop.conf
+         systemctl daemon-reload",
+    );
+    let run = begun(lab.bastion(), &["debug-log", "on", "etcd-3", "--yes"], "/restart");
+    wait_until("etcd is stopping", || lab.exec("etcd-3", "systemctl show -P ActiveState etcd") == "deactivating\n");
+    killed(run);
+    lab.etcdops(&["resume", "--yes"]).good();
+    assert_eq!(calls(lab, "each[etcd-3]/rolling/restart"), 1);
+    let environment = lab.exec("etcd-3", "tr '\\0' '\\n' </proc/$(systemctl show -P MainPID etcd)/environ");
+    assert!(environment.contains("ETCD_LOG_LEVEL=debug"), "{environment}");
 }

@@ -58,6 +58,10 @@ impl Action for RaftSnapshot {
         Some(site.call(To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::LogEntries { count: ENTRIES } }))
     }
 
+    fn is_under_way(&self, site: &Site<'_>, seen: &Observations) -> bool {
+        super::service_restart::is_being_restarted(site, seen)
+    }
+
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         vec![observation::on_host(site, op::Restart)]
     }
