@@ -72,6 +72,11 @@ impl<'a, S: ReadAt + ?Sized> DamagedDatabase<'a, S> {
         self.pages.nothing_visited()
     }
 
+    /// The size in bytes, including pages that a truncated file has lost.
+    pub fn full_size(&self) -> u64 {
+        self.pages.meta.high_water.saturating_mul(self.pages.meta.page_size.into())
+    }
+
     /// Passes on the entries of each valid leaf that no visited page refers to. Such leaves belong to a lost part of the tree, or are outdated.
     pub fn unreferenced_leaves(&self, visited: &Visited, mut take: impl FnMut(&[Item<'_>])) {
         let mut buffer = Vec::new();

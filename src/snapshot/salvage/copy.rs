@@ -7,10 +7,12 @@ use super::super::key_value::{KeyValue, Revision};
 use super::super::source::FileSource;
 use super::super::summary::big_endian;
 use super::holes::{ends_in_hole, has_hole};
-use super::spans::{RevisionRange, merge};
+use super::spans::{RevisionRange, intersect, merge};
 
 /// The bucket with the keys of clients.
 pub(super) const KEYS: &[u8] = b"key";
+/// The bytes of a leaf element and its revision, without a value.
+const MIN_ENTRY_SIZE: u64 = 16 + 17;
 
 /// The position of an entry, from which it can be read again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -181,6 +183,10 @@ pub(super) struct Copy<'a> {
     pub(super) gaps: Vec<RevisionRange>,
     /// The gaps below a lost branch.
     pub(super) branches: Vec<RevisionRange>,
+    /// The gaps of damaged leaves, before they were merged.
+    leaf_gaps: Vec<RevisionRange>,
+    /// The number of leaves with readable revisions.
+    leaves: u64,
     /// Its gaps, and everything after its last entry.
     pub(super) unknown: Vec<RevisionRange>,
     /// The list of its buckets is complete.
@@ -206,6 +212,8 @@ impl<'a> Copy<'a> {
             revisions: Vec::new(),
             gaps: vec![RevisionRange::ALL],
             branches: vec![RevisionRange::ALL],
+            leaf_gaps: Vec::new(),
+            leaves: 0,
             unknown: Vec::new(),
             listed: false,
             damaged: 0,
@@ -241,8 +249,10 @@ impl<'a> Copy<'a> {
                 continue;
             };
             (has_keys, keys_age) = (true, age);
+            let mut last_leaf = None;
             let gaps = tree.readable_keys(keys, &mut visited, &mut |item| {
                 let Some(entry) = KeyEntry::read(&item) else { return false };
+                copy.leaves += u64::from(last_leaf.replace(item.page) != Some(item.page));
                 let place = EntryPosition { copy: number, page: item.page, number: item.number };
                 copy.revisions.push(entry.revision);
                 found.add(&entry, place);
@@ -257,6 +267,7 @@ impl<'a> Copy<'a> {
             let spans = || gaps.iter().map(|gap| (gap.branch, RevisionRange::of(gap).open_from(end)));
             // The earlier tree lacks the entries of the last transaction.
             let added = (age > 0).then_some(RevisionRange::after(end));
+            copy.leaf_gaps = spans().filter(|(branch, _)| !*branch).map(|(_, span)| span).collect();
             copy.gaps = merge(spans().map(|(_, span)| span).chain(added).collect());
             copy.branches = merge(spans().filter(|(branch, _)| *branch).map(|(_, span)| span).collect());
             copy.visited = visited;
@@ -280,6 +291,18 @@ impl<'a> Copy<'a> {
         self.compacted = number(b"finishedCompactRev").unwrap_or_default();
         self.scheduled = number(b"scheduledCompactRev").unwrap_or_default();
         self.applied = number(b"consistent_index").unwrap_or_default();
+    }
+
+    /// An upper bound of the number of entries in the database.
+    pub(super) fn capacity(&self) -> u64 {
+        self.database.full_size() / MIN_ENTRY_SIZE
+    }
+
+    /// Estimates the number of entries in a lost range from its damaged leaves, assuming that they were as full as the readable ones.
+    pub(super) fn estimate_from_pages(&self, lost: RevisionRange) -> u64 {
+        let pages = self.leaf_gaps.iter().filter(|gap| !intersect(&[**gap], &[lost]).is_empty()).count();
+        let per_page = (self.revisions.len() as u64).div_ceil(self.leaves.max(1));
+        (pages as u64 * per_page).max(1)
     }
 
     /// Whether its last entry was read.

@@ -83,6 +83,8 @@ pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
     keys.retain(|key| !settled.contains(key.as_slice()));
     let disputed = found.latest.iter().filter(|(_, latest)| latest.is_disputed());
     keys.extend(disputed.map(|(key, _)| key.to_vec()));
+    // `snapshot restore --bump-revision` leaves an entry without a key.
+    keys.retain(|key| !key.is_empty());
     keys.sort();
     keys.dedup();
     let (counted, estimated) = count(&copies, &lost, found.top.0.main);
@@ -138,10 +140,8 @@ fn drop_deleted(copies: &[Copy<'_>], lost: &[RevisionRange], found: &mut AllEntr
     open
 }
 
-/// The number of keys in the lost revisions up to the highest known one, `top`; `true`: this is an estimate. A compaction has deleted most older
-/// revisions, so the number of the remaining ones is estimated from those around a gap.
+/// The number of keys in the lost revisions up to the highest known one, `top`; `true`: this is an estimate.
 fn count(copies: &[Copy<'_>], lost: &[RevisionRange], top: u64) -> (u64, bool) {
-    const AROUND: usize = 200;
     let Some(copy) = copies.iter().max_by_key(|copy| copy.revisions.len()) else {
         return (0, false);
     };
@@ -151,19 +151,27 @@ fn count(copies: &[Copy<'_>], lost: &[RevisionRange], top: u64) -> (u64, bool) {
         let Some(length) = span.length() else { continue };
         // The end of a gap comes from a damaged page, and may be any number.
         let length = length.min(top - span.from.main + 1);
-        if span.from.main > compacted {
-            keys += length;
-            continue;
-        }
-        estimated = true;
-        let place = copy.revisions.partition_point(|revision| *revision < span.from);
-        let near = &copy.revisions[place.saturating_sub(AROUND)..(place + AROUND).min(copy.revisions.len())];
-        let reach = match near {
-            [first, .., end] => (end.main.saturating_sub(first.main) + 1).saturating_sub(length),
-            _ => 0,
-        };
-        let expected = u128::from(length) * near.len() as u128 / u128::from(reach.max(near.len() as u64).max(1));
-        keys += u64::try_from(expected).unwrap_or(length).max(1).min(length);
+        let is_compacted = span.from.main <= compacted;
+        let by_revisions = if is_compacted { left_by_compaction(copy, span, length) } else { length };
+        // A restore that bumped the revision has skipped revisions, usually a billion, that never had a key.
+        let is_bumped = by_revisions > copy.capacity();
+        keys += if is_bumped { copy.estimate_from_pages(*span) } else { by_revisions };
+        estimated |= is_compacted || is_bumped;
     }
     (keys, estimated)
+}
+
+/// Estimates how many of the `length` revisions in a gap a compaction has left, from the revisions around the gap.
+fn left_by_compaction(copy: &Copy<'_>, gap: &RevisionRange, length: u64) -> u64 {
+    const AROUND: usize = 200;
+    let place = copy.revisions.partition_point(|revision| *revision < gap.from);
+    let near = &copy.revisions[place.saturating_sub(AROUND)..(place + AROUND).min(copy.revisions.len())];
+    let reach = match near {
+        [first, .., end] => (end.main.saturating_sub(first.main) + 1).saturating_sub(length),
+        _ => 0,
+    };
+    let expected = u128::from(length) * near.len() as u128 / u128::from(reach.max(near.len() as u64).max(1));
+    // Skipped revisions near the gap make its surroundings look almost empty.
+    let at_least = if reach > copy.capacity() { copy.estimate_from_pages(*gap) } else { 1 };
+    u64::try_from(expected).unwrap_or(length).max(at_least).min(length)
 }

@@ -178,6 +178,61 @@ fn copies_with_different_damage_complete_each_other() {
     assert_eq!(salvaged.missing, 0);
 }
 
+/// 400 keys. After the first 200, a restore has bumped the revision by a billion and marked the history as compacted.
+fn bumped_database() -> Vec<u8> {
+    const BUMPED: u64 = 1_000_000_000;
+    let mut writer = Writer::new(tempfile::tempfile().unwrap()).unwrap();
+    for main in (2..202).chain(BUMPED..=BUMPED + 200) {
+        let (key, value) = (format!("key-{main}"), "value ".repeat(30));
+        let stored = KeyValue {
+            key: key.as_bytes(),
+            created: main,
+            modified: main,
+            version: 1,
+            value: value.as_bytes(),
+            lease: 0,
+        };
+        let stored = if main == BUMPED { Vec::new() } else { stored.written() };
+        writer.put(&Revision { main, sub: 0 }.written(), &stored).unwrap();
+    }
+    writer.end_bucket(b"key").unwrap();
+    writer.put(b"finishedCompactRev", &Revision { main: BUMPED, sub: 0 }.written()).unwrap();
+    writer.end_bucket(b"meta").unwrap();
+    read(writer.finish().unwrap())
+}
+
+#[test]
+fn bumped_revisions_are_not_counted_as_missing_keys() {
+    let whole = bumped_database();
+    let mut most = 0;
+    for page in 2..whole.len() / PAGE {
+        let mut broken = whole.clone();
+        broken[page * PAGE..(page + 1) * PAGE].fill(0);
+        let (found, salvaged) = salvaged(&[broken]);
+        let lost = 400 - found.len() as u64;
+        assert!(salvaged.missing <= lost + 40, "page {page}: {lost} keys are lost: {salvaged:?}");
+        assert!(salvaged.missing >= lost / 2 || salvaged.has_open_end(), "page {page}: {lost} keys: {salvaged:?}");
+        most = most.max(salvaged.missing);
+    }
+    assert!(most > 0, "the damage hit no key");
+}
+
+#[test]
+fn the_empty_entry_of_a_bump_is_not_listed_as_a_missing_key() {
+    let whole = bumped_database();
+    let (mut named, other) = (0, 2);
+    for page in other + 1..whole.len() / PAGE {
+        // The page moves to the place of the free list, where it is read as an outdated version of itself.
+        let mut broken = whole.clone();
+        broken.copy_within(page * PAGE + 8..(page + 1) * PAGE, other * PAGE + 8);
+        broken[page * PAGE..(page + 1) * PAGE].fill(0);
+        let (_, salvaged) = salvaged(&[broken]);
+        assert!(!salvaged.keys.contains(&String::new()), "page {page}: {salvaged:?}");
+        named += salvaged.keys.len();
+    }
+    assert!(named > 0, "no key was named");
+}
+
 #[test]
 fn random_damage_does_not_panic() {
     let known = values(200);
