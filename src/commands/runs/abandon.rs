@@ -1,15 +1,16 @@
 //! `runs abandon`: gives a run up. Removes its markers, starts etcd that it had stopped only for a while, and lists what else it leaves, with the
 //! commands that remove it.
 
-use futures_util::future::join_all;
-use serde_json::json;
+mod restart;
 
+use futures_util::future::join_all;
+
+use self::restart::Restarts;
 use super::{changed_settings, find};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::commands::act::{self, ActOptions, given};
 use crate::commands::adopt::{self, AdoptedRun};
 use crate::commands::calls::on_host;
 use crate::commands::confirm::confirm;
@@ -59,13 +60,14 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
         context.ui.say(&adopt::end_in_words(&later));
         return Ok(Exit::Done);
     }
-    confirm_abandon(context, stored, yes).await?;
+    let restarts = Restarts::find(stored, &transport).await;
+    confirm_abandon(context, stored, &restarts, yes).await?;
     if from.is_none() {
         // Checked again: the operator may have taken minutes to answer.
         adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
     }
     let journal = run.open()?;
-    give_up(context, (&settings, &transport), stored, (state, yes), journal).await
+    give_up(context, (&settings, &transport), stored, &restarts, yes, journal).await
 }
 
 /// Clears the markers of a finished run on hosts that could not be reached when it ended. `false`: there are none.
@@ -100,12 +102,13 @@ pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &S
 }
 
 /// Asks for a typed confirmation: the run can never be resumed, and what it holds stays.
-async fn confirm_abandon(context: &Context, stored: &Stored, yes: bool) -> Result<(), Failure> {
+async fn confirm_abandon(context: &Context, stored: &Stored, restarts: &Restarts, yes: bool) -> Result<(), Failure> {
     let name = &stored.plan.cluster.name;
     let mut detail: Vec<String> = left::doubtful(stored).into_iter().map(|call| format!("in doubt: {call}")).collect();
-    let stopped = hosts_to_start(stored);
+    let stopped = restarts.hosts();
     for left in left::all(&stored.plan, &stored.state) {
-        let is_started = left.call.host.as_ref().is_some_and(|host| stopped.contains(host)) && left.proof_is_end;
+        let is_started =
+            left.call.host.as_ref().is_some_and(|host| stopped.contains(&host.as_str())) && left.proof_is_end;
         let what = if is_started { "is started again" } else { "stays as it is" };
         detail.push(format!("{what}: {}", left.text()));
     }
@@ -122,7 +125,8 @@ async fn give_up(
     context: &Context,
     (settings, transport): (&Settings, &RealTransport),
     stored: &Stored,
-    (state, yes): (RunStanding, bool),
+    restarts: &Restarts,
+    yes: bool,
     mut journal: FileJournal,
 ) -> Result<Exit, Failure> {
     let ui = &context.ui;
@@ -130,7 +134,7 @@ async fn give_up(
     // Commands that the inventory no longer has are missing from the suggestions below.
     let _gone = stored.plan.cluster.take_commands(&settings.cluster);
     let stored = &stored;
-    if state != RunStanding::Abandoned {
+    if !stored.state.abandoned {
         let event = Event {
             seq: stored.state.last_seq + 1,
             at: context.now(),
@@ -151,7 +155,7 @@ async fn give_up(
     changed_settings::report(context, stored, transport).await;
     report_unfinished_members(context, stored, transport).await;
     // A host that does not answer keeps its marker, and must not keep etcd stopped on the others.
-    let started = start_etcd(context, (settings, transport), &hosts_to_start(stored)).await;
+    let started = restarts.run(context, settings, transport).await;
     if let (Err(_), Err(uncleared)) = (&started, &cleared) {
         ui.warn(&uncleared.one_line());
     }
@@ -164,32 +168,6 @@ async fn give_up(
         ui.warn(&format!("old data was not looked for: {}", failure.what));
     }
     Ok(Exit::Done)
-}
-
-/// Hosts on which the run has stopped etcd only temporarily.
-fn hosts_to_start(stored: &Stored) -> Vec<String> {
-    let owed = left::owed(&stored.plan, &stored.state);
-    let calls = owed.into_iter().flat_map(|step| &step.calls);
-    let starts = calls.filter(|call| call.action.name == "service.start" && call.action.with["unfence"] != true);
-    starts.filter_map(|call| call.host.clone()).collect()
-}
-
-/// Starts etcd in a run of its own, as the given-up one has no markers any more. The operator has agreed to it already.
-async fn start_etcd(
-    context: &Context,
-    (settings, transport): (&Settings, &RealTransport),
-    hosts: &[String],
-) -> Result<(), Failure> {
-    if hosts.is_empty() {
-        return Ok(());
-    }
-    let options = ActOptions { yes: true, ..ActOptions::default() };
-    let parameters = given([("hosts", json!(hosts))]);
-    let started = act::act_on(context, &options, settings, transport, ("start", &parameters)).await;
-    started.map(drop).map_err(|failure| {
-        let hosts = hosts.join(" ");
-        failure.cause(format!("the run is given up, and etcd is still stopped on {hosts}"))
-    })
 }
 
 /// Reports members that the run has added and that do not vote yet.
@@ -306,7 +284,7 @@ fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::Le
 fn report_manual_steps(context: &Context, stored: &Stored) {
     let ui = &context.ui;
     for step in left::owed(&stored.plan, &stored.state) {
-        for call in &step.calls {
+        for call in step.calls.iter().filter(|call| call.action.name != "note") {
             let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
             ui.warn(&format!("still to do by hand: {place}{}", call.describe));
             for command in manual(&stored.plan, step, call, &Units::new()) {

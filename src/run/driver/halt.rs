@@ -148,7 +148,9 @@ impl Driver<'_, '_> {
         let run = &self.plan.run;
         match outcome {
             RunOutcome::Done => format!("{}: done", self.plan.title),
-            RunOutcome::DoneUncleanly => format!("done, but a clean-up failed; try it again: etcdops resume {run}"),
+            RunOutcome::DoneUncleanly => format!(
+                "done, but a clean-up failed; try it again: etcdops resume {run}; if it keeps failing: etcdops runs abandon {run}"
+            ),
             RunOutcome::Failed => {
                 format!("a step failed; when its cause is gone: etcdops resume {run}{}", self.if_stuck())
             }

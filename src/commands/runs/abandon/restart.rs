@@ -1,0 +1,132 @@
+//! Starts etcd where an abandoned run had stopped it only temporarily. A start that keeps failing must not keep the run from ending.
+
+use futures_util::future::join_all;
+use serde_json::json;
+
+use crate::base::quote::{join, quote};
+use crate::commands::act::{self, ActOptions, given};
+use crate::commands::settings::Settings;
+use crate::commands::{Context, Failure};
+use crate::event::CallEnd;
+use crate::look;
+use crate::op::Look;
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::plan::types::PlannedStep;
+use crate::run::left;
+use crate::run::store::Stored;
+use crate::service::ServiceSeen;
+use crate::transport::real::RealTransport;
+
+/// What to do about an etcd that the run has not started again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Restart {
+    /// Nothing has tried to start etcd yet.
+    First,
+    /// An earlier start never reached the host, so another one may succeed.
+    Retry,
+    /// An earlier start reached the host, and etcd is not running. Holds the error, if the run has recorded it.
+    Skip(Option<String>),
+}
+
+impl Restart {
+    /// The decision after an earlier start. `None`: etcd is running. A start that reaches the host disarms the host's own restart timer.
+    fn after(failure: Option<&str>, service: Option<&ServiceSeen>) -> Option<Self> {
+        match service {
+            Some(service) if service.is_active() && service.main_pid.is_some() => None,
+            Some(service) if !service.starts_again => Some(Self::Skip(failure.map(str::to_owned))),
+            _ => Some(Self::Retry),
+        }
+    }
+}
+
+/// The hosts on which a run still has to start etcd.
+pub(super) struct Restarts(Vec<(String, Restart)>);
+
+impl Restarts {
+    pub(super) async fn find(stored: &Stored, transport: &RealTransport) -> Self {
+        let (plan, state) = (&stored.plan, &stored.state);
+        let owed = left::owed(plan, state).into_iter().flat_map(PlannedStep::with_calls);
+        let starts =
+            owed.filter(|(_, call)| call.action.name == "service.start" && call.action.with["unfence"] != true);
+        let decisions = starts.map(async |(step, call)| {
+            let host = call.host.clone()?;
+            let failure = match state.call(&step.path, Some(&host)).and_then(|call| call.end.as_ref()) {
+                Some(CallEnd::Failed { why, .. }) => Some(why.as_str()),
+                _ => None,
+            };
+            // If the run is already abandoned, the previous `runs abandon` has tried the start.
+            if failure.is_none() && !state.abandoned {
+                return Some((host, Restart::First));
+            }
+            let seen = look::see(&Look::service(&host), &plan.cluster, transport, HOST_LOOK_BOUND).await;
+            Some((host, Restart::after(failure, seen.read().ok())?))
+        });
+        Self(join_all(decisions).await.into_iter().flatten().collect())
+    }
+
+    /// The hosts on which [`Self::run`] starts etcd.
+    pub(super) fn hosts(&self) -> Vec<&str> {
+        let started = self.0.iter().filter(|(_, restart)| !matches!(restart, Restart::Skip(_)));
+        started.map(|(host, _)| host.as_str()).collect()
+    }
+
+    /// Starts etcd in a new run, which the operator has already confirmed, and reports where etcd stays down. Only a start that fails for the
+    /// first time is an error.
+    pub(super) async fn run(
+        &self,
+        context: &Context,
+        settings: &Settings,
+        transport: &RealTransport,
+    ) -> Result<(), Failure> {
+        let ui = &context.ui;
+        for (host, restart) in &self.0 {
+            if let Restart::Skip(failure) = restart {
+                let cause = failure.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+                ui.warn(&format!("etcd is not running on {host}. Its last start failed and is not repeated{cause}"));
+                ui.hint(&next_command(&quote(host)));
+            }
+        }
+        let hosts = self.hosts();
+        if hosts.is_empty() {
+            return Ok(());
+        }
+        let options = ActOptions { yes: true, ..ActOptions::default() };
+        let parameters = given([("hosts", json!(hosts))]);
+        let Err(failure) = act::act_on(context, &options, settings, transport, ("start", &parameters)).await else {
+            return Ok(());
+        };
+        let hosts = join(hosts);
+        if self.0.iter().any(|(_, restart)| *restart == Restart::First) {
+            return Err(failure.cause(format!("the run is given up, and etcd is still stopped on {hosts}")));
+        }
+        ui.warn(&format!("etcd is not running on {hosts}. Its start failed again: {}", failure.one_line()));
+        ui.hint(&next_command(&hosts));
+        Ok(())
+    }
+}
+
+fn next_command(hosts: &str) -> String {
+    format!("`etcdops health` shows the cause; once it is fixed: etcdops start {hosts}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_is_repeated_only_if_it_never_reached_the_host() {
+        let service = |active: &str, main_pid, starts_again| ServiceSeen {
+            active: active.to_owned(),
+            main_pid,
+            starts_again,
+            ..ServiceSeen::default()
+        };
+        let after = |service: Option<&ServiceSeen>| Restart::after(Some("crashed"), service);
+        let skip = Some(Restart::Skip(Some("crashed".to_owned())));
+        assert_eq!(after(Some(&service("failed", None, false))), skip);
+        assert_eq!(after(Some(&service("activating", None, false))), skip, "a crash loop");
+        assert_eq!(after(Some(&service("inactive", None, true))), Some(Restart::Retry), "the timer is still armed");
+        assert_eq!(after(None), Some(Restart::Retry), "the host is unreachable");
+        assert_eq!(after(Some(&service("active", Some(7), false))), None);
+    }
+}
