@@ -1,7 +1,7 @@
 title: Stop ${{ host.name }} and back up its data directory
 description: |
   A cold copy of a stopped member's data directory with its log, for what a snapshot does not hold (v2 data). etcd is started again also
-  when the copy fails, by the host itself when this machine is gone by then. Where it was stopped before, it stays stopped.
+  when the copy fails, by the host itself when this machine is gone by then. It is left stopped if it was stopped before or keeps crashing.
 parameters:
   host: {type: host, help: The host that is stopped for the copy.}
   boot: {type: bool, default: false, help: Prove it also by starting a throw-away etcd from it.}
@@ -24,7 +24,10 @@ steps:
         when: host.voter and host.up
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
-        hold: {service.stop: {start_again_after: 3m}}
+        hold:
+          service.stop:
+            start_again_after: 3m
+            keep_stopped: ${{ facts.etcd.crashing and not host.up }}
         allow: [quorum_loss]
         steps:
           - {id: take, do: {backup.copy: {}}, timeout: 1h}

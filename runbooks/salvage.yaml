@@ -1,8 +1,8 @@
 title: Read what is left of the damaged data on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
   For a recovery if no copy and no backup is whole. The data is copied as far as its disks can be read, and every valid page goes into a new
-  backup, which lists the missing parts. Another host or the log may have what one host has lost. Nothing is written to the damaged data. An
-  etcd that ran is started again afterwards.
+  backup, which lists the missing parts. Another host or the log may have what one host has lost. Nothing is written to the damaged data.
+  etcd is left stopped where its data is damaged or it keeps crashing. On other hosts it is started again if it was running.
 parameters:
   hosts: {type: host, many: true, help: The hosts whose data is read.}
 facts:
@@ -42,7 +42,10 @@ steps:
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
         # Longer than the copying may take: an etcd that starts meanwhile would change the data.
-        hold: {service.stop: {start_again_after: 3h}}
+        hold:
+          service.stop:
+            start_again_after: 3h
+            keep_stopped: ${{ facts.etcd.crashing or facts.copies.read and not facts.copies.intact }}
         allow: [quorum_loss]
         steps:
           - id: read

@@ -10,6 +10,7 @@ use etcd_client::{Client, Compare, CompareOp, GetOptions, Txn, TxnOp};
 use serde_json::Value;
 
 use crate::backups_boot::{cli_with, manifest, serving};
+use crate::cli_questions::World as Playground;
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, programs};
 use crate::support::lab::Lab;
@@ -279,6 +280,39 @@ fn the_log_of_a_restored_cluster_is_applied_to_what_it_was_restored_from() {
     }
 }
 
+/// Stops etcd temporarily, and moves its data directory away meanwhile.
+const LOSE_DATA: &str = "\
+title: Lose the data directory of a stopped member
+steps:
+  - {id: hand_over, do: {leader.move: {away_from: etcd-3}}}
+  - id: stopped
+    hosts: etcd-3
+    hold: {service.stop: {start_again_after: 1h}}
+    steps:
+      - {id: lose, do: {host.run: {argv: [mv, DATA, DATA.moved]}}}
+";
+
+#[test]
+fn a_run_whose_clean_up_keeps_failing_can_be_abandoned() {
+    let playground = Playground::new();
+    let cli = &playground.0;
+    let data = cli.folder("data").join("etcdops/playground/hosts/etcd-3/data");
+    cli.write("lose-data.yaml", &LOSE_DATA.replace("DATA", &data.to_string_lossy()));
+    let _ = cli.run(["run", "./lose-data.yaml", "--yes"]).code(1).says(&["a clean-up failed", "etcdops runs abandon"]);
+    let run = playground.runs()[0]["id"].as_str().unwrap().to_owned();
+
+    let _ = cli
+        .run(["runs", "abandon", &run, "--yes"])
+        .code(0)
+        .says(&["etcd is not running on etcd-3", "etcdops start etcd-3"]);
+    let runs = playground.runs();
+    assert!(runs.iter().any(|row| row["id"] == *run && row["state"] == "abandoned"), "{runs:#?}");
+    // Nothing of the run blocks the next one.
+    fs::rename(data.with_extension("moved"), &data).unwrap();
+    let _ = cli.run(["start", "etcd-3", "--yes"]).code(0);
+    let _ = cli.run(["health"]).code(0);
+}
+
 /// Each host has lost other pages, and its log is damaged at its beginning.
 #[test]
 fn three_damaged_copies_without_a_backup_come_back_as_one_cluster() {
@@ -302,11 +336,20 @@ fn three_damaged_copies_without_a_backup_come_back_as_one_cluster() {
         );
         lab.exec(host, &script);
     }
+    // systemd keeps restarting this etcd, as kubelet does.
+    lab.exec(
+        "etcd-1",
+        "mkdir -p /etc/systemd/system/etcd.service.d
+         printf '[Service]\\nRestart=always\\nRestartSec=10\\n' >/etc/systemd/system/etcd.service.d/restart.conf
+         systemctl daemon-reload; systemctl start --no-block etcd",
+    );
+    wait_until("etcd has crashed", || lab.exec("etcd-1", "systemctl show -P SubState etcd") == "auto-restart\n");
     let shown = lab.etcdops(&["recover"]);
     assert!(shown.stdout.contains("etcdops recover --salvage"), "{shown:#?}");
     assert!(!shown.stdout.contains("(recommended)"), "{shown:#?}");
     let ended = lab.etcdops(&["recover", "--salvage", "--yes"]);
     assert_eq!(ended.code, Some(0), "{ended:#?}");
+    assert!(format!("{}{}", ended.stdout, ended.stderr).contains("etcd is left stopped"), "{ended:#?}");
     // Losses of all three copies are reported.
     let list: Value = serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).good()).unwrap();
     let missing = list["backups"][0]["salvaged"]["missing"].as_u64().unwrap();

@@ -35,6 +35,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceInspect>("service.ins
 const OUTPUT: &[Output] = &[
     Output::bool("exists", "The host has the unit."),
     Output::bool("active", "The unit is active."),
+    Output::bool("crashing", "etcd has crashed, and its service manager is about to restart it."),
     Output::bool("enabled", "The unit starts at boot."),
     Output::text("version", "The installed version of etcd."),
     Output::text("data_dir", "The data directory."),
@@ -93,6 +94,7 @@ impl Action for ServiceInspect {
         Ok(json!({
             "exists": service.exists,
             "active": service.is_active(),
+            "crashing": service.is_restarting() && !service.start_timed_out(),
             "enabled": service.enabled != Some(false),
             "version": service.version,
             "data_dir": service.data_dir,

@@ -25,6 +25,8 @@ pub struct ServiceStop {
     /// With `fence`: it is stopped behind the other members. A leader that stops together with all that could take over waits for them, for up
     /// to 7 s.
     pub last: bool,
+    /// Neither the end of the hold nor `start_again_after` starts etcd again. Use it for an etcd that would fail to start.
+    pub keep_stopped: bool,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStop>("service.stop").held().gives(OUTPUT);
@@ -36,8 +38,13 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl ServiceStop {
+    /// The time after which the host starts etcd again.
+    fn timer(&self) -> Option<Span> {
+        self.start_again_after.filter(|_| !self.keep_stopped)
+    }
+
     fn stop(&self) -> HostOp {
-        op::Stop { disable: self.disable, start_again: self.start_again_after }.into()
+        op::Stop { disable: self.disable, start_again: self.timer() }.into()
     }
 
     fn must_disable(&self, service: &ServiceSeen) -> bool {
@@ -46,12 +53,12 @@ impl ServiceStop {
 
     /// The timer of an earlier temporary stop would start etcd again, although this stop is to last. A fence blocks such a timer.
     fn would_restart(&self, service: &ServiceSeen) -> bool {
-        service.starts_again && self.start_again_after.is_none() && !self.fence
+        service.starts_again && self.timer().is_none() && !self.fence
     }
 
     /// This step has not armed its own timer yet. The timer of an earlier stop could start etcd too early.
     fn must_arm_timer(&self, site: &Site<'_>) -> bool {
-        self.start_again_after.is_some() && !self.fence && site.attempts == 0
+        self.timer().is_some() && !self.fence && site.attempts == 0
     }
 
     fn fence(&self) -> HostOp {
@@ -61,7 +68,7 @@ impl ServiceStop {
 
 impl Action for ServiceStop {
     fn describe(&self, _site: &Site<'_>) -> String {
-        if let Some(after) = self.start_again_after.filter(|_| !self.fence) {
+        if let Some(after) = self.timer().filter(|_| !self.fence) {
             return format!(
                 "stop etcd, prove it stopped; if this machine is lost, the host starts etcd again after {after}"
             );
@@ -70,6 +77,7 @@ impl Action for ServiceStop {
             (true, true) => "stop etcd, prove it stopped, fence and disable it".to_owned(),
             (true, false) => "stop etcd, prove it stopped, fence it".to_owned(),
             (false, true) => "stop etcd, prove it stopped, disable it".to_owned(),
+            (false, false) if self.keep_stopped => "stop etcd and leave it stopped".to_owned(),
             (false, false) => "stop etcd, prove it stopped".to_owned(),
         }
     }
@@ -134,10 +142,14 @@ impl Action for ServiceStop {
     }
 
     fn release(&self) -> Option<(ReleaseWhen, Named)> {
-        let start = Named { name: "service.start".to_owned(), with: json!({ "unfence": self.fence }) };
+        let (name, with) = if self.keep_stopped {
+            ("note", json!({ "text": "etcd is left stopped, because it would fail to start" }))
+        } else {
+            ("service.start", json!({ "unfence": self.fence }))
+        };
         // Lifting the fence after a failure would let a stale member return.
         let when = if self.fence { ReleaseWhen::OnSuccess } else { ReleaseWhen::Always };
-        Some((when, start))
+        Some((when, Named { name: name.to_owned(), with }))
     }
 
     fn takes_member_down(&self) -> bool {

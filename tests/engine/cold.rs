@@ -1,4 +1,4 @@
-//! A cold copy that comes into the library long after it was made.
+//! Cold copies: their age, and the state in which they leave etcd.
 
 use super::*;
 
@@ -26,4 +26,59 @@ fn a_cold_copy_is_as_old_as_its_copying_however_late_it_is_fetched() {
     let ending = carried_out(&world, &plan, &kept).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     assert_eq!(taken(&world), taken(&at_once));
+}
+
+/// Runs a runbook that copies the data of etcd-1. It must take a backup, end cleanly, and leave that etcd stopped.
+#[track_caller]
+fn copies_without_starting_etcd(world: &World, cluster: &ClusterConfig, runbook: &str) {
+    let parameter = if runbook == "salvage" { "hosts" } else { "host" };
+    let host = BTreeMap::from([(parameter.to_owned(), json!("etcd-1"))]);
+    let plan = planned(world, cluster, runbook, &host).unwrap_or_else(|why| panic!("{runbook}: {why:#?}"));
+    // The step that stops etcd is the last moment at which the service manager may restart it.
+    let stopped = |kind: &EventKind| match kind {
+        EventKind::StepEnded { step, .. } => {
+            plan.calls().any(|(planned, call)| planned.path == *step && call.action.name == "service.stop")
+        }
+        _ => false,
+    };
+    let kept = killed_behind(world, &plan, stopped);
+    let starts = world.starts("etcd-1");
+    let ending = carried_out(world, &plan, &kept).unwrap();
+    assert_eq!(ending.outcome, RunOutcome::Done, "{runbook}: {ending:?}");
+    world.pass(Duration::from_hours(6));
+    assert_eq!(world.starts("etcd-1"), starts, "{runbook} started etcd");
+    assert_eq!((world.backups().len(), world.markers()), (1, Vec::new()), "{runbook}");
+}
+
+#[test]
+fn an_etcd_that_keeps_crashing_is_not_started_again_after_a_copy() {
+    for runbook in ["salvage", "backup-database", "backup-offline"] {
+        for size in [1, 3] {
+            let (world, cluster) = World::of("3.5.30".parse().unwrap(), size).static_pods().build();
+            world.damage_wal("etcd-1");
+            world.kill_etcd("etcd-1");
+            world.pass(Duration::from_secs(30));
+            copies_without_starting_etcd(&world, &cluster, runbook);
+        }
+    }
+}
+
+#[test]
+fn a_running_etcd_with_damaged_data_is_not_started_again_after_a_copy() {
+    for runbook in ["salvage", "backup-database"] {
+        let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
+        world.damage_wal("etcd-1");
+        copies_without_starting_etcd(&world, &cluster, runbook);
+    }
+}
+
+#[test]
+fn salvage_starts_etcd_again_only_where_the_data_is_intact() {
+    let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
+    world.damage_wal("etcd-2");
+    let plan = planned(&world, &cluster, "salvage", &restart_all()).unwrap_or_else(|why| panic!("{why:#?}"));
+    let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
+    assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
+    let running = ["etcd-1", "etcd-2", "etcd-3"].map(|host| world.member_id(host).is_some());
+    assert_eq!(running, [true, false, true]);
 }

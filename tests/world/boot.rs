@@ -174,6 +174,9 @@ impl State {
     /// `forced`: as a cluster of its own, and whether etcd writes a raft snapshot then.
     fn load(&mut self, host: usize, copy: usize, forced: Option<bool>) -> Result<(usize, bool), Refusal> {
         let version = self.hosts[host].version;
+        if self.damaged.contains(&copy) {
+            return Err((1, "failed to read WAL, cannot be repaired: crc mismatch".to_owned()));
+        }
         if let Some(why) = self.unfit(copy, version) {
             return Err((1, why));
         }

@@ -188,6 +188,7 @@ impl Builder {
             snapshots: Shared::default(),
             archives: Shared::default(),
             unpacked: BTreeSet::new(),
+            damaged: BTreeSet::new(),
             packed: Shared::default(),
             clients_stopped: false,
         }

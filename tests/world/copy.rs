@@ -1,9 +1,19 @@
 //! The content in the answer of a look at a data directory.
 
+use super::World;
 use super::data::{Change, Entry};
 use super::state::State;
 use etcdops::cluster::member::Id;
 use etcdops::op::copy::{CopySeen, MemberRole, SetAsideData};
+
+impl World {
+    /// The WAL is damaged on disk. A running etcd continues, but cannot start again.
+    pub fn damage_wal(&self, host: &str) {
+        let mut state = self.state();
+        let copy = state.find(host).and_then(|host| state.copy_in_place(host));
+        state.damaged.insert(copy.expect("the host has data"));
+    }
+}
 
 impl State {
     /// Each kind once, as in the database.
@@ -71,6 +81,9 @@ impl State {
         seen.members = applied.members.values().cloned().collect();
         seen.db_size = 20 << 10;
         seen.sound_database = true;
+        if self.damaged.contains(&place) {
+            seen.damage.push("member/wal: crc mismatch".to_owned());
+        }
         seen.v2_data = self.v2_data;
         seen.alarms = self.alarm_names();
         seen.wrongly_removed = copy.forgot.then_some(Id(copy.member)).into_iter().collect();

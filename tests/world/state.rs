@@ -86,6 +86,8 @@ pub(super) struct State {
     pub(super) archives: Shared<BTreeMap<String, usize>>,
     /// Data directories out of such an archive: who starts one as a cluster of its own gives up what was written after it.
     pub(super) unpacked: BTreeSet<usize>,
+    /// Data directories with a damaged WAL, from which etcd cannot start.
+    pub(super) damaged: BTreeSet<usize>,
     /// The content of each archive that a host has made for another one, by its digest.
     pub(super) packed: Shared<BTreeMap<String, DataCopy>>,
 }
