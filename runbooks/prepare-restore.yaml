@@ -20,8 +20,7 @@ let:
 steps:
   - id: upload
     hosts: ${{ (names + helping) | unique | list }}
-    # The old database has most of a backup of yesterday.
-    do: {file.put: {backup: "${{ backup }}", mode: "600", like: "${{ facts.etcd.data_dir }}/member/snap/db"}}
+    do: {file.put: {backup: "${{ backup }}", mode: "600"}}
     timeout: 4h
   - {id: tool, when: lent, hosts: "${{ names }}", do: {file.put: {tool: etcdutl, mode: "700"}}, timeout: 1h}
   - id: restore

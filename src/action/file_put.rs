@@ -29,7 +29,7 @@ pub struct FilePut {
     pub mode: Option<String>,
     /// `user` or `user:group`.
     pub owner: Option<String>,
-    /// A file of the host that may hold much of the same, such as the database of its etcd: only what differs is sent.
+    /// Has no effect. It is accepted so that older runbooks and plans keep working.
     pub like: Option<String>,
 }
 
@@ -54,7 +54,7 @@ impl FilePut {
     }
 
     fn put(&self, local: String, path: String, sha256: String) -> HostOp {
-        op::PutFile { local, path, sha256, mode: self.mode.clone(), owner: self.owner.clone(), like: self.like.clone() }
+        op::PutFile { local, path, sha256, mode: self.mode.clone(), owner: self.owner.clone() }
             .into()
     }
 
@@ -149,6 +149,7 @@ mod tests {
             effect.unwrap().is_ok()
         };
         assert!(is_accepted(json!({ "backup": "b-1" })));
+        assert!(is_accepted(json!({ "backup": "b-1", "like": "/var/lib/etcd/member/snap/db" })));
         assert!(is_accepted(json!({ "tool": "etcdutl" })));
         assert!(is_accepted(json!({ "local": "/srv/a", "sha256": "0" })));
         assert!(!is_accepted(json!({ "local": "/srv/a" })), "it has no digest");

@@ -97,7 +97,6 @@ impl SendPrograms {
             sha256: program.sha256,
             mode: Some("755".to_owned()),
             owner: None,
-            like: None,
         }
         .into()
     }

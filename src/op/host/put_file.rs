@@ -11,8 +11,6 @@ pub struct PutFile {
     pub sha256: String,
     pub mode: Option<String>,
     pub owner: Option<String>,
-    /// A file of the host with similar content: only the differences are sent.
-    pub like: Option<String>,
 }
 
 impl Op for PutFile {

@@ -2,7 +2,6 @@
 
 mod carry;
 mod copy;
-mod delta_upload;
 mod forwarder;
 mod idle;
 mod inspect;
@@ -56,7 +55,6 @@ pub struct Hosts {
     sudo_password: Option<Secret<String>>,
     control: Arc<ssh::ControlFolder>,
     states: PlainMutex<HashMap<String, Arc<HostState>>>,
-    sums: delta_upload::Sums,
     /// Ports that do not answer, as the dialer has found them: a host whose etcd is silent, too, is given up sooner.
     pub silent_ports: Arc<Silent>,
 }
@@ -89,7 +87,6 @@ struct HostCall<'a> {
     deadline: Instant,
     /// The milliseconds that it waited for a slot. They extend the deadline, because other calls caused them.
     queued: &'a AtomicU64,
-    sums: &'a delta_upload::Sums,
     watch: &'a dyn Watch,
 }
 
@@ -108,7 +105,6 @@ impl Hosts {
             sudo_password,
             control: Arc::default(),
             states: PlainMutex::default(),
-            sums: delta_upload::Sums::default(),
             silent_ports: Arc::default(),
         }
     }
@@ -137,7 +133,6 @@ impl Hosts {
             change: op.is_change(),
             deadline: Instant::now() + bound,
             queued: &queued,
-            sums: &self.sums,
             watch,
         };
         match op {

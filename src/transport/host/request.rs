@@ -71,10 +71,10 @@ impl HostCall<'_> {
     }
 
     async fn execute(&self, op: &HostOp, tag: Option<&Tag>, values: &Values) -> Result<HostAnswer, CallError> {
-        if let HostOp::PutFile(op::PutFile { local, path, sha256, like, .. }) = op
+        if let HostOp::PutFile(op::PutFile { local, path, sha256, .. }) = op
             && self.is_not_started(tag).await?
         {
-            self.upload(local, path, sha256, like.as_deref()).await?;
+            self.upload(local, path, sha256).await?;
         }
         match tag {
             Some(tag) if self.change && !is_bookkeeping(op) => self.detached(op, tag, values).await,
@@ -109,18 +109,12 @@ impl HostCall<'_> {
         Ok(frame.text("state").as_deref() == Some("absent"))
     }
 
-    async fn upload(&self, local: &str, path: &str, sha256: &str, like: Option<&str>) -> Result<(), CallError> {
+    async fn upload(&self, local: &str, path: &str, sha256: &str) -> Result<(), CallError> {
         let size = std::fs::metadata(local)
             .map_err(|error| self.not_sent(Fault::Unsupported, format!("cannot read {local}: {error}")))?
             .len();
-        if let Some(like) = like
-            && self.send_what_differs((local, size), path, sha256, like).await?
-        {
-            return Ok(());
-        }
         let receive = Script::new(&[FILE], "receive").with("path", path).with("sha256", sha256).with("size", size);
-        let whole = 0..size;
-        let script = self.scripts().step(&receive, Feed::File(local.into(), vec![whole]));
+        let script = self.scripts().step(&receive, Feed::File(local.into(), size));
         self.run(script).await.map(drop)
     }
 

@@ -15,7 +15,6 @@
 
 mod secrets;
 
-use std::ops::Range;
 use std::path::PathBuf;
 
 use super::frame::encode_base64;
@@ -38,8 +37,8 @@ pub(super) enum Feed {
     /// Nothing. The input stays open, and the script is ended when it closes with the connection.
     Lifeline,
     Bytes(Vec<u8>),
-    /// Parts of a file of the bastion.
-    File(PathBuf, Vec<Range<u64>>),
+    /// A file of the bastion, and its size.
+    File(PathBuf, u64),
 }
 
 /// A script with its input.

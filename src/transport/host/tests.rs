@@ -185,7 +185,6 @@ async fn a_file_arrives_only_with_its_digest() {
         sha256: sha256.to_owned(),
         mode: None,
         owner: None,
-        like: None,
     };
     let error = world.change(put(&"0".repeat(64)).into(), "bad").await.unwrap_err();
     assert_eq!((error.fault, world.stat(&world.path("there")).await.kind), (Fault::Refused, None), "{error}");

@@ -1,7 +1,7 @@
 //! One exchange with a shell, over ssh or on this machine: sends the script and reads the reply.
 
 mod outflow;
-mod parts;
+mod upload;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -239,7 +239,7 @@ impl Exchange<'_> {
                     return Ok(());
                 }
             }
-            Feed::File(path, parts) => parts::send(path, parts, stdin.as_mut(), self.watch)
+            Feed::File(path, size) => upload::send(path, *size, stdin.as_mut(), self.watch)
                 .await
                 .map_err(|error| ExchangeError::LocalFile(format!("cannot read {}: {error}", path.display())))?,
         }

@@ -56,7 +56,7 @@ async fn unread_input_is_not_run_as_the_next_script() {
     write(&local, tempting(&world));
     std::os::unix::fs::symlink("/dev/full", format!("{path}.etcdops-part")).unwrap();
     let sha256 = "0".repeat(64);
-    let put = op::PutFile { local, path, sha256, mode: None, owner: None, like: None };
+    let put = op::PutFile { local, path, sha256, mode: None, owner: None };
     let error = world.change(put.into(), "full").await.unwrap_err();
     assert_eq!(error.fault, Fault::DiskFull, "{error}");
     assert_ne!(reader(&world).await, first, "what it was sent had no end");

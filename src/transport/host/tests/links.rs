@@ -111,7 +111,6 @@ async fn a_file_beside_etcds_data_is_written_through_no_link() {
         sha256: sha256_hex(b"sent"),
         mode: Some("640".to_owned()),
         owner: Some(ETCD.to_string()),
-        like: None,
     };
     fs::remove_file(planted.path("conf")).unwrap();
     for key in ["put", "again"] {

@@ -3,13 +3,12 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::Read;
 use std::os::unix::fs::{FileExt, symlink};
-use std::sync::Mutex;
 
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::*;
 use crate::base::hash::sha256_hex;
-use crate::op::{self, Watch};
+use crate::op;
 
 fn put(local: &str, path: &str, sha256: &str) -> HostOp {
     op::PutFile {
@@ -18,7 +17,6 @@ fn put(local: &str, path: &str, sha256: &str) -> HostOp {
         sha256: sha256.to_owned(),
         mode: None,
         owner: None,
-        like: None,
     }
     .into()
 }
@@ -117,83 +115,4 @@ async fn a_remembered_digest_is_ignored_when_the_file_has_changed() {
     world.change(put(&local, &path, &sha256), "again").await.unwrap();
     assert!(fs::read(&path).unwrap() == content, "the right one is there again");
     assert_eq!(world.stat(&path).await.sha256.as_ref(), Some(&sha256));
-}
-
-/// Records the totals of the transfers.
-#[derive(Default)]
-struct Sent(Mutex<Vec<u64>>);
-
-impl Watch for Sent {
-    fn line(&self, _text: &str) {}
-
-    fn bytes(&self, _done: u64, total: Option<u64>) {
-        let mut totals = self.0.lock().unwrap();
-        if totals.last().copied() != total {
-            totals.extend(total);
-        }
-    }
-}
-
-#[tokio::test]
-async fn only_the_differences_from_a_similar_file_are_sent() {
-    const BLOCK: usize = 64 * 1024;
-    let world = World::new();
-    let (local, old) = (world.path("local"), world.path("member/snap/db"));
-    fs::create_dir_all(world.path("member/snap")).unwrap();
-    // It spans two of the host's portions of 64 MB, and is not a whole number of blocks.
-    let mut content: Vec<u8> = Vec::new();
-    for number in 0..1100_u32 {
-        content.extend(number.to_le_bytes().repeat(BLOCK / 4));
-    }
-    content.extend([1, 2, 3]);
-    write(&local, &content);
-    let sha256 = sha256_hex(&content);
-    let sent = async |key: &str, lies_there: &[u8]| {
-        write(&old, lies_there);
-        let path = world.path(&format!("state/2026-11-20-1304-k3f9/files/{key}"));
-        let mut op = put(&local, &path, &sha256);
-        if let HostOp::PutFile(op::PutFile { like, .. }) = &mut op {
-            *like = Some(old.clone());
-        }
-        let watch = Sent::default();
-        let done = world.hosts.perform("h", &op, Some(&tag(key)), BOUND, &watch).await;
-        assert_eq!(done, Ok(HostAnswer::Done), "{key}");
-        assert!(fs::read(&path).unwrap() == content, "{key}: it is not what was sent");
-        let beside: Vec<_> = fs::read_dir(Path::new(&path).parent().unwrap())
-            .unwrap()
-            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-            .filter(|name| name.contains("part"))
-            .collect();
-        assert_eq!(beside, Vec::<String>::new(), "{key}");
-        watch.0.into_inner().unwrap()
-    };
-    let whole = content.len() as u64;
-
-    // A different file is recognised by a few blocks: the rest is not read.
-    assert_eq!(sent("strange", &vec![7; content.len()]).await, [whole]);
-    assert_eq!(sent("empty", &[]).await, [whole]);
-    assert!(!world.hosts.sums.were_wanted().await);
-
-    assert_eq!(sent("same", &content).await, Vec::<u64>::new());
-    let changed = |blocks: &[usize]| {
-        let mut other = content.clone();
-        for block in blocks {
-            other[BLOCK * block + 7] ^= 1;
-        }
-        other
-    };
-    assert_eq!(sent("one-byte", &changed(&[500])).await, [4 << 20]);
-    let scattered: Vec<usize> = (0..17).map(|number| number * 64 + 1).collect();
-    assert_eq!(sent("scattered", &changed(&scattered)).await, [17 * BLOCK as u64]);
-    // One block in the middle, and everything behind the end of the shorter file.
-    let shorter = &changed(&[500])[..900 * BLOCK];
-    assert_eq!(sent("shorter", shorter).await, [whole - 899 * BLOCK as u64]);
-    assert_eq!(sent("longer", &[content.as_slice(), &vec![9; 3 * BLOCK]].concat()).await, Vec::<u64>::new());
-
-    // A difference that the checksums do not show. The digest does, and the whole file is sent.
-    let mut unseen = content.clone();
-    for (byte, other) in unseen[BLOCK * 30..].iter_mut().zip([0x01, 0x04, 0xc1, 0x1d, 0xb7]) {
-        *byte ^= other;
-    }
-    assert_eq!(sent("unseen", &unseen).await, [whole]);
 }

@@ -1,39 +1,33 @@
-//! Sends parts of a file into a pipe.
+//! Sends a file into a pipe.
 
-use std::io::{self, SeekFrom};
-use std::ops::Range;
+use std::io;
 use std::path::Path;
 
 use tokio::fs::File;
-use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::op::Watch;
 
 /// The number of bytes that are read at a time.
 const PORTION: usize = 1 << 20;
 
-/// Sends these parts, and reports the progress. It also ends if the file is shorter than expected, or if the reader closes the pipe: the
+/// Sends `size` bytes, and reports the progress. It also ends if the file is shorter than expected, or if the reader closes the pipe: the
 /// reader's answer has the reason.
 pub(super) async fn send(
     path: &Path,
-    parts: &[Range<u64>],
+    size: u64,
     pipe: &mut (dyn AsyncWrite + Send + Unpin),
     watch: &dyn Watch,
 ) -> io::Result<()> {
-    let mut file = File::open(path).await?;
-    let total = parts.iter().map(|part| part.end - part.start).sum();
+    let mut rest = File::open(path).await?.take(size);
     let (mut portion, mut done) = (vec![0; PORTION], 0);
-    for part in parts {
-        file.seek(SeekFrom::Start(part.start)).await?;
-        let mut rest = (&mut file).take(part.end - part.start);
-        while rest.limit() > 0 {
-            let count = rest.read(&mut portion).await?;
-            if count == 0 || pipe.write_all(&portion[..count]).await.is_err() {
-                return Ok(());
-            }
-            done += count as u64;
-            watch.bytes(done, Some(total));
+    while rest.limit() > 0 {
+        let count = rest.read(&mut portion).await?;
+        if count == 0 || pipe.write_all(&portion[..count]).await.is_err() {
+            break;
         }
+        done += count as u64;
+        watch.bytes(done, Some(size));
     }
     Ok(())
 }
@@ -68,19 +62,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_parts_arrive_and_in_their_order() {
+    async fn the_announced_bytes_arrive_and_progress_is_reported() {
         let (file, content) = made();
         let (mut pipe, mut end) = duplex(4096);
         let progress = Progress::default();
         let sending = async {
-            let parts = [5..1_500_000, 2_000_000..2_000_001, 2_500_000..3_000_001];
-            send(file.path(), &parts, &mut pipe, &progress).await.unwrap();
+            send(file.path(), 2_500_000, &mut pipe, &progress).await.unwrap();
             drop(pipe);
         };
         let mut got = Vec::new();
         let ((), read) = tokio::join!(sending, end.read_to_end(&mut got));
         read.unwrap();
-        let wanted = [&content[5..1_500_000], &content[2_000_000..2_000_001], &content[2_500_000..]].concat();
+        let wanted = &content[..2_500_000];
         assert!(got == wanted, "it is not what was sent");
         let (progress, total) = (progress.0.lock().unwrap(), wanted.len() as u64);
         assert!(progress.is_sorted() && progress.last() == Some(&(total, Some(total))), "{progress:?}");
@@ -90,12 +83,11 @@ mod tests {
     async fn a_closed_pipe_and_a_shorter_file_end_the_transfer() {
         let (file, _) = made();
         let (mut pipe, end) = duplex(4096);
-        let whole = 0..3_000_001;
         drop(end);
-        send(file.path(), std::slice::from_ref(&whole), &mut pipe, &Unwatched).await.unwrap();
+        send(file.path(), 3_000_001, &mut pipe, &Unwatched).await.unwrap();
         file.as_file().set_len(1000).unwrap();
         let (mut pipe, mut end) = duplex(4096);
-        send(file.path(), &[whole, 0..10], &mut pipe, &Unwatched).await.unwrap();
+        send(file.path(), 3_000_001, &mut pipe, &Unwatched).await.unwrap();
         drop(pipe);
         assert_eq!(end.read_to_end(&mut Vec::new()).await.unwrap(), 1000);
     }
