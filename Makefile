@@ -3,7 +3,7 @@
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 ETCDOPS = $${CARGO_TARGET_DIR:-target}/debug/etcdops
 
-.PHONY: try test test-pods check soak bench lab dist
+.PHONY: try test test-pods check lint-scripts soak bench lab dist
 
 # A local cluster of three members, and its health. The build leaves out what only a developer needs.
 try:
@@ -24,15 +24,20 @@ test-pods:
 	tests/all pods
 
 # Format, lints, and files that are generated from the code.
-check:
+check: lint-scripts
 	cargo fmt --check
 	cargo clippy --all-targets -- -D warnings
 	cargo test --test main generated
 
+# shellcheck and ruff.
+lint-scripts:
+	tests/setup lint
+	tests/lint-scripts
+
 # The tests that take a sample take everything, and those that take minutes are run as well. Hours.
 soak:
 	tests/setup pods
-	PROPTEST_RNG_SEED=$$(date +%s) ETCDOPS_SOAK=1 cargo test -- --include-ignored
+	PROPTEST_RNG_SEED=$$(date +%s) ETCDOPS_SOAK=1 RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/tests/rustc cargo test -- --include-ignored
 
 # etcdops beside etcdctl and ssh, on the lab.
 bench:

@@ -54,8 +54,7 @@ impl FilePut {
     }
 
     fn put(&self, local: String, path: String, sha256: String) -> HostOp {
-        op::PutFile { local, path, sha256, mode: self.mode.clone(), owner: self.owner.clone() }
-            .into()
+        op::PutFile { local, path, sha256, mode: self.mode.clone(), owner: self.owner.clone() }.into()
     }
 
     /// The path and digest of the file on the bastion, from the parameters or the library.
