@@ -9,12 +9,10 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::clock;
 use super::files::{FileError, create_private_dir, failed, sync_dir};
+use super::ownership::{self, Kind, MARKER_FILE, Owned};
 
 /// The end of the names of folders that are still being made; they also begin with a dot.
 const PART: &str = ".part";
-
-/// A file with the machine's name in each of them, until it gets its own name. Only a folder with this file is ever removed.
-const MARK: &str = ".made-by-etcdops";
 
 /// For how long nothing may have changed in a folder of another machine before it is removed: locks of other machines may not be seen over a
 /// network. Long enough for clocks that differ.
@@ -23,7 +21,7 @@ const QUIET: SignedDuration = SignedDuration::from_hours(3);
 /// A folder being made. Dropped before `finish`, it is gone with all that is in it.
 #[derive(Debug)]
 pub struct FolderDraft {
-    folder: PathBuf,
+    folder: Owned,
     goal: PathBuf,
     /// Held while a process works in it.
     _lock: File,
@@ -40,36 +38,32 @@ impl FolderDraft {
                 let busy = io::Error::new(io::ErrorKind::ResourceBusy, "another etcdops is at work on it");
                 return Err(failed("make the folder", &folder)(busy));
             };
-            if !is_ours(&folder) {
-                let foreign = format!("{} is in the way, and etcdops has not made it", folder.display());
-                return Err(failed("make the folder", &folder)(io::Error::other(foreign)));
-            }
-            throw_away(&folder).map_err(failed("remove", &folder))?;
+            let remains = ownership::claim(&folder, Kind::Draft).map_err(failed("make the folder", &folder))?;
+            throw_away(&remains).map_err(failed("remove", &folder))?;
         }
         create_private_dir(&folder)?;
-        let begin = || -> io::Result<File> {
+        let begin = || -> io::Result<(File, Owned)> {
             let lock = File::open(&folder)?;
             lock.try_lock()?;
             // Only now: a folder with the mark and without a lock is removed.
-            mark(&folder)?;
-            Ok(lock)
+            Ok((lock, ownership::mark_new_directory(&folder, machine().as_bytes())?))
         };
-        let lock = begin().map_err(failed("lock the folder", &folder))?;
+        let (lock, folder) = begin().map_err(failed("lock the folder", &folder))?;
         Ok(Self { goal: parent.join(name), folder, _lock: lock, finished: false })
     }
 
     /// The path for writing.
     pub fn folder(&self) -> &Path {
-        &self.folder
+        self.folder.path()
     }
 
     /// Gives the folder its name. The files in it must be on the disk already.
     pub fn finish(mut self) -> Result<PathBuf, FileError> {
         let parent = self.goal.parent().unwrap_or(Path::new("."));
         let finish = || -> io::Result<()> {
-            std::fs::remove_file(self.folder.join(MARK))?;
-            sync_dir(&self.folder)?;
-            std::fs::rename(&self.folder, &self.goal)?;
+            self.folder.delete_marker()?;
+            sync_dir(self.folder.path())?;
+            std::fs::rename(self.folder.path(), &self.goal)?;
             sync_dir(parent)
         };
         finish().map_err(failed("name the folder", &self.goal))?;
@@ -96,12 +90,12 @@ pub fn sweep(parent: &Path) {
         let path = entry.path();
         if name.starts_with('.')
             && name.ends_with(PART)
-            && is_ours(&path)
+            && let Ok(remains) = ownership::claim(&path, Kind::Draft)
             && (is_of_this_machine(&path) || is_quiet(&path))
             && let Some(_lock) = abandoned(&path)
         {
             // Best effort: it is not in anybody's way.
-            let _ = throw_away(&path);
+            let _ = throw_away(&remains);
         }
     }
 }
@@ -117,10 +111,7 @@ pub fn discard(folder: &Path) -> io::Result<()> {
     if !folder.exists() {
         return Ok(());
     }
-    if !is_ours(folder) {
-        return Err(io::Error::other("etcdops has not made it"));
-    }
-    throw_away(folder)
+    throw_away(&ownership::claim(folder, Kind::Draft)?)
 }
 
 fn is_quiet(folder: &Path) -> bool {
@@ -142,7 +133,7 @@ fn abandoned(folder: &Path) -> Option<File> {
 }
 
 fn mark(folder: &Path) -> io::Result<()> {
-    File::create(folder.join(MARK))?.write_all(machine().as_bytes())
+    File::create(folder.join(MARKER_FILE))?.write_all(machine().as_bytes())
 }
 
 /// Changes with each boot, and so also distinguishes clones of a machine.
@@ -152,34 +143,20 @@ fn machine() -> String {
 
 /// It was made here since the last boot: its lock shows whether it is in use.
 fn is_of_this_machine(folder: &Path) -> bool {
-    std::fs::read_to_string(folder.join(MARK)).is_ok_and(|made| !made.is_empty() && made == machine())
+    std::fs::read_to_string(folder.join(MARKER_FILE)).is_ok_and(|made| !made.is_empty() && made == machine())
 }
 
-/// It has our mark, and both belong to this user. No link is followed.
-fn is_ours(folder: &Path) -> bool {
-    let user = rustix::process::geteuid().as_raw();
-    let seen = |path: &Path| path.symlink_metadata().ok().filter(|seen| seen.uid() == user);
-    seen(folder).is_some_and(|seen| seen.is_dir()) && seen(&folder.join(MARK)).is_some_and(|seen| seen.is_file())
-}
-
-/// Removes a folder with all that is in it, the mark last: whatever breaks that off, the rest can still be recognized.
-pub fn throw_away(folder: &Path) -> io::Result<()> {
-    // With the mark and without a lock another process would remove it at the same time.
-    let lock = File::open(folder)?;
-    let _held_already = lock.try_lock();
-    mark(folder)?;
-    for entry in std::fs::read_dir(folder)? {
-        let entry = entry?;
-        if entry.file_name() == MARK {
-            continue;
-        }
-        if entry.file_type()?.is_dir() {
-            std::fs::remove_dir_all(entry.path())?;
-        } else {
-            std::fs::remove_file(entry.path())?;
-        }
+/// Deletes a hidden directory. It is marked as a draft first, so that [`sweep`] completes an interrupted deletion.
+pub fn throw_away(directory: &Owned) -> io::Result<()> {
+    if directory.path().is_symlink() {
+        return directory.delete();
     }
-    std::fs::remove_dir_all(folder)
+    // With the mark and without a lock another process would remove it at the same time.
+    let lock = File::open(directory.path())?;
+    let _held_already = lock.try_lock();
+    // A full disk may have no space for the marker, which must not prevent the deletion.
+    let _ = mark(directory.path());
+    directory.delete()
 }
 
 #[cfg(test)]
@@ -191,7 +168,7 @@ mod tests {
         let entries = std::fs::read_dir(folder).unwrap();
         let mut names: Vec<String> = entries
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-            .filter(|name| name != MARK)
+            .filter(|name| name != MARKER_FILE)
             .collect();
         names.sort();
         names
@@ -226,8 +203,8 @@ mod tests {
             let folder = root.path().join(name);
             std::fs::create_dir(&folder).unwrap();
             write_private(&folder.join("half"), b"1").unwrap();
-            write_private(&folder.join(MARK), b"another machine").unwrap();
-            long_ago(&folder.join(MARK));
+            write_private(&folder.join(MARKER_FILE), b"another machine").unwrap();
+            long_ago(&folder.join(MARKER_FILE));
             long_ago(&folder);
         }
         long_ago(&root.path().join(".y.part/half"));
@@ -247,6 +224,6 @@ mod tests {
         long_ago(&foreign);
         sweep(root.path());
         let refused = FolderDraft::begin(root.path(), "mine").unwrap_err().to_string();
-        assert!(refused.contains("etcdops has not made it") && foreign.exists(), "{refused}");
+        assert!(refused.contains("was not created by etcdops") && foreign.exists(), "{refused}");
     }
 }

@@ -145,14 +145,6 @@ fn keep(draft: NamedTempFile, path: &Path) -> io::Result<()> {
     sync_dir(folder_of(path))
 }
 
-/// Removes a file; a missing file is not an error.
-pub fn remove(path: &Path) -> Result<(), FileError> {
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("remove", path)(error)),
-        _ => Ok(()),
-    }
-}
-
 /// A file that only grows by whole lines, each on the disk when `append_line` returns.
 #[derive(Debug)]
 pub struct Appender {

@@ -13,6 +13,7 @@ pub mod frame;
 pub mod hash;
 pub mod id;
 pub mod nearest;
+pub mod ownership;
 pub mod printable;
 pub mod quote;
 pub mod secret;

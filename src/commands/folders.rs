@@ -52,15 +52,13 @@ pub(super) fn file_of(cluster: &str, folder: &Path) -> PathBuf {
     folder.join(cluster.replace(['/', '\0'], "_"))
 }
 
-/// Writes a small file, or removes it if it has no content. Failures are ignored: it holds only what another look finds out again.
+/// Writes a small file, or empties it if it has no content. Failures are ignored: it holds only what another look finds out again.
 pub(super) fn try_replace(path: &Path, content: Option<&[u8]>) {
-    match content {
-        None => drop(std::fs::remove_file(path)),
-        Some(content) => {
-            if path.parent().is_some_and(|folder| create_private_dir(folder).is_ok()) {
-                let _ = write_private(path, content);
-            }
-        }
+    // These files have no marker that would allow deleting them.
+    let content = content.unwrap_or_default();
+    let is_needed = !content.is_empty() || path.metadata().is_ok_and(|file| file.len() > 0);
+    if is_needed && path.parent().is_some_and(|folder| create_private_dir(folder).is_ok()) {
+        let _ = write_private(path, content);
     }
 }
 

@@ -214,7 +214,7 @@ fn files(name: &str, of_user: bool, wanted: [Option<String>; 2]) -> Result<Vec<U
         PathBuf::from(FOLDER)
     };
     let endings = ["service", "timer"].into_iter().zip(wanted);
-    Ok(endings.map(|(ending, wanted)| UnitFile::at(folder.join(format!("{name}.{ending}")), wanted)).collect())
+    endings.map(|(ending, wanted)| UnitFile::at(folder.join(format!("{name}.{ending}")), wanted)).collect()
 }
 
 fn systemctl(of_user: bool, words: &[&str]) -> Vec<String> {

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::losses::{LookResult, Lost, UnexplainedLoss};
 use crate::base::clock::rfc3339;
-use crate::base::files::{self, FileError, create_private_dir, safe_name, write_private};
+use crate::base::files::{FileError, create_private_dir, safe_name, write_private};
+use crate::base::ownership::{self, Kind};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::Remembered;
 
@@ -123,7 +124,7 @@ impl LastKnown {
 
     /// Removes the file. An error is ignored: a file that stays is only compared with the next cluster of this name.
     pub fn remove(folder: &Path, cluster: &str) {
-        let _ = files::remove(&folder.join(file_name(cluster)));
+        let _ = ownership::delete(&folder.join(file_name(cluster)), Kind::ClusterRecord);
     }
 
     /// Writes the file, readable only by its owner.

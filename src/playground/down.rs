@@ -11,6 +11,7 @@ use super::lock::lock;
 use super::process::{RecordedProcess, holders, lease_processes, read_pid_file};
 use super::state::PlaygroundState;
 use super::{PlaygroundError, failed};
+use crate::base::ownership::{self, Kind};
 
 /// The time that etcd has to stop: it hands over its leadership first.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,7 +38,8 @@ pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
     let Some(state) = PlaygroundState::load(root)? else {
         // `up` was interrupted before it wrote a state file, or the folder belongs to something else.
         refuse_foreign_files(root)?;
-        fs::remove_dir_all(root).map_err(failed("remove", root))?;
+        // Without a state file nothing is provably ours. Temporary files stay, and do not prevent the next `up`.
+        let _ = ownership::delete_empty_directory(root);
         return Ok(None);
     };
     let running = running(root, &state);
@@ -49,7 +51,7 @@ pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
     if let Some(pid) = left_after(KILL_TIMEOUT, || holders(root)).await.first().copied() {
         return Err(PlaygroundError::StillHeld { pid, path: root.to_owned() });
     }
-    fs::remove_dir_all(root).map_err(failed("remove", root))?;
+    ownership::delete(root, Kind::Playground).map_err(failed("remove", root))?;
     Ok(Some(Down { stopped: running.into_iter().map(|(host, _)| host).collect(), killed, removed: root.to_owned() }))
 }
 

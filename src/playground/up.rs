@@ -13,6 +13,7 @@ use super::{PlaygroundError, binary, certificates, log, ports};
 use crate::base::clock::now;
 use crate::base::counted::counted;
 use crate::base::duration::Span;
+use crate::base::ownership::delete_empty_directory;
 use crate::cluster::observed::Observed;
 use crate::op::{self, Call, To, Unwatched};
 use crate::transport::Transport;
@@ -66,7 +67,7 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
     } else {
         let made = make(root, members, options).await;
         // Leaves no empty folder behind. Best effort: another error is reported.
-        (made.inspect_err(|_| drop(std::fs::remove_dir(root)))?, true)
+        (made.inspect_err(|_| drop(delete_empty_directory(root)))?, true)
     };
     for host in &state.hosts {
         write_host(root, &state, host)?;

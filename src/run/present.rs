@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::base::files::{remove, write_cache};
+use crate::base::files::write_cache;
+use crate::base::ownership::{self, Kind};
 use crate::event::{Event, EventKind, Renderer};
 
 /// The file's name in the folder of the run.
@@ -59,7 +60,7 @@ impl Renderer for Present<'_> {
 
 impl Drop for Present<'_> {
     fn drop(&mut self) {
-        let _ = remove(&self.file);
+        let _ = ownership::delete(&self.file, Kind::RunFile);
     }
 }
 
@@ -87,6 +88,7 @@ mod tests {
     #[test]
     fn the_file_has_the_last_progress_of_each_host_until_its_call_ends() {
         let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("journal.jsonl"), r#"{"schema":"etcdops/journal/v1"}"#).unwrap();
         let mut present = Present::new(Box::new(Silent), folder.path());
         let sent = |host: &str, done| EventKind::Progress {
             step: "upload".to_owned(),

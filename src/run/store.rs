@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 
 use crate::base::files::{self, FileError};
 use crate::base::id::{self, RunId, RunIdError};
+use crate::base::ownership::{self, Kind};
 use crate::event::{Event, EventKind};
 use crate::plan::types::Plan;
 
@@ -164,7 +165,9 @@ impl Store {
             return false;
         };
         let is_free = !matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
-        is_free && files::remove(&self.journal_of(run)).is_ok() && std::fs::remove_dir(&folder).is_ok()
+        is_free
+            && ownership::delete(&self.journal_of(run), Kind::RunFile).is_ok()
+            && ownership::delete_empty_directory(&folder).is_ok()
     }
 
     /// Finds a run by its full name or a unique beginning of it.

@@ -4,6 +4,8 @@ use jiff::Timestamp;
 
 use super::{BackupCommands, no_such_backup};
 use crate::base::clock::rfc3339;
+use crate::base::ownership::{self, Kind};
+use crate::base::quote::quote;
 use crate::commands::confirm::{confirm, confirm_yes_no};
 use crate::commands::{Exit, Failure};
 use crate::op::LibraryOp;
@@ -44,6 +46,7 @@ impl BackupCommands<'_> {
             if found.find(name).is_none() && !found.broken.iter().any(|(broken, _)| broken == name) {
                 return Err(no_such_backup(&self.settings.cluster.name, &found, name));
             }
+            self.check_ownership(name)?;
             if !leaving.contains(name) {
                 leaving.push(name.clone());
             }
@@ -52,6 +55,18 @@ impl BackupCommands<'_> {
             confirm(self.context, &question, yes, UNDONE).await?;
         }
         self.delete(leaving).await
+    }
+
+    /// Refuses a directory whose `manifest.json` is not a manifest of etcdops.
+    fn check_ownership(&self, name: &str) -> Result<(), Failure> {
+        let Some(store) = self.settings.cluster.library() else { return Ok(()) };
+        let directory = store.join(name);
+        ownership::claim(&directory, Kind::Backup).map(drop).map_err(|error| {
+            let path = quote(&directory.to_string_lossy());
+            Failure::refused(format!("cannot remove {name}: {error}"))
+                .cause(UNDONE)
+                .hint(format!("check its contents, then delete it yourself: rm -r {path}"))
+        })
     }
 
     async fn delete(&self, names: Vec<String>) -> Result<Exit, Failure> {

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::{BOUND, TimerTask};
 use crate::base::duration::Span;
 use crate::base::files;
+use crate::base::ownership::{self, Kind};
 use crate::base::quote::{join, quote};
 use crate::commands::{Context, Exit, Failure};
 use crate::transport::process;
@@ -29,9 +30,17 @@ pub(super) struct UnitFile {
 }
 
 impl UnitFile {
-    pub(super) fn at(path: PathBuf, wanted: Option<String>) -> Self {
+    /// Refuses a unit that etcdops did not write, so that it is neither replaced nor deleted.
+    pub(super) fn at(path: PathBuf, wanted: Option<String>) -> Result<Self, Failure> {
+        if let Err(error) = ownership::claim(&path, Kind::TimerUnit)
+            && path.symlink_metadata().is_ok()
+        {
+            return Err(Failure::refused(format!("cannot change the timer: {error}"))
+                .cause("nothing was changed")
+                .hint(format!("review the unit, then rename or delete it: cat {}", quote(&path.to_string_lossy()))));
+        }
         let now = std::fs::read_to_string(&path).ok();
-        Self { path, now, wanted }
+        Ok(Self { path, now, wanted })
     }
 
     fn fate(&self) -> &'static str {
@@ -106,7 +115,10 @@ impl Work {
             }
             if nth == 0 {
                 for file in self.files.iter().filter(|file| file.wanted.is_none() && file.now.is_some()) {
-                    files::remove(&file.path).map_err(written)?;
+                    let deleted = ownership::delete(&file.path, Kind::TimerUnit);
+                    deleted.map_err(|source| {
+                        written(files::FileError::Io { action: "remove", path: file.path.clone(), source })
+                    })?;
                 }
             }
         }
@@ -136,5 +148,23 @@ impl Work {
             ui.warn("your timers run only while you are logged in");
             ui.hint("loginctl enable-linger");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_unit_that_etcdops_did_not_write_is_neither_replaced_nor_removed() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("etcdops-backup-prod.service");
+        let fate =
+            |wanted: Option<&str>| UnitFile::at(path.clone(), wanted.map(str::to_owned)).ok().map(|file| file.fate());
+        assert_eq!(fate(Some("new")), Some("write"));
+        std::fs::write(&path, "[Service]\nExecStart=/usr/local/bin/nightly-backup\n").unwrap();
+        assert_eq!((fate(Some("new")), fate(None)), (None, None));
+        std::fs::write(&path, "# Written by `etcdops backup --install-timer`.\n").unwrap();
+        assert_eq!((fate(Some("new")), fate(None)), (Some("change"), Some("remove")));
     }
 }

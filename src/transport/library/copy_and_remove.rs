@@ -8,6 +8,7 @@ use super::check::damaged_error;
 use super::intake::copy_into;
 use super::{Library, on_disk, publish, refused, shelf, stored_sha256, unnamed_file};
 use crate::base::draft::{self, FolderDraft};
+use crate::base::ownership::{self, Kind};
 use crate::op::{CallError, Fault, Watch};
 use crate::snapshot::StoredBackup;
 
@@ -63,20 +64,26 @@ impl Library {
         publish(draft, manifest, what)
     }
 
-    /// Hides each backup with one rename before its files are deleted.
+    /// Hides each backup with one rename before its files are deleted. Nothing is deleted if any of the names is not a backup of etcdops.
     pub(super) fn remove(&self, names: &[String]) -> Result<(), CallError> {
+        let failed = |name: &str, error: &io::Error| {
+            CallError::new(Fault::Refused, format!("remove backup {name}"), self.place(), error.to_string())
+        };
+        let mut backups = Vec::new();
         for name in names.iter().filter(|name| shelf::is_folder(name)) {
-            let failed = |error: &io::Error| {
-                let what = format!("remove backup {name}");
-                CallError::new(Fault::Refused, what, self.place(), error.to_string())
-            };
-            // A new backup of this name may be in the making.
-            let hidden = self.folder.join(format!(".{name}.old.part"));
-            match std::fs::rename(self.folder.join(name), &hidden) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                moved => moved.map_err(|error| failed(&error))?,
+            match ownership::claim(&self.folder.join(name), Kind::Backup) {
+                Ok(owned) => backups.push((name, owned)),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(failed(name, &error)),
             }
-            draft::throw_away(&hidden).map_err(|error| failed(&error))?;
+        }
+        for (name, mut owned) in backups {
+            // A new backup of this name may be in the making.
+            match owned.rename(&self.folder.join(format!(".{name}.old.part"))) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                moved => moved.map_err(|error| failed(name, &error))?,
+            }
+            draft::throw_away(&owned).map_err(|error| failed(name, &error))?;
         }
         Ok(())
     }

@@ -19,6 +19,7 @@ use super::{Library, refused, unreadable};
 use crate::base::clock;
 use crate::base::files::safe_name;
 use crate::base::id::RunId;
+use crate::base::ownership::{self, Kind};
 use crate::op::keys::{KeyContent, KeySeen, KeysRestored};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 use crate::snapshot::keys::DatabasePart;
@@ -50,7 +51,7 @@ impl Library {
     /// Removes the list of a run, which then cannot be resumed.
     pub fn forget_list(&self, run: &RunId) {
         // If this fails, the list does no harm, and is removed later.
-        let _ = std::fs::remove_dir_all(self.list_folder(run));
+        let _ = ownership::delete(&self.list_folder(run), Kind::KeyLists);
     }
 
     fn forget_old_lists(&self) {
@@ -64,7 +65,7 @@ impl Library {
             let run = name.to_str().and_then(|name| name.strip_prefix(PREFIX));
             let is_list = run.is_some_and(|run| run.parse::<RunId>().is_ok());
             if is_list && age.is_some_and(|age| age > OLD) {
-                let _ = std::fs::remove_dir_all(entry.path());
+                let _ = ownership::delete(&entry.path(), Kind::KeyLists);
             }
         }
     }

@@ -2,16 +2,15 @@
 
 use std::fs::{self, DirEntry, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use crate::base::ownership::{self, CONTROL_MARKER_FILE as MARK, Kind, Owned};
 use crate::transport::lock;
 
 /// The longest path of the parent folder: control sockets must fit into 104 bytes, with what ssh appends.
 const LONGEST_FOLDER: usize = 40;
-/// The file that marks a folder as ours. No other folder is ever removed.
-const MARK: &str = "made-by-etcdops";
 
 /// A private folder for control sockets, with a short path, removed at the end.
 #[derive(Debug, Default)]
@@ -54,30 +53,19 @@ fn mark_of(process: u32) -> String {
 /// Removes the folders that killed processes have left.
 fn sweep(parent: &Path) {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
-    for entry in entries.filter(is_left) {
+    for directory in entries.filter_map(|entry| claim_abandoned(&entry)) {
         // Another process may remove it at the same time.
-        let _ = fs::remove_dir_all(entry.path());
+        let _ = directory.delete();
     }
 }
 
-/// Whether this is a folder with our mark whose process has ended. The name alone does not make it ours.
-fn is_left(entry: &DirEntry) -> bool {
-    let name = entry.file_name().to_string_lossy().into_owned();
-    let process = name
-        .strip_prefix("etcdops-")
-        .and_then(|rest| rest.split_once('-'))
-        .and_then(|(process, _)| process.parse::<u32>().ok());
-    let Some(process) = process else { return false };
-    let mark = entry.path().join(MARK);
-    let own = rustix::process::geteuid().as_raw();
-    let is_own = |path: &Path, is_dir: bool| {
-        // No link is followed.
-        fs::symlink_metadata(path).is_ok_and(|seen| seen.uid() == own && seen.is_dir() == is_dir && !seen.is_symlink())
-    };
-    is_own(&entry.path(), true)
-        && is_own(&mark, false)
-        && fs::read_to_string(&mark).is_ok_and(|text| text == mark_of(process))
-        && !Path::new(&format!("/proc/{process}")).exists()
+/// Returns the proof of ownership if this is a control directory whose process has exited.
+fn claim_abandoned(entry: &DirEntry) -> Option<Owned> {
+    let name = entry.file_name();
+    let process: u32 = name.to_str()?.strip_prefix("etcdops-")?.split_once('-')?.0.parse().ok()?;
+    let directory = ownership::claim(&entry.path(), Kind::ControlSockets).ok()?;
+    let names_process = fs::read_to_string(entry.path().join(MARK)).is_ok_and(|text| text == mark_of(process));
+    (names_process && !Path::new(&format!("/proc/{process}")).exists()).then_some(directory)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use super::refused;
 use crate::base::files::{create_private_dir, sync_dir, write_cache};
 use crate::base::format;
 use crate::base::hash::Blake3Writer;
+use crate::base::ownership::{self, Kind};
 use crate::op::CallError;
 use crate::op::keys::KeysRestored;
 use crate::snapshot::key_value::Revision;
@@ -86,6 +87,10 @@ impl ListDraft {
     pub(super) fn begin(folder: &Path) -> Result<Self, CallError> {
         create_private_dir(folder).map_err(|error| refused("keep a list of keys", error))?;
         let begin = || {
+            if ownership::claim(folder, Kind::KeyLists).is_err() {
+                // Without the marker, the only consequence is that the directory is not deleted later.
+                let _ = ownership::mark_new_directory(folder, SCHEMA.as_bytes());
+            }
             let mut out = Blake3Writer::new(BufWriter::new(NamedTempFile::new_in(folder)?));
             writeln!(out, "{SCHEMA}")?;
             Ok(out)
@@ -144,7 +149,7 @@ impl KeyChangeList {
 
     /// Removes the list, which is written. The progress stays, in case the end of the run was not recorded.
     pub(super) fn remove(self) {
-        let _ = std::fs::remove_file(self.path);
+        let _ = ownership::delete(&self.path, Kind::KeyList);
     }
 
     /// The BLAKE3 of the whole file.
