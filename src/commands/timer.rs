@@ -14,6 +14,7 @@ use super::confirm::confirm_yes_no;
 use super::settings::{GlobalOptions, Settings};
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
+use crate::base::quote::quote;
 use units::Job;
 use work::{UnitFile, Work};
 
@@ -25,7 +26,7 @@ const FOLDER: &str = "/etc/systemd/system";
 const FOLDER_VARIABLES: [&str; 5] = ["HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"];
 
 /// Variables of the AWS tools that hold no secret, for off-site copies.
-const AWS_VARIABLES: [&str; 7] = [
+const AWS_VARIABLES: [&str; 11] = [
     "AWS_PROFILE",
     "AWS_CONFIG_FILE",
     "AWS_SHARED_CREDENTIALS_FILE",
@@ -33,7 +34,15 @@ const AWS_VARIABLES: [&str; 7] = [
     "AWS_DEFAULT_REGION",
     "AWS_ENDPOINT_URL",
     "AWS_ENDPOINT_URL_S3",
+    "AWS_REQUEST_CHECKSUM_CALCULATION",
+    "AWS_EC2_METADATA_SERVICE_ENDPOINT",
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
 ];
+
+/// The variables that select a proxy for off-site copies.
+const PROXY_VARIABLES: [&str; 8] =
+    ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy", "NO_PROXY", "no_proxy"];
 
 /// What a timer can do. Each cluster has one for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -198,6 +207,19 @@ fn job(
     }
     if task == TimerTask::Backup && !settings.cluster.backups.copies.is_empty() {
         kept.extend(AWS_VARIABLES);
+        for name in PROXY_VARIABLES {
+            // Every user can read the environment of a unit.
+            if surroundings.get(name).is_some_and(|url| url.contains('@')) {
+                let service = quote(&format!("{}.service", units::name(task, &settings.cluster.name)));
+                let edit = systemctl(of_user, &["edit", &service]).join(" ");
+                context.ui.warn(&format!("the timer will not use ${name}, because it contains credentials"));
+                context
+                    .ui
+                    .hint(&format!("put it into a file with mode 600, and add `EnvironmentFile=FILE` with: {edit}"));
+            } else {
+                kept.push(name);
+            }
+        }
     }
     let environment = kept.into_iter().filter_map(|name| Some((name.to_owned(), surroundings.get(name)?.to_owned())));
     Ok(Job { task, cluster: settings.cluster.name.clone(), every, argv, environment: environment.collect(), of_user })
