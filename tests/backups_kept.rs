@@ -157,3 +157,37 @@ fn health_warns_of_an_old_backup_wherever_it_is_kept() {
         assert!(health().contains("the newest verified backup is"), "{store}: {}", health());
     }
 }
+
+#[test]
+fn a_backup_deletes_only_the_backups_that_its_plan_names() {
+    let etcds = serving();
+    let cli = Cli::new();
+    inventory(&cli, &etcds, "{store: library}");
+    let _ = cli.run(["backup", "--yes"]).code(0);
+    let planned = names(&cli)[0].clone();
+    inventory(&cli, &etcds, "{store: library, keep: {last: 1}}");
+    let _ = cli.run(["backup", "--plan"]).code(0).shows(&["delete expired backups", &planned]);
+    let _ = cli.run(["backup", "--plan-out", "plan.json"]).code(0);
+
+    inventory(&cli, &etcds, "{store: library}");
+    let _ = cli.run(["backup", "--yes"]).code(0);
+    let later = names(&cli)[0].clone();
+    inventory(&cli, &etcds, "{store: library, keep: {last: 1}}");
+    let _ = cli.run(["apply", "plan.json", "--yes"]).code(0).shows(&["1 removed:", &planned]);
+    assert_eq!(names(&cli)[1..], [later]);
+}
+
+#[test]
+fn a_directory_with_the_manifest_of_another_program_is_not_removed() {
+    let etcds = serving();
+    let cli = Cli::new();
+    inventory(&cli, &etcds, "{store: library}");
+    cli.write("library/c/theirs/manifest.json", r#"{"tool": "cron"}"#);
+    let data = cli.write("library/c/theirs/snapshot.db", "data");
+    cli.write("library/c/torn/manifest.json", r#"{"schema": "etcdops/backup/v1", "na"#);
+    let refused = cli.run(["backups", "remove", "torn", "theirs", "--yes"]);
+    let _ = refused.code(3).says(&["cannot remove theirs", "nothing was removed"]);
+    assert_eq!(folders(&cli), 2);
+    let _ = cli.run(["backups", "remove", "torn", "--yes"]).code(0);
+    assert!(data.exists() && folders(&cli) == 1);
+}

@@ -1,5 +1,8 @@
 //! Copies of backups in a real server of object storage: made, listed, kept by rules, and brought back when the library is lost.
 
+mod compatibility;
+mod deletion;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpListener};
@@ -83,7 +86,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     world.backup();
     let [name] = world.copies().try_into().unwrap();
     let folder = world.storage.copies("c").join(&name);
-    assert_eq!(entries(&folder), ["manifest.json", "snapshot.db.zst.age"]);
+    assert_eq!(entries(&folder), [".made-by-etcdops", "manifest.json", "snapshot.db.zst.age"]);
     for file in entries(&folder) {
         let bytes = fs::read(folder.join(file)).unwrap();
         assert!(!bytes.windows(VALUE.len()).any(|part| part == VALUE.as_bytes()));
@@ -165,14 +168,6 @@ fn copies_have_rules_of_their_own_and_the_newest_stays() {
     let second = world.copies();
     assert!(second.len() == 1 && first != second, "{first:?} {second:?}");
     assert_eq!(entries(&world.cli.work().join("library/c")).iter().filter(|name| !name.starts_with('.')).count(), 2);
-    // What an upload left that broke off is no backup, and goes after two days; one that may be under way stays.
-    let torn = world.storage.copies("c").join("torn");
-    fs::create_dir(&torn).unwrap();
-    etcdops::base::files::write_private(&torn.join("snapshot.db.zst.age"), b"half").unwrap();
-    let listed: Value = serde_json::from_str(&world.cli.run(["backups", "list", "-o", "json"]).code(0).stdout).unwrap();
-    assert_eq!(listed["copies"][0]["backups"].as_array().unwrap().len(), 1, "{listed:#}");
-    let _ = world.cli.run(["backups", "sync"]).code(0);
-    assert!(torn.join("snapshot.db.zst.age").exists());
 }
 
 /// 1.4 MB that cannot be compressed.

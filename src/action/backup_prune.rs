@@ -3,50 +3,84 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet};
+use super::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 use crate::base::id::RunId;
 use crate::cluster::host::Keep;
 use crate::op::{Call, LibraryOp, Observations, To};
-use crate::snapshot::{Shelf, retention};
+use crate::snapshot::Shelf;
+use crate::snapshot::retention::{self, Upcoming};
 
 /// Removes live backups that the inventory's rules no longer keep; never the newest verified one, nor the newest that a recovery restores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct BackupPrune {}
+pub struct BackupPrune {
+    /// Delete no other backups than these. By default, the plan lists the backups that will have expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only: Option<Vec<String>>,
+}
 
-pub const KIND: ActionKind = ActionKind::of::<BackupPrune>("backup.prune")
-    .in_library()
-    .gives(&[Output::number("kept", "How many backups are left.")]);
+pub const KIND: ActionKind = ActionKind::of::<BackupPrune>("backup.prune").in_library().gives(&[
+    Output::number("kept", "How many backups are left."),
+    Output::list("deleted", "The names of the deleted backups."),
+]);
 
 impl Action for BackupPrune {
     fn describe(&self, site: &Site<'_>) -> String {
-        format!("remove backups that the rules no longer keep ({})", rules(&site.cluster.backups.keep))
+        let rules = rules(&site.cluster.backups.keep);
+        match self.only.as_deref() {
+            None => format!("remove backups that the rules no longer keep ({rules})"),
+            Some([]) => format!("apply the retention rules ({rules}); no backup expires"),
+            Some(names) => format!("delete expired backups {} (keep: {rules})", names.join(", ")),
+        }
+    }
+
+    fn name_deletions(&self, site: &Site<'_>, upcoming: &Upcoming, seen: &Observations) -> Option<NamedDeletions> {
+        let existing = seen.library().map_or(&[][..], |shelf| &shelf.backups);
+        let mut names =
+            retention::leaving(&upcoming.added_to(existing, &[]), &site.cluster.backups.keep, upcoming.taken);
+        names.retain(|name| self.may_delete(name) && existing.iter().any(|backup| backup.manifest.name == *name));
+        Some(NamedDeletions { with: json!(Self { only: Some(names) }), notes: Vec::new() })
     }
 
     fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let found = seen.library()?;
-        let expired = expired(site, seen);
+        let expired = self.expired(site, seen);
         if !expired.is_empty() {
             return not_yet(format!("{} are kept by no rule", expired.len()));
         }
         let kept = found.backups.len();
-        let removed = before.and_then(Value::as_u64).unwrap_or(0);
-        Ok(json!({ "kept": kept, SAYS: format!("{kept} kept, {removed} removed") }))
+        let names = before.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
+        let deleted: Vec<&str> = names.filter(|name| found.find(name).is_none()).collect();
+        let says = match deleted.len() {
+            // Older versions recorded only a count.
+            0 => format!("{kept} kept, {} removed", before.and_then(Value::as_u64).unwrap_or(0)),
+            count => format!("{kept} kept, {count} removed: {}", deleted.join(", ")),
+        };
+        Ok(json!({ "kept": kept, "deleted": deleted, SAYS: says }))
     }
 
     fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        json!(expired(site, seen).len())
+        json!(self.expired(site, seen))
     }
 
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let names = expired(site, seen);
+        let names = self.expired(site, seen);
         Some(site.call(To::Library(LibraryOp::Remove { names })))
     }
 }
 
-fn expired(site: &Site<'_>, seen: &Observations) -> Vec<String> {
-    let shelf = seen.library();
-    shelf.map_or_else(|_| Vec::new(), |shelf| expired_in(shelf, site.run, &site.cluster.backups.keep))
+impl BackupPrune {
+    fn may_delete(&self, name: &String) -> bool {
+        self.only.as_ref().is_none_or(|only| only.contains(name))
+    }
+
+    /// The backups that have expired by now and that the plan names.
+    fn expired(&self, site: &Site<'_>, seen: &Observations) -> Vec<String> {
+        let Ok(store) = seen.library() else { return Vec::new() };
+        let mut names = expired_in(store, site.run, &site.cluster.backups.keep);
+        names.retain(|name| self.may_delete(name));
+        names
+    }
 }
 
 /// The backups that the rules no longer keep, except those of this run, whatever the clock says. The time of its newest backup counts as the

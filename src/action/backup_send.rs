@@ -3,27 +3,65 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet};
+use super::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 use crate::base::counted::counted;
 use crate::op::{Call, LibraryOp, Look, Observations, To};
-use crate::snapshot::off_site::Sent;
+use crate::snapshot::off_site::{Deletions, OffSiteCopies, Sent, due};
+use crate::snapshot::retention::Upcoming;
 use crate::snapshot::{Shelf, StoredBackup};
 
 /// Copies backups, encrypted, to the places away from this machine that the inventory names, and removes copies there by its rules.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct BackupSend {}
+pub struct BackupSend {
+    /// Delete no other copies than these, listed by the `to` of their place. By default, the plan lists the copies that will have expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only: Option<Deletions>,
+}
 
-pub const KIND: ActionKind = ActionKind::of::<BackupSend>("backup.send")
-    .in_library()
-    .gives(&[Output::number("copies", "How many copies all places have together.")]);
+pub const KIND: ActionKind = ActionKind::of::<BackupSend>("backup.send").in_library().gives(&[
+    Output::number("copies", "How many copies all places have together."),
+    Output::object("deleted", "The names of the deleted copies, by place."),
+]);
 
 impl Action for BackupSend {
     fn describe(&self, site: &Site<'_>) -> String {
-        format!(
-            "copy new backups, encrypted, to {}; copies there that the rules no longer keep are removed",
-            places(site).collect::<Vec<_>>().join(" and ")
-        )
+        let copy = format!("copy new backups, encrypted, to {}", places(site).collect::<Vec<_>>().join(" and "));
+        let Some(only) = &self.only else {
+            return format!("{copy}; copies there that the rules no longer keep are removed");
+        };
+        let deletions = only.iter().map(|(place, names)| format!("; delete {} from {place}", names.join(", ")));
+        format!("{copy}{}", deletions.collect::<String>())
+    }
+
+    fn name_deletions(&self, site: &Site<'_>, upcoming: &Upcoming, seen: &Observations) -> Option<NamedDeletions> {
+        let (copies, library) = (seen.read::<Vec<OffSiteCopies>>(&Look::Library(LibraryOp::Copies)), seen.library());
+        let library = library.map_or(&[][..], |shelf| &shelf.backups);
+        let backups = &site.cluster.backups;
+        let (mut only, mut notes) = (Deletions::new(), Vec::new());
+        for place in &backups.copies {
+            let listed = copies.ok().and_then(|copies| copies.iter().find(|listed| listed.to == place.to));
+            let Some(listed) = listed else { continue };
+            let there = match &listed.found {
+                Ok(found) => &found.backups,
+                Err(why) => {
+                    notes.push(format!(
+                        "This run deletes no copies from {}, which could not be listed: {why}",
+                        place.to
+                    ));
+                    continue;
+                }
+            };
+            let due = due(&upcoming.added_to(library, there), there, place.rules(&backups.keep), upcoming.taken);
+            let mut names = due.deletions(&listed.abandoned);
+            if let Some(allowed) = &self.only {
+                names.retain(|name| allowed.get(&place.to).is_some_and(|allowed| allowed.contains(name)));
+            }
+            if !names.is_empty() {
+                only.insert(place.to.clone(), names);
+            }
+        }
+        Some(NamedDeletions { with: json!(Self { only: Some(only) }), notes })
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -34,13 +72,22 @@ impl Action for BackupSend {
             return not_yet(format!("{place} lacks the newest backup"));
         }
         let count = |place: &str| record.places.get(place).map_or(0, |known| known.backups.len() as u64);
-        let words: Vec<String> =
-            places(site).map(|place| format!("{} in {place}", counted(count(place), "copy", "copies"))).collect();
-        Ok(json!({ "copies": places(site).map(count).sum::<u64>(), SAYS: words.join(", ") }))
+        let (mut deleted, mut words) = (Deletions::new(), Vec::new());
+        for place in places(site) {
+            let mut text = format!("{} in {place}", counted(count(place), "copy", "copies"));
+            // Before the first call, the record describes the deletions of another run.
+            if let Some(known) = record.places.get(place).filter(|known| site.attempts > 0 && !known.deleted.is_empty())
+            {
+                text.push_str(&format!(" (deleted {})", known.deleted.join(", ")));
+                deleted.insert(place.to_owned(), known.deleted.clone());
+            }
+            words.push(text);
+        }
+        Ok(json!({ "copies": places(site).map(count).sum::<u64>(), "deleted": deleted, SAYS: words.join(", ") }))
     }
 
     fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        Some(site.call(To::Library(LibraryOp::Send)))
+        Some(site.call(To::Library(LibraryOp::Send { only: self.only.clone() })))
     }
 }
 

@@ -80,6 +80,7 @@ use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::op::{Call, CallError, Observations, Reply, To};
 use crate::service::ServiceSeen;
+use crate::snapshot::retention::Upcoming;
 
 pub use deferred::Deferred;
 use majority::DataRisk;
@@ -196,6 +197,14 @@ pub enum ReleaseWhen {
     OnSuccess,
 }
 
+/// The result of [`Action::name_deletions`].
+pub struct NamedDeletions {
+    /// The parameters that replace those from the runbook.
+    pub with: Value,
+    /// Notes for the plan.
+    pub notes: Vec<String>,
+}
+
 /// What a step does, with all parameters.
 pub trait Action: Send + Sync {
     /// Looks, and actions that may destroy something, say so.
@@ -218,6 +227,11 @@ pub trait Action: Send + Sync {
     }
     /// A note about later consequences in such a cluster, shown once in the plan.
     fn remark(&self, _model: &Model) -> Option<String> {
+        None
+    }
+    /// For an action that deletes backups: its parameters with the names of these backups, so that the plan shows them and the run deletes
+    /// no others.
+    fn name_deletions(&self, _site: &Site<'_>, _upcoming: &Upcoming, _seen: &Observations) -> Option<NamedDeletions> {
         None
     }
     /// The effect on the model; an error refuses the plan with its reason.

@@ -17,7 +17,7 @@ use super::look::{Observation, StoresSeen};
 use crate::cluster::observed::Observed;
 use crate::config::ConfigSeen;
 use crate::service::{DiskSeen, ServiceSeen};
-use crate::snapshot::off_site::Sent;
+use crate::snapshot::off_site::{OffSiteCopies, Sent};
 use crate::snapshot::{Shelf, StoredBackup};
 
 /// A type of answer to a look.
@@ -105,6 +105,7 @@ answers! {
     Comparison: Observation::Comparison(seen) => seen,
     Shelf: Observation::Library(LibraryAnswer::Shelf(seen)) => seen,
     Sent: Observation::Library(LibraryAnswer::Sent(seen)) => seen,
+    Vec<OffSiteCopies>: Observation::Library(LibraryAnswer::Copies(seen)) => seen,
     Option<Box<StoredBackup>>: Observation::Library(LibraryAnswer::Found(seen)) => seen,
     Option<LocalTool>: Observation::Library(LibraryAnswer::Tool(seen)) => seen,
     KeysCompared: Observation::Library(LibraryAnswer::KeysCompared(seen)) => seen,

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
-use crate::snapshot::off_site::{OffSiteCopies, Sent};
+use crate::snapshot::off_site::{Deletions, OffSiteCopies, Sent};
 use crate::snapshot::{Agreement, BackupSource, Form, Shelf, StoredBackup};
 
 /// An operation on the library of the transport's cluster.
@@ -51,7 +51,10 @@ pub enum LibraryOp {
     /// Removes backups that the retention rules no longer keep.
     Remove { names: Vec<String> },
     /// Updates the off-site copies: sends missing ones, then removes those that the retention rules no longer keep.
-    Send,
+    Send {
+        /// The copies that may be deleted. `None` sets no limit.
+        only: Option<Deletions>,
+    },
     /// Fetches a backup from an off-site copy; the answer is the backup.
     Bring { name: String },
     /// Writes the differences that `CompareKeys` found into the cluster. After an interruption, the same call continues.
@@ -146,7 +149,7 @@ impl LibraryOp {
             Self::Tool { name } => format!("look for {name} on this machine"),
             Self::Sent => "read the record of copies".to_owned(),
             Self::Copies => "list the copies".to_owned(),
-            Self::Send => "bring the copies up to date".to_owned(),
+            Self::Send { .. } => "bring the copies up to date".to_owned(),
             Self::Bring { name } => format!("fetch backup {name}"),
             Self::Take(_) => "take a snapshot".to_owned(),
             Self::Verify { name, .. } => format!("verify backup {name}"),

@@ -3,6 +3,7 @@
 mod calls;
 mod checks;
 mod conditions;
+mod deletions;
 mod facts;
 mod steps;
 

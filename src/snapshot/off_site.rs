@@ -31,6 +31,9 @@ pub struct SentTo {
     pub newest: Option<Timestamp>,
     /// The last attempt, if it failed.
     pub failed: Option<Failed>,
+    /// The names of the copies that the last attempt deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deleted: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +49,7 @@ impl SentTo {
         Self {
             backups: whole().map(|kept| kept.manifest.name.clone()).collect(),
             newest: whole().map(|kept| kept.manifest.taken).max(),
-            failed: None,
+            ..Self::default()
         }
     }
 }
@@ -56,7 +59,13 @@ impl SentTo {
 pub struct OffSiteCopies {
     pub to: String,
     pub found: Result<Shelf, String>,
+    /// The names of uploads of etcdops that were interrupted long enough ago to be deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub abandoned: Vec<String>,
 }
+
+/// The names of off-site copies to delete, by place.
+pub type Deletions = BTreeMap<String, Vec<String>>;
 
 /// The backups to send to a place, and the copies to remove there, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,6 +74,13 @@ pub struct Due {
     pub send: Vec<String>,
     /// Copies that the rules no longer keep once those are sent.
     pub remove: Vec<String>,
+}
+
+impl Due {
+    /// The expired copies, and the abandoned uploads that are not about to be repeated.
+    pub fn deletions(&self, abandoned: &[String]) -> Vec<String> {
+        self.remove.iter().chain(abandoned.iter().filter(|name| !self.send.contains(name))).cloned().collect()
+    }
 }
 
 pub fn due(library: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> Due {

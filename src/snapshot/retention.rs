@@ -3,11 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::manifest::{How, Manifest};
+use super::off_site::newest_first;
 use super::shelf::StoredBackup;
 use crate::cluster::host::Keep;
+use crate::cluster::member::Id;
 
 /// The decision about a backup, and its reason.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -88,6 +90,41 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<BackupDecision> {
 pub fn leaving(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<String> {
     let fates = decide(backups, keep, now).into_iter();
     fates.filter(|fate| !fate.keep).map(|fate| fate.name).collect()
+}
+
+/// The live backups that a run takes before it applies the retention rules.
+#[derive(Clone, Copy, Debug)]
+pub struct Upcoming {
+    pub count: usize,
+    pub taken: Timestamp,
+    pub cluster_id: Option<Id>,
+    /// The current revision of the cluster, if it is known.
+    pub revision: Option<u64>,
+}
+
+impl Upcoming {
+    /// Returns `backups` with placeholders for the upcoming backups, newest first.
+    ///
+    /// The placeholders are modeled on one of `backups` or `others` to which the rules apply. Without such a backup they are omitted,
+    /// because nothing can expire.
+    pub fn added_to(&self, backups: &[StoredBackup], others: &[StoredBackup]) -> Vec<StoredBackup> {
+        let mut all = backups.to_vec();
+        if let Some(model) = backups.iter().chain(others).find(|backup| counts(backup)) {
+            all.extend((0..self.count).map(|number| {
+                let mut placeholder = model.clone();
+                let manifest = &mut placeholder.manifest;
+                // No backup can have a name with a space.
+                manifest.name = format!("upcoming {number}");
+                manifest.taken = self.taken - SignedDuration::from_nanos(i64::try_from(number).unwrap_or_default());
+                manifest.source.cluster_id = self.cluster_id;
+                manifest.content.revision = self.revision.unwrap_or(u64::MAX);
+                manifest.content.compacted = None;
+                placeholder
+            }));
+        }
+        newest_first(&mut all);
+        all
+    }
 }
 
 /// The last backups of each cluster, in case its members start again with empty data directories: the backups of the new cluster are then valid,

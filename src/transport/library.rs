@@ -116,7 +116,7 @@ impl Library {
             LibraryOp::Tool { name } => tool::find(name, self.tools.as_deref()).await.map(LibraryAnswer::Tool),
             LibraryOp::Sent => Ok(LibraryAnswer::Sent(sent(&self.folder))),
             LibraryOp::Copies => Ok(LibraryAnswer::Copies(self.copies(bound).await)),
-            LibraryOp::Send => self.send(watch).await.map(done),
+            LibraryOp::Send { only } => self.send(only.as_ref(), watch).await.map(done),
             LibraryOp::Bring { name } => self.bring(name, watch).await.map(found),
             LibraryOp::Take(take) => self.take(take, etcd, bound, watch).await.map(done),
             LibraryOp::Verify { name, boot, run } => self.verify((name, *boot), run.as_ref(), watch).await.map(done),

@@ -1,8 +1,10 @@
 //! A real server of S3-compatible storage on loopback, with its buckets in a folder. Gone when dropped.
 
-use std::net::{Ipv4Addr, TcpStream};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex};
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -95,6 +97,50 @@ impl Storage {
     /// The folder with the copies of this cluster.
     pub fn copies(&self, cluster: &str) -> PathBuf {
         self.folder.path().join(BUCKET).join("etcd").join(cluster)
+    }
+}
+
+/// A relay on loopback in front of a [`Storage`]. It records the request line and the headers of every request, in lowercase.
+pub struct Recorder {
+    pub address: String,
+    requests: Arc<Mutex<Vec<String>>>,
+}
+
+impl Recorder {
+    pub fn start(storage: &Storage) -> Self {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let recorder = Self { address: listener.local_addr().unwrap().to_string(), requests: Arc::default() };
+        let (server, requests) = (storage.address(), recorder.requests.clone());
+        std::thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                let (server, requests) = (server.clone(), requests.clone());
+                std::thread::spawn(move || relay(&client, &TcpStream::connect(server)?, &requests));
+            }
+        });
+        recorder
+    }
+
+    pub fn requests(&self) -> Vec<String> {
+        self.requests.lock().unwrap().clone()
+    }
+}
+
+fn relay(client: &TcpStream, mut server: &TcpStream, requests: &Mutex<Vec<String>>) -> io::Result<()> {
+    let (mut responses, mut back) = (server.try_clone()?, client.try_clone()?);
+    std::thread::spawn(move || io::copy(&mut responses, &mut back).and_then(|_| back.shutdown(Shutdown::Both)));
+    let mut client = BufReader::new(client);
+    loop {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            if client.read_line(&mut head)? == 0 {
+                return server.shutdown(Shutdown::Both);
+            }
+        }
+        let lowercase = head.to_lowercase();
+        let length = lowercase.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+        requests.lock().unwrap().push(lowercase);
+        server.write_all(head.as_bytes())?;
+        io::copy(&mut client.by_ref().take(length.unwrap_or(0)), &mut server)?;
     }
 }
 

@@ -42,7 +42,7 @@ impl State {
             LibraryOp::Tool { name } => return Ok(LibraryAnswer::Tool(self.lent(name))),
             LibraryOp::Sent => return Ok(LibraryAnswer::Sent(self.sent.clone())),
             LibraryOp::Copies => return Ok(LibraryAnswer::Copies(Vec::new())),
-            LibraryOp::Send => {
+            LibraryOp::Send { .. } => {
                 let good: Vec<StoredBackup> =
                     self.backups.iter().filter(|kept| kept.manifest.is_good()).cloned().collect();
                 self.sent.places.insert(OFF_SITE.to_owned(), SentTo::of(&good));

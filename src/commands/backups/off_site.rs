@@ -10,7 +10,7 @@ use crate::commands::calls::watched_library;
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::{Exit, Failure};
 use crate::op::{CallError, LibraryAnswer, LibraryOp, Watch};
-use crate::snapshot::off_site::{OffSiteCopies, due};
+use crate::snapshot::off_site::{Deletions, OffSiteCopies, due};
 use crate::snapshot::{Shelf, StoredBackup};
 use crate::ui::{Ui, backups_view, text};
 
@@ -68,18 +68,21 @@ impl BackupCommands<'_> {
         }
         let (library, copies) = (self.shelf().await?, self.copies().await?);
         let ui = &self.context.ui;
-        let (mut work, mut leaving) = (0, Vec::new());
+        let (mut work, mut leaving, mut only) = (0, Vec::new(), Deletions::new());
         for (place, found) in backups.copies.iter().zip(&copies) {
             let Ok(there) = &found.found else { continue };
             let due = due(&library.backups, &there.backups, place.rules(&backups.keep), self.context.now());
-            work += due.send.len() + due.remove.len();
+            let deletions = due.deletions(&found.abandoned);
+            work += due.send.len() + deletions.len();
             for name in &due.send {
                 ui.say(&format!("copy   {name} to {}", place.to));
             }
-            for name in &due.remove {
-                ui.say(&format!("remove {name} from {}: no rule keeps it", place.to));
+            for name in &deletions {
+                let reason = if due.remove.contains(name) { "no rule keeps it" } else { "its upload was interrupted" };
+                ui.say(&format!("remove {name} from {}: {reason}", place.to));
             }
-            leaving.extend(due.remove.into_iter().map(|name| format!("{}/{name}", place.to)));
+            leaving.extend(deletions.iter().map(|name| format!("{}/{name}", place.to)));
+            only.insert(place.to.clone(), deletions);
         }
         let unknown = copies.iter().find_map(|place| Some((&place.to, place.found.as_ref().err()?)));
         if plan {
@@ -97,7 +100,7 @@ impl BackupCommands<'_> {
             let question = format!("Remove {} for good?", counted(leaving.len() as u64, "copy", "copies"));
             confirm_yes_no(self.context, question, leaving, yes, "nothing was copied or removed").await?;
         }
-        self.watched(LibraryOp::Send, LONGEST).await.map_err(|error| {
+        self.watched(LibraryOp::Send { only: Some(only) }, LONGEST).await.map_err(|error| {
             Failure::of(Exit::Failed, &error)
                 .cause("what had been copied before stays; the rest is copied by the next `etcdops backup`, or by this command again")
                 .hint("etcdops config check")

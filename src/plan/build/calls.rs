@@ -72,6 +72,7 @@ impl Builder<'_> {
             if !self.takes_part(host.as_deref(), path) {
                 continue;
             }
+            let named = self.name_deletions(action(&named)?.as_ref(), named, path);
             let action = action(&named)?;
             let is_idle = action.nothing_to_do(&self.site(host.as_deref(), path)).is_some();
             planned.risk = planned.risk.max(if is_idle { Risk::Look } else { action.risk() });

@@ -39,9 +39,29 @@ pub(super) struct Access {
     /// `None`: the role of this machine, which its metadata service provides.
     pub(super) key: Option<Key>,
     pub(super) region: Option<String>,
+    /// With virtual-hosted addressing, its host name includes the bucket.
     pub(super) endpoint: Option<String>,
+    /// The bucket is part of the host name, not of the path.
+    pub(super) virtual_hosted: bool,
+    /// Uploads carry a SHA-256 checksum.
+    pub(super) checksums: bool,
     /// The source of the key, for messages.
     pub(super) from: String,
+}
+
+impl Access {
+    /// Moves the bucket into the host name. An endpoint with an IP address keeps path-style addressing.
+    fn use_virtual_host(&mut self, bucket: &str) {
+        if let Some(endpoint) = &mut self.endpoint {
+            let Ok(mut url) = url::Url::parse(endpoint) else { return };
+            let Some(host) = url.domain().map(|domain| format!("{bucket}.{domain}")) else { return };
+            if url.set_host(Some(&host)).is_err() {
+                return;
+            }
+            url.as_str().trim_end_matches('/').clone_into(endpoint);
+        }
+        self.virtual_hosted = true;
+    }
 }
 
 /// The environment from which the AWS tools take their settings.
@@ -81,19 +101,26 @@ pub(super) async fn access(place: &OffSite, environment: &AwsEnvironment<'_>) ->
         sections.extend(own.or_else(default).map(|own| (own, path)));
     }
     let value = |name: &str| sections.iter().find_map(|(section, _)| section.get(name));
+    let configured =
+        place.endpoint.clone().or_else(|| variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL")));
+    let endpoint = match (configured, value("services")) {
+        (None, Some(services)) => service_endpoint(config.as_ref(), &services)?,
+        (configured, _) => configured,
+    };
+    let checksums = variable("AWS_REQUEST_CHECKSUM_CALCULATION").or_else(|| value("request_checksum_calculation"));
     let mut access = Access {
         region: place
             .region
             .clone()
             .or_else(|| variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")))
             .or_else(|| value("region")),
-        endpoint: place
-            .endpoint
-            .clone()
-            .or_else(|| variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL")))
-            .or_else(|| value("endpoint_url")),
+        endpoint: endpoint.or_else(|| value("endpoint_url")),
+        checksums: !checksums.is_some_and(|when| when.eq_ignore_ascii_case("when_required")),
         ..Access::default()
     };
+    if value("s3.addressing_style").is_some_and(|style| style == "virtual") {
+        access.use_virtual_host(place.bucket());
+    }
     if place.instance_role {
         "the role of this machine".clone_into(&mut access.from);
         return Ok(access);
@@ -127,6 +154,15 @@ pub(super) async fn access(place: &OffSite, environment: &AwsEnvironment<'_>) ->
     })
 }
 
+/// The S3 endpoint in the section `[services NAME]`. A missing section is an error, because requests would go to another server.
+fn service_endpoint(config: Option<&(String, String)>, name: &str) -> Result<Option<String>, String> {
+    let path = config.map_or("the AWS config file", |(_, path)| path);
+    let services = config.and_then(|(text, _)| section(text, &format!("services {name}")));
+    let services = services
+        .ok_or_else(|| format!("the profile has `services = {name}`, but {path} has no section [services {name}]"))?;
+    Ok(services.get("s3.endpoint_url"))
+}
+
 /// Hides the secrets of the key in everything that is shown or recorded from now on.
 fn registered(key: Key) -> Key {
     keep(None, &key.secret);
@@ -147,8 +183,8 @@ async fn of_process(command: &str, from: &str) -> Result<Key, String> {
     serde_json::from_str(&ended.stdout).map_err(|_| failed("its output is not the JSON of a key"))
 }
 
-/// The settings of one section.
-struct Section<'t>(Vec<(&'t str, &'t str)>);
+/// The settings of one section. A nested setting has a name such as `s3.endpoint_url`.
+struct Section<'t>(Vec<(String, &'t str)>);
 
 impl Section<'_> {
     async fn key(&self, from: &str) -> Result<Option<Key>, String> {
@@ -161,7 +197,7 @@ impl Section<'_> {
     }
 
     fn get(&self, name: &str) -> Option<String> {
-        let found = self.0.iter().find(|(key, value)| *key == name && !value.is_empty());
+        let found = self.0.iter().find(|(key, value)| key == name && !value.is_empty());
         found.map(|(_, value)| (*value).to_owned())
     }
 }
@@ -172,9 +208,22 @@ fn section<'t>(text: &'t str, name: &str) -> Option<Section<'t>> {
     let mut lines = text.lines().skip_while(|line| head(line) != Some(name));
     lines.next()?;
     let own = lines.take_while(|line| head(line).is_none());
-    let own = own.filter(|line| !line.starts_with([' ', '\t', '#', ';']));
-    let pairs = own.filter_map(|line| line.split_once('='));
-    Some(Section(pairs.map(|(key, value)| (key.trim(), value.trim())).collect()))
+    let mut settings = Vec::new();
+    // The indentation and the name of the last setting that was not nested.
+    let mut parent: Option<(usize, &str)> = None;
+    for line in own.filter(|line| !line.trim_start().starts_with(['#', ';'])) {
+        let Some((key, value)) = line.split_once('=') else { continue };
+        let indentation = key.len() - key.trim_start().len();
+        let (key, value) = (key.trim(), value.trim());
+        match parent {
+            Some((outer, parent)) if indentation > outer => settings.push((format!("{parent}.{key}"), value)),
+            _ => {
+                parent = Some((indentation, key));
+                settings.push((key.to_owned(), value));
+            }
+        }
+    }
+    Some(Section(settings))
 }
 
 #[cfg(test)]
@@ -234,5 +283,51 @@ mod tests {
             let why = found(profile(name), &[]).await.unwrap_err();
             assert!(why.contains(words), "{why}");
         }
+    }
+
+    async fn configured(config: &str, variables: &[(&str, &str)]) -> Result<Access, String> {
+        let home = tempfile::tempdir().unwrap();
+        std::fs::create_dir(home.path().join(".aws")).unwrap();
+        write_private(&home.path().join(".aws/credentials"), CREDENTIALS.as_bytes()).unwrap();
+        write_private(&home.path().join(".aws/config"), config.as_bytes()).unwrap();
+        let variable =
+            |name: &str| variables.iter().find(|(own, _)| *own == name).map(|(_, value)| (*value).to_owned());
+        let place = OffSite { to: "s3://backups/etcd".to_owned(), ..OffSite::default() };
+        access(&place, &AwsEnvironment { variable: &variable, home: Some(home.path().to_owned()) }).await
+    }
+
+    #[tokio::test]
+    async fn the_services_section_takes_precedence_over_the_endpoint_of_the_profile() {
+        let profile = "[default]\nservices = own\nendpoint_url = https://all.example.org\n";
+        let other = "[services own]\nsts =\n  endpoint_url = https://sts.example.org\n";
+        let s3 = format!("{profile}{other}s3 =\n  # endpoint_url = old\n  endpoint_url = https://s3.example.org\n");
+        let endpoint = async |config: &str, variables| configured(config, variables).await.unwrap().endpoint.unwrap();
+        assert_eq!(endpoint(&s3, &[]).await, "https://s3.example.org");
+        assert_eq!(endpoint(&s3, &[("AWS_ENDPOINT_URL", "https://env.example.org")]).await, "https://env.example.org");
+        assert_eq!(endpoint(&format!("{profile}{other}"), &[]).await, "https://all.example.org");
+        let error = configured(profile, &[]).await.unwrap_err();
+        assert!(error.contains(".aws/config has no section [services own]"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn virtual_hosted_addressing_moves_the_bucket_into_the_host_name() {
+        for (style, endpoint, expected, virtual_hosted) in [
+            ("virtual", "https://s3.example.org:9000/", Some("https://backups.s3.example.org:9000"), true),
+            ("virtual", "", None, true),
+            ("virtual", "http://127.0.0.1:9000", Some("http://127.0.0.1:9000"), false),
+            ("path", "https://s3.example.org", Some("https://s3.example.org"), false),
+        ] {
+            let config = format!("[default]\ns3 =\n  addressing_style = {style}\nendpoint_url = {endpoint}\n");
+            let access = configured(&config, &[]).await.unwrap();
+            assert_eq!((access.endpoint.as_deref(), access.virtual_hosted), (expected, virtual_hosted), "{config}");
+        }
+    }
+
+    #[tokio::test]
+    async fn checksums_can_be_disabled() {
+        let checksums = async |config, variables| configured(config, variables).await.unwrap().checksums;
+        assert!(checksums("", &[]).await);
+        assert!(!checksums("[default]\nrequest_checksum_calculation = when_required\n", &[]).await);
+        assert!(!checksums("", &[("AWS_REQUEST_CHECKSUM_CALCULATION", "WHEN_REQUIRED")]).await);
     }
 }

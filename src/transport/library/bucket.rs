@@ -1,42 +1,38 @@
 //! A bucket of S3-compatible storage with copies of backups: `PREFIX/CLUSTER/BACKUP/` has the backup's file and its `manifest.json`, as
 //! in the library. The manifest is uploaded last and deleted first: a folder without one is not a backup.
+//! An upload marker, written first and deleted last, identifies the remains of an interrupted upload.
 
+mod client;
 mod errors;
+mod listing;
+mod owned;
 
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt, TryStreamExt};
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use futures_util::TryStreamExt;
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::buffered::BufWriter;
-use object_store::client::{HttpClient, HttpConnector};
 use object_store::path::Path;
-use object_store::{ClientOptions, ObjectMeta, ObjectStore, ObjectStoreExt, RetryConfig};
-use reqwest::redirect::Policy;
+use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use self::client::S3Client;
 use self::errors::explain;
+pub(super) use self::listing::Listing;
 use super::aws::{Access, AwsEnvironment, access};
-use super::shelf::{LONGEST, MANIFEST, is_name, parse};
+use super::shelf::{LONGEST, MANIFEST, parse};
 use super::take::to_json;
 use crate::base::hash::Sha256Writer;
-use crate::cluster::host::{OffSite, TlsFiles};
+use crate::cluster::host::OffSite;
 use crate::op::{CallError, Fault, Watch};
-use crate::snapshot::off_site::newest_first;
-use crate::snapshot::{Manifest, Shelf, StoredBackup};
-use crate::transport::tls::{Protocol, Tls, install_provider, no_tls};
+use crate::snapshot::{Manifest, StoredBackup};
 
 /// The size of a part in bytes. S3 takes 10,000 parts: 80 GB, more than any database of etcd.
 const PART: usize = 8 << 20;
 /// The number of parts that are sent in parallel.
 const AT_ONCE: usize = 2;
-/// The number of manifests that are read in parallel.
-const MANIFESTS: usize = 16;
-const CONNECT_BOUND: Duration = Duration::from_secs(5);
-/// The longest silence of a server that has accepted a request.
-const SILENCE: Duration = Duration::from_secs(60);
 /// No retry starts after this time.
 const RETRY_BOUND: Duration = Duration::from_secs(20);
 const RETRIES: usize = 3;
@@ -51,14 +47,6 @@ pub(super) struct ObjectBucket {
     access: Access,
 }
 
-/// The content of the cluster's folder.
-#[derive(Default)]
-pub(super) struct FolderListing {
-    pub(super) shelf: Shelf,
-    /// Files of copies without a manifest: the upload broke off, or is still running.
-    pub(super) unfinished: Vec<ObjectMeta>,
-}
-
 impl ObjectBucket {
     /// Does not connect yet. `cluster` is the name of its folder in the library.
     pub(super) async fn open(place: &OffSite, cluster: &str) -> Result<Self, CallError> {
@@ -67,11 +55,18 @@ impl ObjectBucket {
         let environment =
             AwsEnvironment { variable: &|name| std::env::var(name).ok(), home: etcetera::home_dir().ok() };
         let access = access(place, &environment).await.map_err(|why| failed(Fault::Auth, why))?;
-        let client = client(place, &access).map_err(|why| failed(Fault::Tls, why))?;
+        let client = S3Client::new(place, &access).map_err(|why| failed(Fault::Tls, why))?;
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(place.bucket())
-            .with_http_connector(StoreConnector(client))
+            .with_http_connector(client)
+            // Objects are deleted one by one anyway, and some servers do not implement DeleteObjects.
+            .with_disable_bulk_delete(true)
+            .with_virtual_hosted_style_request(access.virtual_hosted)
             .with_retry(RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_BOUND, ..RetryConfig::default() });
+        // A bucket with an Object Lock retention period rejects uploads without a checksum.
+        if access.checksums {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
         if let Some(region) = &access.region {
             builder = builder.with_region(region);
         }
@@ -97,52 +92,14 @@ impl ObjectBucket {
         Ok(Self { store: Arc::new(store), folder: folder.trim_start_matches('/').to_owned(), shown, access })
     }
 
+    /// The URL of the cluster's directory, for messages.
+    pub(super) fn url(&self) -> &str {
+        &self.shown
+    }
+
     /// The source of the credentials, for messages.
     pub(super) fn access_from(&self) -> &str {
         &self.access.from
-    }
-
-    /// All copies, the newest first. A copy whose file does not have the size in its manifest counts as damaged.
-    pub(super) async fn list(&self) -> Result<FolderListing, CallError> {
-        let what = "list the copies";
-        let mut folders: BTreeMap<String, Vec<ObjectMeta>> = BTreeMap::new();
-        let folder = self.path(&[])?;
-        let mut objects = self.store.list(Some(&folder));
-        while let Some(object) = objects.try_next().await.map_err(|error| self.failed(what, &error))? {
-            let inner = object.location.as_ref().strip_prefix(&format!("{}/", self.folder));
-            if let Some((name, file)) = inner.and_then(|inner| inner.split_once('/'))
-                && is_name(name)
-                && !file.contains('/')
-            {
-                folders.entry(name.to_owned()).or_default().push(object);
-            }
-        }
-        let is_manifest = |object: &ObjectMeta| object.location.filename() == Some(MANIFEST);
-        let (whole, unfinished): (Vec<_>, Vec<_>) =
-            folders.into_iter().partition(|(_, objects)| objects.iter().any(is_manifest));
-        let read = whole.into_iter().map(|(name, objects)| async move {
-            let found = self.manifest(&name).await?;
-            Ok((name, objects, found))
-        });
-        let mut content = FolderListing {
-            unfinished: unfinished.into_iter().flat_map(|(_, objects)| objects).collect(),
-            ..FolderListing::default()
-        };
-        let mut read = futures_util::stream::iter(read).buffer_unordered(MANIFESTS);
-        while let Some((name, objects, found)) = read.try_next().await? {
-            match found {
-                Some(Ok(manifest)) => {
-                    let file = objects.iter().find(|object| object.location.filename() == Some(&manifest.file));
-                    content.shelf.backups.push(self.kept(manifest, file.map(|object| object.size)));
-                }
-                Some(Err(why)) => content.shelf.broken.push((name, why)),
-                // Removed meanwhile.
-                None => {}
-            }
-        }
-        newest_first(&mut content.shelf.backups);
-        content.shelf.broken.sort();
-        Ok(content)
     }
 
     fn kept(&self, mut manifest: Manifest, size: Option<u64>) -> StoredBackup {
@@ -156,29 +113,38 @@ impl ObjectBucket {
         StoredBackup::new(manifest, path)
     }
 
-    /// `None`: there is no such copy. An inner error: its manifest cannot be used.
-    async fn manifest(&self, name: &str) -> Result<Option<Result<Manifest, String>>, CallError> {
-        let what = format!("read the manifest of copy {name}");
-        let place = format!("{}/{name}/{MANIFEST}", self.shown);
-        let answer = match self.store.get(&self.path(&[name, MANIFEST])?).await {
+    /// Reads a manifest or a marker, up to the size limit of manifests. Returns `None` if the object does not exist.
+    async fn read_small(&self, name: &str, file: &str) -> Result<Option<Vec<u8>>, CallError> {
+        let failed = |error| self.failed(&format!("read {file} of copy {name}"), &error);
+        let mut chunks = match self.store.get(&self.path(&[name, file])?).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
-            answer => answer.map_err(|error| self.failed(&what, &error))?,
+            response => response.map_err(failed)?.into_stream(),
         };
-        if answer.meta.size > LONGEST {
-            return Ok(Some(Err(format!("{place} has {} bytes: no manifest", answer.meta.size))));
+        let mut content = Vec::new();
+        while content.len() as u64 <= LONGEST
+            && let Some(chunk) = chunks.try_next().await.map_err(failed)?
+        {
+            content.extend_from_slice(&chunk);
         }
-        let text = answer.bytes().await.map_err(|error| self.failed(&what, &error))?;
-        Ok(Some(parse(&text, name, &place)))
+        Ok(Some(content))
+    }
+
+    fn parse_manifest(&self, name: &str, content: &[u8]) -> Result<Manifest, String> {
+        let url = format!("{}/{name}/{MANIFEST}", self.shown);
+        if content.len() as u64 > LONGEST {
+            return Err(format!("{url} is too large to be a manifest"));
+        }
+        parse(content, name, &url)
     }
 
     /// One whole copy; `None`: there is none with this name.
     pub(super) async fn find(&self, name: &str) -> Result<Option<StoredBackup>, CallError> {
         let what = format!("look at copy {name}");
         let useless = |why| CallError::new(Fault::Refused, &what, &self.shown, why);
-        let Some(manifest) = self.manifest(name).await? else {
+        let Some(content) = self.read_small(name, MANIFEST).await? else {
             return Ok(None);
         };
-        let manifest = manifest.map_err(useless)?;
+        let manifest = self.parse_manifest(name, &content).map_err(useless)?;
         let file = match self.store.head(&self.path(&[name, &manifest.file])?).await {
             Err(object_store::Error::NotFound { .. }) => None,
             answer => Some(answer.map_err(|error| self.failed(&what, &error))?.size),
@@ -200,6 +166,7 @@ impl ObjectBucket {
         let what = format!("copy backup {}", manifest.name);
         let known = super::stored_sha256(manifest);
         let path = self.path(&[&manifest.name, &manifest.file])?;
+        self.write_upload_marker(&manifest.name, &manifest.file).await?;
         let store: Arc<dyn ObjectStore> = self.store.clone();
         let mut goal = BufWriter::with_capacity(store, path, PART).with_max_concurrency(AT_ONCE);
         match self.upload(from, manifest.stored_size(), &mut goal, watch).await {
@@ -269,42 +236,6 @@ impl ObjectBucket {
         Ok(digest)
     }
 
-    /// Deletes the manifest first: the remains of a failure are then not taken for a backup.
-    pub(super) async fn remove(&self, manifest: &Manifest) -> Result<(), CallError> {
-        for file in [MANIFEST, &manifest.file] {
-            self.delete(&self.path(&[&manifest.name, file])?).await?;
-        }
-        Ok(())
-    }
-
-    pub(super) async fn delete(&self, path: &Path) -> Result<(), CallError> {
-        match self.store.delete(path).await {
-            Err(object_store::Error::NotFound { .. }) => Ok(()),
-            ended => ended.map_err(|error| self.failed("remove a copy", &error)),
-        }
-    }
-
-    /// Writes a few bytes, reads them back and removes them.
-    pub(super) async fn try_out(&self) -> Result<(), CallError> {
-        let what = "write, read and remove a file";
-        let path = self.path(&[&format!(".try-{}", std::process::id())])?;
-        let text: &[u8] = b"etcdops config check\n";
-        let trial = async {
-            self.store.put(&path, text.to_vec().into()).await?;
-            let back = self.store.get(&path).await?.bytes().await?;
-            self.store.delete(&path).await?;
-            Ok(back == text)
-        };
-        match trial.await {
-            Ok(true) => Ok(()),
-            Ok(false) => {
-                let why = "what comes back is not what was written";
-                Err(CallError::new(Fault::Garbage, what, &self.shown, why))
-            }
-            Err(error) => Err(self.failed(what, &error)),
-        }
-    }
-
     fn path(&self, below: &[&str]) -> Result<Path, CallError> {
         let whole = [&[self.folder.as_str()], below].concat().join("/");
         Path::parse(&whole).map_err(|error| self.failed("name a copy", &error.into()))
@@ -320,35 +251,4 @@ impl ObjectBucket {
             explain(error.get_ref().map_or(error as &(dyn Error + 'static), |inner| inner), &self.access);
         CallError::new(fault, what, &self.shown, why)
     }
-}
-
-/// Gives the store our own HTTP client.
-#[derive(Debug)]
-struct StoreConnector(reqwest::Client);
-
-impl HttpConnector for StoreConnector {
-    fn connect(&self, _options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.0.clone()))
-    }
-}
-
-/// The proxy of this machine's environment applies, as with other tools of object storage.
-fn client(place: &OffSite, access: &Access) -> Result<reqwest::Client, String> {
-    install_provider();
-    let is_plain = access.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
-    let config = if is_plain {
-        no_tls()
-    } else {
-        let files = TlsFiles { ca: place.ca.clone(), ..TlsFiles::default() };
-        let tls = Tls::load(&files).and_then(|tls| tls.config(Protocol::Http1));
-        Arc::unwrap_or_clone(tls.map_err(|error| error.to_string())?)
-    };
-    let builder = reqwest::Client::builder()
-        .http1_only()
-        .redirect(Policy::none())
-        .user_agent("etcdops")
-        .connect_timeout(CONNECT_BOUND)
-        .read_timeout(SILENCE)
-        .tls_backend_preconfigured(config);
-    builder.build().map_err(|error| error.to_string())
 }

@@ -6,9 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use jiff::{SignedDuration, Timestamp};
 
-use super::bucket::{FolderListing, ObjectBucket};
+use super::bucket::{Listing, ObjectBucket};
 use super::take::digest;
 use super::{Library, disk_error, on_disk, publish, shelf, stored_sha256, unreadable};
 use crate::base::draft::FolderDraft;
@@ -16,47 +15,40 @@ use crate::base::files::{create_private_dir, write_private};
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
 use crate::op::{CallError, Fault, Watch};
-use crate::snapshot::off_site::{Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo, due};
+use crate::snapshot::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo, due};
 use crate::snapshot::{Manifest, StoredBackup};
 
 /// The record of copies, in the folder of the cluster.
 const RECORD: &str = ".copies.json";
 /// The lock of a process that sends copies.
 const LOCK: &str = ".copies.lock";
-/// A file without a manifest is removed at this age: no upload takes so long, not even one by another machine.
-const ABANDONED: SignedDuration = SignedDuration::from_hours(48);
 
 impl Library {
     /// The copies at each place. All places are asked in parallel.
     pub(super) async fn copies(&self, bound: Duration) -> Vec<OffSiteCopies> {
         let asked = self.off_site.iter().map(|place| async move {
             let answer = async { self.bucket(place).await?.list().await };
-            let found = match tokio::time::timeout(bound, answer).await {
-                Ok(answer) => answer.map(|content| content.shelf).map_err(|error| error.message),
+            let listing = match tokio::time::timeout(bound, answer).await {
+                Ok(answer) => answer.map_err(|error| error.message),
                 Err(_) => Err(format!("no answer within {} s", bound.as_secs())),
             };
-            OffSiteCopies { to: place.to.clone(), found }
+            let abandoned = listing.as_ref().map(|listing| listing.abandoned(clock::now())).unwrap_or_default();
+            OffSiteCopies { to: place.to.clone(), found: listing.map(|listing| listing.shelf), abandoned }
         });
         join_all(asked).await
     }
 
     /// Sends the missing copies to each place, then removes those that its rules no longer keep. A place that fails does not stop the
-    /// others.
-    pub(super) async fn send(&self, watch: &dyn Watch) -> Result<(), CallError> {
+    /// others. With `only`, no other copies are deleted.
+    pub(super) async fn send(&self, only: Option<&Deletions>, watch: &dyn Watch) -> Result<(), CallError> {
         create_private_dir(&self.folder).map_err(|error| on_disk("copy the backups", &error))?;
         let _lock = self.lock(watch).await?;
         let mut failed = None;
         for place in &self.off_site {
             let mut sent = sent(&self.folder);
             let known = sent.places.entry(place.to.clone()).or_default();
-            let ended = match self.send_to(place, watch).await {
-                Ok((there, ended)) => {
-                    *known = SentTo::of(&there);
-                    ended
-                }
-                Err(error) => Some(error),
-            };
-            if let Some(error) = ended {
+            let only = only.map(|only| only.get(&place.to).map_or(&[][..], Vec::as_slice));
+            if let Err(error) = self.send_to(place, only, known, watch).await {
                 known.failed = Some(Failed { at: clock::now(), why: error.message.clone() });
                 failed.get_or_insert(error);
             }
@@ -69,45 +61,68 @@ impl Library {
         failed.map_or(Ok(()), Err)
     }
 
-    /// The copies at the place afterwards, and the first failure. A backup that is damaged here does not stop the others, and nothing
-    /// is removed before all copies have arrived.
+    /// Updates one place and its `record`. A backup that is damaged here does not stop the others, and nothing is deleted before all copies
+    /// have arrived. `only` limits the deletions to these names.
     async fn send_to(
         &self,
         place: &OffSite,
+        only: Option<&[String]>,
+        record: &mut SentTo,
         watch: &dyn Watch,
-    ) -> Result<(Vec<StoredBackup>, Option<CallError>), CallError> {
+    ) -> Result<(), CallError> {
         let bucket = self.bucket(place).await?;
-        let FolderListing { shelf, unfinished } = bucket.list().await?;
+        let mut listing = bucket.list().await?;
         let library = shelf::list(&self.folder)?;
-        let (mut there, now) = (shelf.backups, clock::now());
-        let due = due(&library.backups, &there, place.rules(&self.keep), now);
-        let mut failed = None;
-        for name in due.send {
-            let Some(kept) = library.find(&name) else { continue };
-            watch.line(&format!("copies {name} to {}", place.to));
-            match self.upload(&bucket, kept, watch).await {
+        let now = clock::now();
+        let due = due(&library.backups, &listing.shelf.backups, place.rules(&self.keep), now);
+        let expired = due.deletions(&listing.abandoned(now));
+        let send = due.send.iter().filter_map(|name| library.find(name));
+        let mut result = self.upload_all(&bucket, send.collect(), &mut listing, watch).await;
+        // An earlier attempt of the same run may have deleted some of them.
+        let gone = only.unwrap_or_default().iter().filter(|name| !listing.owned.contains_key(*name));
+        let mut deleted: Vec<String> = gone.filter(|name| !due.send.contains(name)).cloned().collect();
+        for name in expired.iter().filter(|name| only.is_none_or(|only| only.contains(name))) {
+            let Some(copy) = listing.owned.get(name).filter(|_| result.is_ok()) else { continue };
+            watch.line(&format!("deleting {name} from {}", place.to));
+            result = bucket.delete_copy(copy).await;
+            if result.is_ok() {
+                listing.shelf.backups.retain(|copy| copy.manifest.name != *name);
+                deleted.push(name.clone());
+            }
+        }
+        *record = SentTo { deleted, ..SentTo::of(&listing.shelf.backups) };
+        result
+    }
+
+    /// Uploads the backups and adds them to the listing. Returns the first error.
+    async fn upload_all(
+        &self,
+        bucket: &ObjectBucket,
+        backups: Vec<&StoredBackup>,
+        listing: &mut Listing,
+        watch: &dyn Watch,
+    ) -> Result<(), CallError> {
+        let mut refused = None;
+        for backup in backups {
+            let name = &backup.manifest.name;
+            if listing.is_foreign(name) {
+                let why = format!(
+                    "{name}/manifest.json exists and was not written by etcdops; move it, or change `copies.to`"
+                );
+                refused.get_or_insert(CallError::new(Fault::Refused, format!("copy backup {name}"), bucket.url(), why));
+                continue;
+            }
+            watch.line(&format!("copies {name} to {}", bucket.url()));
+            match self.upload(bucket, backup, watch).await {
                 Ok(manifest) => {
-                    there.retain(|copy| copy.manifest.name != name);
-                    there.push(StoredBackup::new(manifest, String::new()));
+                    listing.shelf.backups.retain(|copy| copy.manifest.name != *name);
+                    listing.shelf.backups.push(StoredBackup::new(manifest, String::new()));
                 }
-                Err(error) if error.fault == Fault::Refused => _ = failed.get_or_insert(error),
-                Err(error) => return Ok((there, Some(error))),
+                Err(error) if error.fault == Fault::Refused => _ = refused.get_or_insert(error),
+                Err(error) => return Err(error),
             }
         }
-        if failed.is_some() {
-            return Ok((there, failed));
-        }
-        for name in due.remove {
-            if let Some(copy) = there.iter().find(|copy| copy.manifest.name == name) {
-                bucket.remove(&copy.manifest).await?;
-            }
-            there.retain(|copy| copy.manifest.name != name);
-        }
-        let old = |at: i64| now.duration_since(Timestamp::from_second(at).unwrap_or(now)) > ABANDONED;
-        for object in unfinished.iter().filter(|object| old(object.last_modified.timestamp())) {
-            bucket.delete(&object.location).await?;
-        }
-        Ok((there, None))
+        refused.map_or(Ok(()), Err)
     }
 
     /// Sends an encrypted backup unchanged. One from before backups were encrypted is encrypted first, next to the others.

@@ -64,6 +64,12 @@ pub(super) fn brief(step: &PlannedStep, call: &PlannedCall) -> String {
     if name == "leader.move" && text("to").is_none() {
         return "move the leadership away".to_owned();
     }
+    // Backups that are deleted are always shown by name.
+    let names = &call.action.with["only"];
+    let deletes = names.get(0).is_some() || names.as_object().is_some_and(|places| !places.is_empty());
+    if matches!(name, "backup.prune" | "backup.send") && deletes {
+        return one_line(&call.describe);
+    }
     match (name, text("version"), text("for_version")) {
         ("etcd.upgrade", Some(version), _) => return one_line(&format!("install etcd {version}")),
         ("etcd.configure", _, Some(version)) => {

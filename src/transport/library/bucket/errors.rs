@@ -31,9 +31,21 @@ pub(super) fn explain(error: &(dyn Error + 'static), access: &Access) -> (Fault,
         "PermanentRedirect" | "AuthorizationHeaderMalformed" | "IllegalLocationConstraintException" => other_region(),
         "" if text.contains("without LOCATION") => other_region(),
         "" if text.contains("403 Forbidden") => (Fault::Auth, format!("it refuses the access key of {from}")),
+        code if !code.is_empty()
+            && access.checksums
+            && between("Message").is_some_and(|text| is_about_checksums(&text)) =>
+        {
+            let message = between("Message").unwrap_or_default();
+            let hint = "if the server does not support checksums, set `request_checksum_calculation = when_required` in the AWS profile";
+            (Fault::Refused, format!("{code}: {message}; {hint}"))
+        }
         "" => (fault_of(root), root.to_string()),
         code => (Fault::Refused, format!("{code}: {}", between("Message").unwrap_or_default())),
     }
+}
+
+fn is_about_checksums(message: &str) -> bool {
+    message.to_lowercase().contains("checksum")
 }
 
 fn fault_of(root: &(dyn Error + 'static)) -> Fault {

@@ -1,0 +1,34 @@
+//! Writes the names of the backups that a step deletes into its parameters.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::Builder;
+use crate::action::{Action, Named, backup_take};
+use crate::snapshot::retention::Upcoming;
+
+impl Builder<'_> {
+    /// Returns the action unchanged unless it deletes backups.
+    pub(super) fn name_deletions(&mut self, action: &dyn Action, named: Named, path: &str) -> Named {
+        let site = self.site(None, path);
+        let Some(deletions) = action.name_deletions(&site, &self.upcoming_backups(), self.known) else {
+            return named;
+        };
+        for note in &deletions.notes {
+            self.note_once(note);
+        }
+        Named { with: deletions.with, ..named }
+    }
+
+    /// The backups that the steps planned so far will take.
+    fn upcoming_backups(&self) -> Upcoming {
+        let calls = self.steps.iter().flat_map(|step| &step.calls);
+        // The end of the minute in which the run was planned, which is later than every existing backup.
+        let taken = self.request.run.reference_time().checked_add(SignedDuration::from_nanos(999_999_999));
+        Upcoming {
+            count: calls.filter(|call| call.action.name == backup_take::KIND.name).count(),
+            taken: taken.unwrap_or(Timestamp::MAX),
+            cluster_id: self.observed.cluster_id,
+            revision: self.observed.highest_revision().max(self.observed.read_revision),
+        }
+    }
+}

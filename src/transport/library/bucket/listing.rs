@@ -1,0 +1,102 @@
+//! Lists the off-site copies of a cluster.
+
+use std::collections::BTreeMap;
+
+use futures_util::{StreamExt, TryStreamExt};
+use jiff::Timestamp;
+use object_store::{ObjectMeta, ObjectStore};
+
+use super::ObjectBucket;
+use super::owned::OwnedCopy;
+use crate::base::ownership::{Kind, MARKER_FILE};
+use crate::op::CallError;
+use crate::snapshot::off_site::newest_first;
+use crate::snapshot::{Shelf, StoredBackup};
+use crate::transport::library::shelf::{MANIFEST, is_name};
+
+/// The number of directories that are read in parallel.
+const AT_ONCE: usize = 16;
+
+/// The contents of the cluster's directory in a bucket.
+#[derive(Default)]
+pub(in crate::transport::library) struct Listing {
+    pub(in crate::transport::library) shelf: Shelf,
+    /// The copies and unfinished uploads that etcdops owns, by name.
+    pub(in crate::transport::library) owned: BTreeMap<String, OwnedCopy>,
+}
+
+impl Listing {
+    /// The names of unfinished uploads that are old enough to be deleted.
+    pub(in crate::transport::library) fn abandoned(&self, now: Timestamp) -> Vec<String> {
+        self.owned.iter().filter(|(_, copy)| copy.is_abandoned(now)).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Reports whether the directory `name` has a manifest that etcdops did not write.
+    pub(in crate::transport::library) fn is_foreign(&self, name: &str) -> bool {
+        !self.owned.contains_key(name) && self.shelf.broken.iter().any(|(broken, _)| broken == name)
+    }
+}
+
+/// One directory below the cluster's directory.
+struct Directory {
+    name: String,
+    /// `None` if it has no manifest, and an error if the manifest is invalid.
+    copy: Option<Result<StoredBackup, String>>,
+    owned: Option<OwnedCopy>,
+}
+
+impl ObjectBucket {
+    /// Lists all copies, newest first. A copy whose file does not have the size in its manifest counts as damaged.
+    pub(in crate::transport::library) async fn list(&self) -> Result<Listing, CallError> {
+        let mut directories: BTreeMap<String, Vec<ObjectMeta>> = BTreeMap::new();
+        let folder = self.path(&[])?;
+        let mut objects = self.store.list(Some(&folder));
+        while let Some(object) = objects.try_next().await.map_err(|error| self.failed("list the copies", &error))? {
+            let inner = object.location.as_ref().strip_prefix(&format!("{}/", self.folder));
+            if let Some((name, file)) = inner.and_then(|inner| inner.split_once('/'))
+                && is_name(name)
+                && !file.contains('/')
+            {
+                directories.entry(name.to_owned()).or_default().push(object);
+            }
+        }
+        let reads = directories.into_iter().map(|(name, objects)| self.read_directory(name, objects));
+        let mut reads = futures_util::stream::iter(reads).buffer_unordered(AT_ONCE);
+        let mut listing = Listing::default();
+        while let Some(Directory { name, copy, owned }) = reads.try_next().await? {
+            listing.owned.extend(owned.map(|owned| (name.clone(), owned)));
+            match copy {
+                Some(Ok(copy)) => listing.shelf.backups.push(copy),
+                Some(Err(why)) => listing.shelf.broken.push((name, why)),
+                None => {}
+            }
+        }
+        newest_first(&mut listing.shelf.backups);
+        listing.shelf.broken.sort();
+        Ok(listing)
+    }
+
+    async fn read_directory(&self, name: String, objects: Vec<ObjectMeta>) -> Result<Directory, CallError> {
+        let size = |file: &str| {
+            let found = objects.iter().find(|object| object.location.filename() == Some(file));
+            found.map(|object| object.size)
+        };
+        let (mut copy, mut owned) = (None, None);
+        if size(MANIFEST).is_some()
+            && let Some(content) = self.read_small(&name, MANIFEST).await?
+        {
+            owned = OwnedCopy::claim(Kind::Backup, &content, &name, &objects);
+            copy = Some(self.parse_manifest(&name, &content).map(|manifest| {
+                let size = size(&manifest.file);
+                self.kept(manifest, size)
+            }));
+        }
+        if owned.is_none()
+            && size(MARKER_FILE).is_some()
+            && let Some(content) = self.read_small(&name, MARKER_FILE).await?
+        {
+            owned = OwnedCopy::claim(Kind::Upload, &content, &name, &objects);
+        }
+        Ok(Directory { name, copy, owned })
+    }
+}

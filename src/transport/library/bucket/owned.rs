@@ -1,0 +1,117 @@
+//! Finds the objects that etcdops owns in a bucket, and deletes them. No other module deletes objects.
+//!
+//! A manifest of etcdops proves ownership of itself and of the file that it names. Before the manifest exists, the upload marker does the
+//! same. Other objects in the same directory are never deleted.
+
+use jiff::{SignedDuration, Timestamp};
+use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStoreExt};
+use serde::{Deserialize, Serialize};
+
+use super::ObjectBucket;
+use crate::base::ownership::{Kind, MARKER_FILE};
+use crate::op::{CallError, Fault};
+use crate::transport::library::shelf::{MANIFEST, is_name};
+
+/// The format of upload markers.
+const SCHEMA: &str = "etcdops/upload/v1";
+/// An upload without a manifest counts as abandoned at this age. A younger one may still be running on another machine.
+const ABANDONED: SignedDuration = SignedDuration::from_hours(48);
+
+/// The fields that manifests and upload markers have in common.
+#[derive(Serialize, Deserialize)]
+struct Marker {
+    schema: String,
+    /// The name of the backup. A marker that was copied to another directory proves nothing there.
+    name: String,
+    file: String,
+}
+
+/// Proof that etcdops wrote the objects of one off-site copy.
+#[derive(Debug)]
+pub(in crate::transport::library) struct OwnedCopy {
+    name: String,
+    file: String,
+    has_manifest: bool,
+    has_upload_marker: bool,
+    /// The last change to any object in the directory.
+    modified: Timestamp,
+}
+
+impl OwnedCopy {
+    /// Returns the proof if `content` marks the directory `name`, which contains `objects`.
+    pub(super) fn claim(kind: Kind, content: &[u8], name: &str, objects: &[ObjectMeta]) -> Option<Self> {
+        let marker: Marker = serde_json::from_slice(content).ok()?;
+        if !kind.is_marker(content) || marker.name != name || !is_name(&marker.file) {
+            return None;
+        }
+        let contains = |file: &str| objects.iter().any(|object| object.location.filename() == Some(file));
+        let modified = objects.iter().map(|object| object.last_modified.timestamp()).max()?;
+        Some(Self {
+            name: marker.name,
+            file: marker.file,
+            has_manifest: contains(MANIFEST),
+            has_upload_marker: contains(MARKER_FILE),
+            modified: Timestamp::from_second(modified).ok()?,
+        })
+    }
+
+    /// Reports whether this is the remainder of an upload or a deletion that was interrupted long ago.
+    pub(super) fn is_abandoned(&self, now: Timestamp) -> bool {
+        !self.has_manifest && now.duration_since(self.modified) > ABANDONED
+    }
+}
+
+impl ObjectBucket {
+    /// Writes the marker for `file` of backup `name`. It stays until the copy is deleted.
+    pub(super) async fn write_upload_marker(&self, name: &str, file: &str) -> Result<(), CallError> {
+        let marker = Marker { schema: SCHEMA.to_owned(), name: name.to_owned(), file: file.to_owned() };
+        let content = serde_json::to_vec(&marker).expect("a marker has only strings");
+        let written = self.store.put(&self.path(&[name, MARKER_FILE])?, content.into()).await;
+        written.map(drop).map_err(|error| self.failed(&format!("copy backup {name}"), &error))
+    }
+
+    /// Deletes the manifest first and the upload marker last. After an interruption the remains are not a backup, but are still owned.
+    pub(in crate::transport::library) async fn delete_copy(&self, copy: &OwnedCopy) -> Result<(), CallError> {
+        if !copy.has_upload_marker {
+            // Older versions wrote no marker. A bucket that is over its quota rejects it, which must not prevent the deletion.
+            let _ = self.write_upload_marker(&copy.name, &copy.file).await;
+        }
+        let manifest = copy.has_manifest.then_some(MANIFEST);
+        for file in manifest.into_iter().chain([copy.file.as_str(), MARKER_FILE]) {
+            let deleted = self.delete_object(&self.path(&[&copy.name, file])?).await;
+            deleted.map_err(|error| self.failed(&format!("delete copy {}", copy.name), &error))?;
+        }
+        Ok(())
+    }
+
+    /// Writes a new object, reads it back and deletes it.
+    pub(in crate::transport::library) async fn try_out(&self) -> Result<(), CallError> {
+        let what = "write, read and remove a file";
+        let unique = format!("{}-{}", std::process::id(), crate::base::clock::now().as_nanosecond());
+        let path = self.path(&[&format!(".etcdops-check-{unique}")])?;
+        let text: &[u8] = b"etcdops config check\n";
+        let trial = async {
+            self.store.put(&path, text.to_vec().into()).await?;
+            let back = self.store.get(&path).await?.bytes().await?;
+            self.delete_object(&path).await?;
+            Ok(back == text)
+        };
+        match trial.await {
+            Ok(true) => Ok(()),
+            Ok(false) => {
+                let why = "what comes back is not what was written";
+                Err(CallError::new(Fault::Garbage, what, &self.shown, why))
+            }
+            Err(error) => Err(self.failed(what, &error)),
+        }
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "this is the only function that deletes objects")]
+    async fn delete_object(&self, path: &Path) -> object_store::Result<()> {
+        match self.store.delete(path).await {
+            Err(object_store::Error::NotFound { .. }) => Ok(()),
+            result => result,
+        }
+    }
+}
