@@ -2,6 +2,8 @@
 //!
 //! The folders have one order; a module names only lower ones or its own (`tests/layering.rs`).
 
+#![cfg_attr(test, expect(clippy::disallowed_methods, reason = "unit tests write and delete their own files"))]
+
 pub mod action;
 pub mod base;
 pub mod cli;

@@ -1,5 +1,6 @@
 //! The one test binary: each topic is a module here.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::disallowed_methods, reason = "tests write and delete their own files")]
 #![expect(clippy::print_stdout, reason = "what went wrong is said")]
 #![expect(unreachable_pub, reason = "the helpers in `support` are for all topics")]
 
