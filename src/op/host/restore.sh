@@ -2,7 +2,10 @@
 # The remains of an earlier attempt are in the same folder, and are removed.
 give_up() {
   for made in "$part" "$part.tar" "$wal_part"; do [ -z "$made" ] || rm -rf -- "$made"; done
-  [ -z "$wal_place" ] || case $wal_place in *.etcdops-*) rm -rf --one-file-system -- "$wal_place" ;; esac
+  # The proof is written before the WAL directory gets its name. Without it, no earlier attempt has created that directory.
+  if [ -s "$proof" ]; then
+    case $wal_place in *.etcdops-*) rm -rf --one-file-system -- "$wal_place" ;; esac
+  fi
 }
 leave_rooms() { part_done; [ -z "$wal_place" ] || leave_room 7 8; }
 whole() { { [ "$inside" = ./v2/member ] || [ -s "$part/member/snap/db" ]; } && ls "${wal_part:-$part/member/wal}"/*.wal >/dev/null 2>&1; }
@@ -71,7 +74,9 @@ op_restore() {
       room_of 7 8 "$wal_into"
       wal_part=/proc/self/fd/8/part wal_place=/proc/self/fd/7/$(basename -- "$wal_into") ;;
   esac
-  [ ! -e "$into" ] || [ ! -f "$place.restored" ] || put_aside
+  if [ -e "$into" ] || [ -e "$wal_into" ]; then
+    [ ! -f "$place.restored" ] || put_aside
+  fi
   [ ! -e "$into" ] || fail refused "$into is there already, and no restore of this run made it"
   program=$(command -v "$tool") || fail missing "there is no $tool on this host"
   [ -f "$file" ] || fail missing "$file is not there"
@@ -85,6 +90,7 @@ op_restore() {
   [ "$got" = "$sha256" ] || fail refused "$file has SHA-256 $got, not $sha256"
   set -- --skip-hash-check
   give_up
+  [ ! -e "$wal_place" ] || fail refused "$wal_into already exists, and no restore of this run created it"
   said=$(make_data "$@") && code=0 || code=$?
   if [ "$code" != 0 ] || ! whole; then
     give_up

@@ -77,7 +77,12 @@ same_file() { [ "$(readlink -- "$1")" = "$(readlink -- "$2")" ] && cmp -s -- "$1
 put_programs_back() {
   for f in etcd etcdctl etcdutl; do
     p=$(place_of $f)
-    if [ -e "$old/$f" ] || [ -L "$old/$f" ]; then same_file "$old/$f" "$p" || exchange "$old/$f" "$p"; elif [ $way = programs ]; then rm -f -- "$p"; fi
+    if [ -e "$old/$f" ] || [ -L "$old/$f" ]; then
+      same_file "$old/$f" "$p" || exchange "$old/$f" "$p"
+    elif [ $way = programs ] && same_file "$what/$f-$version" "$p"; then
+      # The upgrade added this binary.
+      rm -f -- "$p"
+    fi
   done
 }
 # Installs the previous version again, and starts what the installation has stopped.

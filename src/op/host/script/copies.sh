@@ -2,12 +2,18 @@
 run_of() { r=${1##*.etcdops-}; r=${r%%.*}; case $r in 20[0-9][0-9]-*) printf '%s' "$r" ;; esac; }
 # A run that has not ended has a marker, of any cluster. Copies without a known run may belong to any run.
 is_in_use() { cat "$root"/*.run 2>/dev/null | grep -q -F "\"run\":\"$1"; }
+# A name alone proves nothing. Every run that changes a host creates its own directory in $root first.
+was_left_by_run() {
+  named_run=$(run_of "$1")
+  [ -n "$named_run" ] && [ -d "$root/$named_run" ]
+}
 # Calls $1 with each copy and its run.
 each_copy() {
   find_trusted_accounts "$user" "$data"
   for d in "$data" "$log"; do
     [ -n "$d" ] || continue
     for c in "$d".etcdops-* "$d"/*.etcdops-*; do
+      was_left_by_run "$c" || continue
       case $c in *.old | *.new | *.unproved) [ -L "$c" ] || [ ! -d "$c" ] || [ -n "$(foreign_owner "$c")" ] || "$1" "$c" "$(run_of "$c")" ;; esac
     done
   done

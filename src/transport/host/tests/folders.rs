@@ -213,3 +213,22 @@ async fn a_log_inside_the_data_directory_is_restored_in_its_place() {
     let refused = restore(&mounted, "mounted").await.unwrap_err();
     assert!(refused.message.contains("is mounted in /dev, at /dev/"), "{refused}");
 }
+
+#[tokio::test]
+async fn a_restore_replaces_only_the_wal_directory_of_its_own_earlier_attempt() {
+    let world = World::new();
+    let (into, wal) = (world.path("data.etcdops-1.new"), world.path("wal.etcdops-1.new"));
+    let restore = HostOp::Restore(Restore { wal_into: Some(wal.clone()), ..restore_into(&world, into.clone()) });
+    fs::create_dir(&wal).unwrap();
+    write(format!("{wal}/foreign.wal"), "data");
+    let refused = world.change(restore.clone(), "foreign").await.unwrap_err();
+    assert!(refused.message.contains("no restore of this run created it"), "{refused}");
+    assert!(fs::exists(format!("{wal}/foreign.wal")).unwrap());
+
+    fs::remove_dir_all(&wal).unwrap();
+    world.change(restore.clone(), "first").await.unwrap();
+    // The state after a crash between the renames of the WAL directory and the data directory.
+    fs::remove_dir_all(&into).unwrap();
+    world.change(restore, "second").await.unwrap();
+    assert!(fs::exists(format!("{into}/member/snap/db")).unwrap() && fs::exists(format!("{wal}/0.wal")).unwrap());
+}

@@ -144,6 +144,9 @@ async fn a_directory_of_another_user_is_neither_offered_nor_cleaned() {
     let data = data_directory(&world, "lib/etcd/data", ETCD);
     let own = data_directory(&world, "lib/etcd/data.etcdops-2026-11-20-1304-k3f9.old", ETCD);
     let planted = data_directory(&world, "lib/etcd/data.etcdops-2026-11-21-1304-k3f9.old", STRANGER);
+    for run in ["2026-11-20-1304-k3f9", "2026-11-21-1304-k3f9"] {
+        fs::create_dir_all(world.path(&format!("state/{run}"))).unwrap();
+    }
     write(world.path("argv"), format!("etcd\n--data-dir={data}\n"));
 
     let HostAnswer::OldCopies(seen) = world.ask(op::OldCopies { whole: false }.into()).await.unwrap() else {

@@ -72,3 +72,17 @@ async fn old_copies_are_found_and_only_named_ones_are_removed() {
     world.ask(remove(&[&archive]).into()).await.unwrap();
     assert!(!fs::exists(&archive).unwrap() && !fs::exists(world.path("state/archives/1")).unwrap());
 }
+
+#[tokio::test]
+async fn a_directory_that_only_has_the_name_of_a_copy_is_not_deleted() {
+    let world = World::new();
+    let data = world.path("data");
+    let paths = vec![format!("{data}.etcdops-manual.old"), format!("{data}.etcdops-{RUN}.old")];
+    for directory in paths.iter().chain([&data, &world.path("state")]) {
+        fs::create_dir_all(directory).unwrap();
+    }
+    write(world.path("argv"), format!("etcd\n--data-dir={data}\n"));
+    assert!(seen(&world).await.copies.is_empty());
+    world.ask(op::RemoveCopies { paths: paths.clone() }.into()).await.unwrap();
+    assert!(paths.iter().all(|path| fs::exists(path).unwrap()));
+}

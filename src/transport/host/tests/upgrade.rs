@@ -32,3 +32,13 @@ async fn an_uploaded_binary_is_tried_without_privileges() {
         probe_flags '' run_unprivileged \"$PWD/sent\"";
     assert_eq!(as_root(steps).await, "etcd Version: 65534 65534\n");
 }
+
+#[tokio::test]
+async fn a_rollback_deletes_only_the_binaries_that_the_upgrade_added() {
+    let steps = "mkdir bin old sent && echo older | tee bin/etcd >old/etcd &&
+        echo newer | tee sent/etcdctl-3.6 sent/etcdutl-3.6 >bin/etcdutl && echo foreign >bin/etcdctl || exit 1
+        place_of() { echo \"$PWD/bin/$1\"; }
+        way=programs what=$PWD/sent old=$PWD/old version=3.6
+        put_programs_back; ls bin";
+    assert_eq!(as_root(steps).await, "etcd\netcdctl\n");
+}
