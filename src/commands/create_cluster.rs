@@ -13,7 +13,7 @@ use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::cluster::discover::service_records;
 use crate::cluster::host::{Discovery, TlsFiles};
-use crate::condition::dns::{differing, needed};
+use crate::condition::dns::{differing, impossible_record, needed};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct CreateClusterArgs {
@@ -80,10 +80,10 @@ async fn check_records(
     let members = settings.cluster.hosts.iter();
     let members = members.filter(|host| hosts.is_empty() || hosts.contains(&host.name));
     let peer_urls: Vec<String> = members.filter_map(|host| host.peer_url.clone()).collect();
-    let lines = needed(discovery, &peer_urls);
-    if let Some(none) = lines.iter().find(|line| line.contains("none for")) {
-        return Err(Failure::usage(none.clone()).hint("write names into the `peer_url` of the hosts"));
+    if let Some(why) = impossible_record(discovery, &peer_urls) {
+        return Err(Failure::usage(why).hint("write names into the `peer_url` of the hosts"));
     }
+    let lines = needed(discovery, &peer_urls);
     context.ui.say(&format!("Records that the members need:\n  {}", lines.join("\n  ")));
     let records = discovery.record_name("server", peer_urls.iter().any(|url| url.starts_with("https:")));
     let resolver = context.surroundings().resolver()?;

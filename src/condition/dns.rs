@@ -72,6 +72,12 @@ pub fn needed(discovery: &Discovery, peer_urls: &[String]) -> Vec<String> {
     peer_urls.iter().filter_map(|url| record(discovery, "server", url)).collect()
 }
 
+/// Why one of these peer URLs cannot have a record: it has an IP address instead of a name.
+pub fn impossible_record(discovery: &Discovery, peer_urls: &[String]) -> Option<String> {
+    let has_address = |url: &&String| url::Url::parse(url).is_ok_and(|url| url.domain().is_none());
+    peer_urls.iter().filter(has_address).find_map(|url| record(discovery, "server", url))
+}
+
 impl Condition for Dns {
     fn text(&self, _site: &Site<'_>) -> String {
         match self.domain {

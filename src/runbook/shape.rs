@@ -233,13 +233,16 @@ impl<'a> Shape<'a> {
     fn wrong_type(&mut self, value: &Value, branches: &[&'a Value], pointer: &str) {
         let wanted = words(branches);
         let is_text_wanted = branches.iter().any(|branch| json_types(branch).contains(&"string"));
+        let mut types =
+            branches.iter().flat_map(|branch| json_types(branch)).filter(|name| word_for(name).is_some()).peekable();
+        let is_secret_wanted = types.peek().is_some() && types.all(|name| name == "secret");
         let hint = match value {
             Value::Number(_) | Value::Bool(_) if is_text_wanted => Some("put it in quotes".to_owned()),
             Value::String(text) if matches!(text.as_str(), "yes" | "no" | "on" | "off") => {
                 Some("write `true` or `false`".to_owned())
             }
             Value::Null => Some("the value is empty".to_owned()),
-            _ if wanted == "a secret" => Some("write `${{ NAME }}` with a parameter of the type `secret`".to_owned()),
+            _ if is_secret_wanted => Some("write `${{ NAME }}` with a parameter of the type `secret`".to_owned()),
             _ => None,
         };
         let message = format!("wrong type: {}, but {wanted} is wanted here", name_of(value));

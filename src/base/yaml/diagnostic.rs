@@ -94,6 +94,9 @@ pub struct Diagnostic {
     pub message: String,
     /// The suggested correction.
     pub hint: Option<String>,
+    /// The hint only lists the valid names, so a more specific hint may replace it.
+    #[serde(skip)]
+    pub hint_is_generic: bool,
     /// Words for the caret.
     #[serde(skip)]
     pub label: Option<String>,
@@ -112,6 +115,7 @@ impl Diagnostic {
             span: start..end,
             message: message.into(),
             hint: None,
+            hint_is_generic: false,
             label: None,
         }
     }

@@ -22,6 +22,7 @@ struct ValuePlace {
 pub struct Positions {
     places: BTreeMap<String, ValuePlace>,
     unseen: Vec<Diagnostic>,
+    has_duplicate_key: bool,
 }
 
 impl Positions {
@@ -34,6 +35,10 @@ impl Positions {
     /// Mistakes that a typed reader misses: duplicate keys in one mapping, and letters that look like others.
     pub fn unseen(&self) -> &[Diagnostic] {
         &self.unseen
+    }
+
+    pub(super) fn has_duplicate_key(&self) -> bool {
+        self.has_duplicate_key
     }
 
     /// The key's position, if the pointer names a mapping's entry.
@@ -175,6 +180,7 @@ impl<'a> EventWalk<'a> {
                 .hint(format!("it first appears on line {line}: keep one of them, or give one another name"))
                 .label("again here");
             self.found.unseen.push(twice);
+            self.found.has_duplicate_key = true;
         }
         Ok(())
     }

@@ -27,7 +27,9 @@ pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnost
             Err(error) => error,
         };
         let one = diagnose(&error, source, &positions);
-        let is_new = !found.iter().any(|known| known.span == one.span || overlaps(known, &one));
+        // A duplicate key has been reported already. Serde reports it again for the whole mapping.
+        let is_repeated = positions.has_duplicate_key() && one.message.starts_with("duplicate ");
+        let is_new = !is_repeated && found.iter().all(|known| known.span != one.span);
         let blanked = is_new && blank(&error, &one, source, &positions, &mut text);
         if is_new {
             found.push(one);
@@ -38,11 +40,6 @@ pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnost
     }
     found.sort_by_key(|one| one.span.start);
     Err(found)
-}
-
-/// A duplicate key makes serde complain about its whole mapping: not told twice.
-fn overlaps(known: &Diagnostic, one: &Diagnostic) -> bool {
-    one.message.starts_with("duplicate ") && known.message.contains("appears twice")
 }
 
 fn diagnose(error: &serde_yaml::Error, source: &SourceFile, positions: &Positions) -> Diagnostic {

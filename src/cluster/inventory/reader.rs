@@ -95,7 +95,7 @@ impl<'a> InventoryReader<'a> {
         match node.value {
             Value::Object(map) => map.iter().map(|(key, value)| (key.clone(), node.child(key, value))).collect(),
             other => {
-                self.wrong_type(node, "a mapping", other);
+                self.wrong_type(node, Expected::Mapping, other);
                 Vec::new()
             }
         }
@@ -154,7 +154,7 @@ impl<'a> InventoryReader<'a> {
             }
             Value::String(text) => Some(text.clone()),
             other => {
-                self.wrong_type(node, "text", other);
+                self.wrong_type(node, Expected::Text, other);
                 None
             }
         }
@@ -173,14 +173,14 @@ impl<'a> InventoryReader<'a> {
                 let message = format!("`{}` is not a whole number, 0 or higher", node.value);
                 self.refuse(node, message, None);
             }
-            None => self.wrong_type(node, "a whole number", node.value),
+            None => self.wrong_type(node, Expected::Integer, node.value),
         }
         None
     }
 
     pub(super) fn boolean(&self, node: &Node<'a>) -> Option<bool> {
         if !node.value.is_boolean() {
-            self.wrong_type(node, "true or false", node.value);
+            self.wrong_type(node, Expected::Boolean, node.value);
         }
         node.value.as_bool()
     }
@@ -191,7 +191,7 @@ impl<'a> InventoryReader<'a> {
                 items.iter().enumerate().map(|(index, item)| node.child(&index.to_string(), item)).collect()
             }
             other => {
-                self.wrong_type(node, "a list", other);
+                self.wrong_type(node, Expected::List, other);
                 Vec::new()
             }
         }
@@ -296,33 +296,57 @@ impl<'a> InventoryReader<'a> {
         None
     }
 
-    fn wrong_type(&self, node: &Node, expected: &str, found: &Value) {
+    fn wrong_type(&self, node: &Node, expected: Expected, found: &Value) {
         let (kind, hint) = match found {
             Value::Null => ("nothing", Some("take the key out, or give it a value".to_owned())),
             Value::Bool(_) => ("true or false", None),
             // The hint quotes the source, because YAML reads `3.10` as the number 3.1.
-            Value::Number(_) if expected == "text" => {
+            Value::Number(_) if expected == Expected::Text => {
                 let place = self.positions.nearest(&node.pointer);
                 ("a number", Some(format!("write it in quotes: '{}'", self.source.part(place))))
             }
             Value::Number(_) => ("a number", None),
-            Value::String(text) if expected == "a list" => ("text", Some(format!("write it in brackets: [{text}]"))),
+            Value::String(text) if expected == Expected::List => {
+                ("text", Some(format!("write it in brackets: [{text}]")))
+            }
             Value::String(text) => ("text", type_hint(text, expected)),
             Value::Array(_) => ("a list", None),
             Value::Object(_) => ("a mapping", None),
         };
         let name = node.pointer.rsplit('/').next().unwrap_or_default();
         let subject = if name.is_empty() { "the file".to_owned() } else { format!("`{name}`") };
-        self.refuse(node, format!("{subject} must be {expected}, found {kind}"), hint);
+        self.refuse(node, format!("{subject} must be {}, found {kind}", expected.name()), hint);
+    }
+}
+
+/// The type that a value must have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Expected {
+    Text,
+    Integer,
+    Boolean,
+    List,
+    Mapping,
+}
+
+impl Expected {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Integer => "a whole number",
+            Self::Boolean => "true or false",
+            Self::List => "a list",
+            Self::Mapping => "a mapping",
+        }
     }
 }
 
 /// The hint for a text that was probably meant as another type.
-fn type_hint(text: &str, expected: &str) -> Option<String> {
+fn type_hint(text: &str, expected: Expected) -> Option<String> {
     let word = match (expected, text.to_lowercase().as_str()) {
-        ("true or false", "yes" | "on" | "true") => "true",
-        ("true or false", "no" | "off" | "false") => "false",
-        ("a whole number", _) if text == "0" || !text.starts_with('0') && text.parse::<u32>().is_ok() => {
+        (Expected::Boolean, "yes" | "on" | "true") => "true",
+        (Expected::Boolean, "no" | "off" | "false") => "false",
+        (Expected::Integer, _) if text == "0" || !text.starts_with('0') && text.parse::<u32>().is_ok() => {
             return Some(format!("write it without quotes: {text}"));
         }
         _ => return None,

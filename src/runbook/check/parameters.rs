@@ -83,7 +83,7 @@ impl Checker<'_> {
         let of = seen.bare(pointer, text, &mut self.found);
         if self.found.len() > before && parameter.kind.is_text() {
             for one in &mut self.found[before..] {
-                if one.hint.as_ref().is_none_or(|hint| hint.starts_with("known here")) {
+                if one.hint.is_none() || one.hint_is_generic {
                     one.hint = Some(format!("it is an expression: for the text itself write \"'{text}'\""));
                 }
             }

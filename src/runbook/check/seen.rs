@@ -48,11 +48,13 @@ pub(super) struct Resolved {
 pub(super) struct NoReference {
     pub(super) message: String,
     pub(super) hint: Option<String>,
+    /// The hint only lists the valid names.
+    pub(super) hint_is_generic: bool,
 }
 
 impl NoReference {
     fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), hint: None }
+        Self { message: message.into(), hint: None, hint_is_generic: false }
     }
 
     fn hint(mut self, hint: impl Into<String>) -> Self {
@@ -64,7 +66,7 @@ impl NoReference {
         match nearest(name, known.iter().copied()) {
             Some(near) => self.hint(format!("did you mean `{near}`?")),
             None if known.is_empty() => self,
-            None => self.hint(format!("known here: {}", known.join(", "))),
+            None => Self { hint_is_generic: true, ..self.hint(format!("known here: {}", known.join(", "))) },
         }
     }
 }
@@ -128,7 +130,7 @@ impl VisibleNames<'_> {
         for path in template.references() {
             let resolved = self.resolve(path).map_err(|why| NoReference {
                 message: format!("`{name}` cannot be used here: {}", why.message),
-                hint: why.hint,
+                ..why
             })?;
             late |= resolved.late;
         }

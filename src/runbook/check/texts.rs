@@ -83,7 +83,9 @@ impl VisibleNames<'_> {
         let mut found = Vec::new();
         let written = expr.as_str().trim();
         for path in expr.references() {
-            let (message, hint) = match self.resolve(path) {
+            let resolved = self.resolve(path);
+            let hint_is_generic = resolved.as_ref().is_err_and(|why| why.hint_is_generic);
+            let (message, hint) = match resolved {
                 Err(why) => (why.message, why.hint),
                 Ok(resolved) if resolved.late && known == Timing::Early => {
                     let hint = "an output of an earlier step is allowed only if the reference says `may be known late`";
@@ -101,13 +103,17 @@ impl VisibleNames<'_> {
             };
             let range = range_of(expr.as_str(), path);
             let range = start + range.start..start + range.end;
-            found.push(Diagnostic { hint, ..self.place.within(pointer, text, range, message) });
+            found.push(Diagnostic { hint, hint_is_generic, ..self.place.within(pointer, text, range, message) });
         }
         if found.is_empty()
             && let Err(why) = self.type_of(expr.as_str())
         {
             let range = start..start + expr.as_str().len();
-            found.push(Diagnostic { hint: why.hint, ..self.place.within(pointer, text, range, why.message) });
+            found.push(Diagnostic {
+                hint: why.hint,
+                hint_is_generic: why.hint_is_generic,
+                ..self.place.within(pointer, text, range, why.message)
+            });
         }
         found
     }
