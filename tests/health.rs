@@ -2,6 +2,7 @@
 
 mod auth;
 mod causes;
+mod codes;
 mod data;
 mod discovery;
 mod document;

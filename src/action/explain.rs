@@ -2,19 +2,48 @@
 
 mod signs;
 
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::quote::quote;
 use crate::config::next_start::SharedPort;
 use crate::service::ServiceSeen;
 
 use self::signs::{ID_MISMATCH, PORT_IN_USE, REFUSED, SIGNS, Sign};
 
+/// The template variable for the host of a member. It stands for all hosts that share an explanation.
+pub const HOST: &str = "{host}";
+/// The template variable for the host in a command that takes only one.
+pub const SINGLE_HOST: &str = "{single host}";
+/// The template variable for the name of a member.
+pub const MEMBER: &str = "{member}";
+
+/// Why a member does not work, as far as its host shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    Stopped,
+    Fenced,
+    /// The data is intact, but a fault on the host stops etcd.
+    CannotStart,
+    CrashLoop,
+    PeersUnreachable,
+    DatabaseCorrupt,
+    /// The data directory is empty, or unusable for another reason than a corrupt database.
+    DataLost,
+    Removed,
+}
+
+impl Reason {
+    /// Whether a restart cannot help, because the data or the membership is lost.
+    pub fn is_lost(self) -> bool {
+        matches!(self, Self::DatabaseCorrupt | Self::DataLost | Self::Removed)
+    }
+}
+
 /// A reason and its remedy. `{host}` and `{member}` stay as placeholders, so that equal explanations of several hosts can be combined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
     pub text: String,
-    pub hint: String,
-    /// A restart cannot help: the data or the membership is lost.
-    pub lost: bool,
+    pub hint: Hint,
+    pub reason: Reason,
 }
 
 /// Lines that systemd logs for every unit, whatever the reason for its end.
@@ -48,14 +77,14 @@ fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
 }
 
 /// What a sign means on this host, and the remedy.
-fn meaning(sign: &Sign, service: &ServiceSeen) -> (String, String) {
+fn meaning(sign: &Sign, service: &ServiceSeen) -> (String, Hint) {
     let own = SharedPort::find(|key| service.config.value(key)).filter(|_| sign.words == [PORT_IN_USE]);
     match own {
         Some(shared) => {
-            let hint = "give each of them a port of its own on {host}, then: etcdops start {host}";
-            (format!("its own settings exclude each other: {shared}"), hint.to_owned())
+            let hint = then_start("give each of them a port of its own on {host}");
+            (format!("its own settings exclude each other: {shared}"), hint)
         }
-        None => (filled(sign.text, service), filled(sign.hint, service)),
+        None => (sign.text.to_owned(), filled(&(sign.hint)(), service)),
     }
 }
 
@@ -78,7 +107,7 @@ pub fn killed(service: &ServiceSeen) -> Option<&'static str> {
 
 /// How etcd ended: its exit status, its last message, and the meaning if known.
 pub fn how_it_ended(service: &ServiceSeen, host: &str) -> String {
-    ending(service).replace("{host}", &quote(host))
+    ending(service).replace(HOST, &quote(host))
 }
 
 /// [`how_it_ended`], with `{host}` as a placeholder.
@@ -116,72 +145,93 @@ fn message_in_json(line: &str) -> Option<String> {
 
 /// The data is intact, but an obstacle on the host prevents a start, such as a full disk or a missing file.
 pub fn is_hindered(service: &ServiceSeen) -> bool {
-    known_sign(service).is_some_and(|(sign, _)| !sign.lost)
+    known_sign(service).is_some_and(|(sign, _)| !sign.reason.is_lost())
 }
 
 /// etcd has ended because of damaged pages in its database.
 pub fn has_damaged_database(service: &ServiceSeen) -> bool {
-    known_sign(service).is_some_and(|(sign, _)| sign.text == signs::DAMAGED)
+    known_sign(service).is_some_and(|(sign, _)| sign.reason == Reason::DatabaseCorrupt)
 }
 
 /// The remedy for the newest known line of its log.
 pub fn cure(service: &ServiceSeen, host: &str) -> Option<String> {
-    let host = quote(host);
     let hint = meaning(known_sign(service)?.0, service).1;
-    Some(hint.replace("{host}", &host).replace("{member}", &host))
+    Some(for_member(&hint, host, host).to_string())
+}
+
+/// The hint with the names of one member in place of its template variables.
+pub fn for_member(hint: &Hint, host: &str, member: &str) -> Hint {
+    hint.fill(HOST, &[host]).fill(SINGLE_HOST, &[host]).fill(MEMBER, &[member])
 }
 
 /// Replaces `{data}` and `{user}`.
-fn filled(text: &str, service: &ServiceSeen) -> String {
+fn filled(hint: &Hint, service: &ServiceSeen) -> Hint {
     let data = service.data_dir.as_deref().unwrap_or("/var/lib/etcd");
     let user = service.user.as_deref().unwrap_or("root");
-    text.replace("{data}", &quote(data)).replace("{user}", user)
+    hint.fill("{data}", &[data]).fill_text("{user}", user)
 }
 
-/// An explanation for a member whose data is not lost.
-fn fixable(text: impl Into<String>, hint: impl Into<String>) -> Explanation {
-    Explanation { text: text.into(), hint: hint.into(), lost: false }
+fn start() -> Command {
+    etcdops("start").arg(HOST)
+}
+
+fn logs() -> Command {
+    etcdops("logs").arg(HOST)
+}
+
+/// A manual repair, followed by the start of etcd.
+fn then_start(repair: impl Into<Hint>) -> Hint {
+    Hint::when(repair.into() + ", then", start())
+}
+
+fn because(reason: Reason, text: impl Into<String>, hint: impl Into<Hint>) -> Explanation {
+    Explanation { text: text.into(), hint: hint.into(), reason }
 }
 
 /// Why the member on this host does not work. `is_new`: the host has never had a member. `None`: etcd is running, and its last log lines have
 /// no known sign.
 pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
     if service.fenced {
-        return Some(fixable(
-            "it is fenced, so that it cannot start",
-            if is_new {
-                "etcdops add-member {host}"
-            } else {
-                "etcdops runs list; if the run that fenced it was abandoned: etcdops recover --start"
-            },
-        ));
+        let hint = if is_new {
+            etcdops("add-member").arg(SINGLE_HOST).into()
+        } else {
+            Hint::when(
+                etcdops("runs list") + "; if the run that fenced it was abandoned",
+                etcdops("recover").arg("--start"),
+            )
+        };
+        return Some(because(Reason::Fenced, "it is fenced, so that it cannot start", hint));
     }
     if let Some((sign, _)) = known_sign(service) {
         let (text, hint) = meaning(sign, service);
-        return Some(Explanation { text, hint, lost: sign.lost });
+        return Some(Explanation { text, hint, reason: sign.reason });
     }
     if let Some(blocked) = &service.config.blocked {
-        return Some(fixable(blocked.says.clone(), format!("on {{host}}: {}", blocked.remedy)));
+        return Some(because(Reason::CannotStart, blocked.says.clone(), format!("on {{host}}: {}", blocked.remedy)));
     }
     if let Some(unit) = &service.masked {
-        return Some(fixable(
+        return Some(because(
+            Reason::CannotStart,
             "its unit is masked, so that nothing can start it",
-            format!("on {{host}}: systemctl unmask {unit}\nthen: etcdops start {{host}}"),
+            Hint::text(format!("on {HOST}: systemctl unmask {unit}")).line(Hint::when("then", start())),
         ));
     }
     if !service.exists {
-        return Some(fixable("its host has no such unit", "etcdops config check"));
+        return Some(because(Reason::CannotStart, "its host has no such unit", etcdops("config check")));
     }
+    let recent_logs = || Hint::from(logs().args(["--since", "5m"]));
     if service.start_timed_out() {
-        return Some(fixable(
+        return Some(because(
+            Reason::CrashLoop,
             "systemd ends its start again and again, because it takes too long: etcd does not find the other members, or its database is large",
-            "etcdops logs {host} --since 5m\nfor a large database, set a longer TimeoutStartSec= in its unit on {host}",
+            recent_logs().line("for a large database, set a longer TimeoutStartSec= in its unit on {host}"),
         ));
     }
     if service.is_restarting() {
-        return Some(fixable(
+        return Some(because(
+            Reason::CrashLoop,
             format!("etcd ends and is started again, over and over{}", ending(service)),
-            "etcdops logs {host} --since 5m\nfix what it says, then: etcdops start {host}",
+            recent_logs().line(then_start("fix what it says")),
         ));
     }
     if service.is_active() {
@@ -193,24 +243,25 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
 /// The explanation for an inactive unit without a known sign in its log.
 fn stopped(service: &ServiceSeen, is_new: bool) -> Explanation {
     if service.active == "deactivating" {
-        return fixable("etcd is being stopped or restarted at this moment", "in a few seconds: etcdops health");
+        let hint = Hint::when("in a few seconds", etcdops("health"));
+        return because(Reason::Stopped, "etcd is being stopped or restarted at this moment", hint);
     }
     if let Some(directory) = missing_data_dir(service, is_new) {
         return Explanation {
             text: format!("its unit is {} and {directory} holds no data", service.active),
-            hint: filled(signs::REPLACE_EMPTY, service),
-            lost: true,
+            hint: signs::replace_empty(),
+            reason: Reason::DataLost,
         };
     }
     if let Some(killed) = killed(service) {
-        return fixable(format!("its unit is {}: {killed}", service.active), "etcdops start {host}");
+        return because(Reason::Stopped, format!("its unit is {}: {killed}", service.active), start());
     }
     let how = match service.exit_status.filter(|status| *status != 0) {
         Some(_) if service.active == "failed" => ending(service),
         Some(status) => format!(", exit status {status}"),
         None => String::new(),
     };
-    fixable(format!("its unit is {}{how}", service.active), "etcdops start {host}")
+    because(Reason::Stopped, format!("its unit is {}{how}", service.active), start())
 }
 
 /// etcd is set to join an existing cluster.

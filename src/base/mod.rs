@@ -11,6 +11,7 @@ pub mod files;
 pub mod format;
 pub mod frame;
 pub mod hash;
+pub mod hint;
 pub mod id;
 pub mod nearest;
 pub mod ownership;

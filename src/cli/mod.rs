@@ -14,6 +14,7 @@ use std::sync::Once;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
+use crate::base::quote;
 use crate::commands::home::FollowUp;
 use crate::commands::settings::GlobalOptions;
 use crate::commands::{self, Context, Exit, Failure};
@@ -230,7 +231,7 @@ fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
             return if for_monitoring && exit != Exit::Done { nagios::unknown(&error.to_string()) } else { exit };
         }
     };
-    let context = Context::new(cli.global);
+    let context = Context::new(GlobalOptions { subcommands: subcommands(), ..cli.global });
     if context.ui.manner.format == Format::Prometheus && !matches!(cli.command, Some(ProgramCommand::Health(_))) {
         show(&context.ui, &Failure::usage("only `health` has metrics").hint("etcdops health --all -o prometheus"));
         return Exit::Usage;
@@ -239,7 +240,7 @@ fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
     context.ui.status(None);
     match result {
         Ok(FollowUp::Command(words)) => {
-            context.ui.say(&format!("\n$ {}\n", words.join(" ")));
+            context.ui.say(&format!("\n$ {}\n", quote::join(&words)));
             let words: Vec<OsString> = words.into_iter().map(OsString::from).collect();
             parse_and_run(&words, for_monitoring)
         }
@@ -253,6 +254,11 @@ fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
             failure.exit
         }
     }
+}
+
+/// The names of all subcommands.
+fn subcommands() -> Vec<String> {
+    command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
 }
 
 /// Runs the command; without one, shows how the cluster is.
@@ -299,7 +305,7 @@ fn catch_panics() {
 #[cfg(test)]
 mod tests {
     use crate::commands::marked_runs::changes;
-    use crate::ui::cluster_flags::is_about_a_cluster;
+    use crate::ui::cluster_flags::ClusterFlags;
 
     #[test]
     fn the_command_line_is_consistent() {
@@ -340,9 +346,10 @@ mod tests {
     #[test]
     fn each_command_either_needs_a_cluster_or_not() {
         let alone = ["apply", "completions", "generate", "init", "playground", "resume", "runbooks", "runs"];
-        for command in super::command().get_subcommands() {
-            let name = command.get_name();
-            assert!(is_about_a_cluster(name) != alone.contains(&name), "{name}");
+        let flags = ClusterFlags { subcommands: super::subcommands(), ..ClusterFlags::default() }.of_cluster("b");
+        for name in &flags.subcommands {
+            let suggested = flags.add_to_text(&format!("etcdops {name}"));
+            assert!(suggested.contains("--cluster b") != alone.contains(&name.as_str()), "{suggested}");
         }
     }
 }

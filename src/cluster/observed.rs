@@ -25,10 +25,40 @@ pub enum CauseKind {
     Shell,
 }
 
+/// A detail of a failed query that changes the diagnosis. `CauseKind` is the coarser value of the JSON output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Symptom {
+    /// The host is up, and nothing listens on the port.
+    ConnectionRefused,
+    /// The port accepts the connection and sends nothing.
+    Silent,
+    /// The server speaks another protocol.
+    NotEtcd,
+    /// The server certificate has expired.
+    CertificateExpired,
+    /// The server rejects the client certificate, which has expired.
+    ClientCertificateExpired,
+    /// A certificate is not valid yet, or is valid by the clock of only one side.
+    ClockSkew,
+    /// The server certificate is not valid for the name in the URL.
+    NameMismatch,
+    /// sshd rejects the login, as opposed to etcd.
+    SshDenied,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cause {
     pub kind: CauseKind,
+    #[serde(skip)]
+    pub symptom: Option<Symptom>,
+    /// For humans only. Code branches on `kind` and `symptom`.
     pub message: String,
+}
+
+impl Cause {
+    pub fn new(kind: CauseKind, message: impl Into<String>) -> Self {
+        Self { kind, symptom: None, message: message.into() }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +135,10 @@ pub enum OwnList {
 }
 
 impl MemberSeen {
+    pub fn symptom(&self) -> Option<Symptom> {
+        self.cause.as_ref()?.symptom
+    }
+
     /// The share of free pages in its database file; `None`: the version does not report it.
     pub fn free_percent(&self) -> Option<u64> {
         let (size, in_use) = (self.db_size?, self.db_size_in_use?);

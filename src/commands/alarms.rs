@@ -11,6 +11,7 @@ use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Standing};
 use crate::look::alarms::Alarm;
 use crate::look::compare::compare;
+use crate::look::problem::Problem;
 use crate::look::problems::{name, of_alarms};
 use crate::look::{Depth, Evidence, observe_with_evidence};
 use crate::ui::health_view::problem_lines;
@@ -63,11 +64,15 @@ async fn list(context: &Context, way: &WayToLook) -> Result<Exit, Failure> {
     evidence.compared = compare(&evidence, cluster, &transport, remaining(), false).await;
     // Before 3.4 etcd reports them only to a request that writes to its log, and looking writes nothing.
     let known = evidence.observed.members.iter().any(|seen| seen.alarms.is_some());
-    show(context, &evidence, known, &of_alarms(&evidence, cluster));
+    let mut problems = of_alarms(&evidence, cluster);
+    for problem in &mut problems {
+        problem.hint = context.ui.cluster_flags().add_to(&problem.hint);
+    }
+    show(context, &evidence, known, &problems);
     Ok(if known { Exit::Done } else { Exit::Unknown })
 }
 
-fn show(context: &Context, evidence: &Evidence, known: bool, problems: &[crate::look::verdict::Problem]) {
+fn show(context: &Context, evidence: &Evidence, known: bool, problems: &[Problem]) {
     let ui = &context.ui;
     let by = |alarm: &Alarm| alarm.by.and_then(|id| evidence.observed.by_id(id)).map(name);
     if ui.is_json() {

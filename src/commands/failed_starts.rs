@@ -4,12 +4,12 @@ use jiff::Timestamp;
 
 use super::Context;
 use crate::base::clock::rfc3339;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::event::RunOutcome;
-use crate::look::verdict::{Health, Problem};
+use crate::look::verdict::Health;
 use crate::run::store::Stored;
 
-const START: &str = "etcdops start ";
 /// Runbooks that do no more than start etcd.
 const STARTS: [&str; 3] = ["start", "restart", "recover-start"];
 /// After this time another attempt may succeed.
@@ -39,7 +39,7 @@ impl RecentRun {
 
 /// Replaces the advice to start members whose start has just failed.
 pub(super) fn replace_advice(context: &Context, cluster: &str, health: &mut Health) {
-    if !health.problems.iter().any(|problem| problem.hint.starts_with(START)) {
+    if !health.problems.iter().any(|problem| hosts_to_start(&problem.hint).is_some()) {
         return;
     }
     let attempts: Vec<RecentRun> = recent_runs(context, cluster, NEWEST)
@@ -48,7 +48,7 @@ pub(super) fn replace_advice(context: &Context, cluster: &str, health: &mut Heal
         .map(|run| RecentRun::of(&run))
         .collect();
     for problem in &mut health.problems {
-        if let Some(hint) = advice_after_failure(problem, &attempts) {
+        if let Some(hint) = advice_after_failure(&problem.hint, &attempts) {
             problem.hint = hint;
         }
     }
@@ -64,27 +64,29 @@ pub(super) fn recent_runs(context: &Context, cluster: &str, most: usize) -> impl
     })
 }
 
+/// The hosts that the hint starts first and unconditionally.
+fn hosts_to_start(hint: &Hint) -> Option<&[String]> {
+    hint.first_step().filter(|command| command.name() == "start").map(Command::arguments)
+}
+
 /// `None`: the advice is not a start, or the newest run on these hosts did something else or succeeded.
-fn advice_after_failure(problem: &Problem, attempts: &[RecentRun]) -> Option<String> {
-    let hosts = problem.hint.strip_prefix(START)?.split([';', '\n']).next()?.trim();
-    let newest =
-        attempts.iter().find(|attempt| hosts.split(' ').any(|host| attempt.hosts.iter().any(|own| own == host)))?;
+fn advice_after_failure(hint: &Hint, attempts: &[RecentRun]) -> Option<Hint> {
+    let hosts = hosts_to_start(hint)?;
+    let newest = attempts.iter().find(|attempt| hosts.iter().any(|host| attempt.hosts.contains(host)))?;
     let (at, outcome) = newest.ended?;
     if outcome == RunOutcome::Done || !STARTS.contains(&newest.runbook.as_str()) {
         return None;
     }
-    Some(format!(
-        "starting did not help at {} (etcdops runs show {}); why it ended:\netcdops logs {hosts} --since 10m\nwhen that is corrected: \
-         etcdops start {hosts}",
-        rfc3339(at),
-        newest.run
-    ))
+    let failed = Hint::text(format!("starting did not help at {} (", rfc3339(at)))
+        + etcdops("runs show").arg(newest.run.to_string())
+        + "); why it ended:";
+    let logs = etcdops("logs").args(hosts).args(["--since", "10m"]);
+    Some(failed.line(logs).line(Hint::when("when that is corrected", etcdops("start").args(hosts))))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::look::verdict::Severity;
 
     fn advice(runbook: &str, hosts: &[&str], outcome: RunOutcome) -> Option<String> {
         let attempt = RecentRun {
@@ -93,12 +95,7 @@ mod tests {
             hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
             ended: Some((Timestamp::UNIX_EPOCH, outcome)),
         };
-        let problem = Problem {
-            severity: Severity::Warning,
-            text: "etcd-1: its unit is inactive".to_owned(),
-            hint: "etcdops start etcd-1".to_owned(),
-        };
-        advice_after_failure(&problem, &[attempt])
+        advice_after_failure(&etcdops("start").arg("etcd-1").into(), &[attempt]).map(|hint| hint.to_string())
     }
 
     #[test]
@@ -108,5 +105,10 @@ mod tests {
         assert_eq!(advice("restart", &["etcd-1"], RunOutcome::Done), None, "it has been stopped since");
         assert_eq!(advice("start", &["etcd-2"], RunOutcome::Failed), None, "another host");
         assert_eq!(advice("backup-offline", &["etcd-1"], RunOutcome::Failed), None);
+    }
+
+    #[test]
+    fn a_start_that_only_removes_an_override_is_not_replaced() {
+        assert_eq!(hosts_to_start(&(etcdops("start").args(["etcd-1", "etcd-2"]) + ", which removes it")), None);
     }
 }

@@ -75,6 +75,14 @@ impl Exit {
     }
 }
 
+/// Why no cluster could be selected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoCluster {
+    NoneConfigured,
+    /// The inventory has several clusters, and none was named.
+    Ambiguous,
+}
+
 /// The message that `main` prints for a failed command: one message, its causes, one hint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
@@ -87,16 +95,27 @@ pub struct Failure {
     pub hint: Option<String>,
     /// Printed as it is before the message: a mistake in a file with its line and a caret.
     pub exhibit: Option<String>,
+    /// Set if the command failed because it has no cluster to work on.
+    pub no_cluster: Option<NoCluster>,
 }
 
 impl Failure {
     pub fn new(exit: Exit, what: impl Into<String>) -> Self {
-        Self { exit, what: what.into(), causes: Vec::new(), hint: None, exhibit: None }
+        Self { exit, what: what.into(), causes: Vec::new(), hint: None, exhibit: None, no_cluster: None }
     }
 
     /// Wrong usage or configuration (2).
     pub fn usage(what: impl Into<String>) -> Self {
         Self::new(Exit::Usage, what)
+    }
+
+    /// No cluster could be selected (2).
+    pub fn no_cluster(why: NoCluster) -> Self {
+        let what = match why {
+            NoCluster::NoneConfigured => "no cluster is configured",
+            NoCluster::Ambiguous => "there are several clusters, and none is named",
+        };
+        Self { no_cluster: Some(why), ..Self::usage(what) }
     }
 
     /// Refused or unreachable, nothing changed (3).
@@ -169,6 +188,7 @@ impl From<CallError> for Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::observed::Symptom;
     use crate::op::Fault;
 
     #[test]
@@ -204,8 +224,8 @@ mod tests {
 
     #[test]
     fn the_login_of_etcd_is_not_sought_in_a_refusal_of_ssh() {
-        let hint = |message: &str| Failure::from(CallError::new(Fault::Auth, "look", "etcd-1", message)).hint;
-        assert!(hint("wrong user name or password").unwrap().contains("--password-file"));
-        assert_eq!(hint("ssh: ops@h: Permission denied (publickey).; is `ssh: {user: …}` right?"), None);
+        let denied = CallError::new(Fault::Auth, "look", "etcd-1", "denied");
+        assert!(Failure::from(denied.clone()).hint.unwrap().contains("--password-file"));
+        assert_eq!(Failure::from(denied.with_symptom(Symptom::SshDenied)).hint, None);
     }
 }

@@ -15,10 +15,12 @@ use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::look::compare::{Comparison, compare};
+use crate::look::problem::{Problem, Severity};
 use crate::look::rehearsal::Rehearsal;
-use crate::look::verdict::{Circumstances, ClusterVerdict, Health, Severity, verdict};
+use crate::look::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use crate::look::{Depth, Evidence, data_disks, leftovers, next_start, observe_with_evidence, old_copies};
 use crate::transport::Transport;
+use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::{Format, fleet_view, health_view};
 
 /// Healthy members have answered by then.
@@ -122,16 +124,14 @@ enum Mode {
     InFleet,
 }
 
-/// The same as `health`, and the commands that it suggests, each with its reason.
-pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<(String, String)>), Failure> {
+/// The same as `health`, and the problems that it shows.
+pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<Problem>), Failure> {
     let (settings, transport) = context.connected().await?;
     let bound = settings.look_timeout();
     let mut rounds = Rounds::default();
     let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::Once).await;
     show(context, &settings, &evidence, &health, false);
-    let hints = health.problems.iter();
-    let hints = hints.map(|problem| (context.ui.with_cluster_flags(&problem.hint), problem.text.clone()));
-    Ok((exit(context.ui.manner.format, &health), hints.collect()))
+    Ok((exit(context.ui.manner.format, &health), with_flags(&health, context.ui.cluster_flags()).problems))
 }
 
 async fn once(
@@ -282,14 +282,20 @@ fn inventory_hosts(settings: &Settings, wanted: impl Fn(&Host) -> bool) -> Vec<&
     hosts.filter(|host| known && wanted(host)).collect()
 }
 
+/// The same health with cluster flags in the commands of its hints.
+fn with_flags(health: &Health, flags: &ClusterFlags) -> Health {
+    let mut health = health.clone();
+    for problem in &mut health.problems {
+        problem.hint = flags.add_to(&problem.hint);
+    }
+    health
+}
+
 fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &Health, again: bool) {
     let ui = &context.ui;
     let cluster = &settings.cluster;
     let observed = &evidence.named(cluster);
-    let mut health = health.clone();
-    for problem in &mut health.problems {
-        problem.hint = ui.with_cluster_flags(&problem.hint);
-    }
+    let health = with_flags(health, ui.cluster_flags());
     match ui.manner.format {
         Format::Json => health_view::health_json(ui, cluster, observed, &health, again),
         Format::Nagios => ui.data(&health_view::nagios_line(cluster, observed, &health, nagios(&health))),

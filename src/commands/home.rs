@@ -1,8 +1,11 @@
 //! `etcdops` alone: how the cluster is, and what can be done about it.
 
+use super::failure::NoCluster;
 use super::health::{self, HealthArgs};
-use super::settings::{NONE_CONFIGURED, SEVERAL};
 use super::{Context, Exit, Failure};
+use crate::base::hint::Suggestion;
+use crate::base::quote::join;
+use crate::look::problem::Problem;
 use crate::ui::Format;
 use crate::ui::prompt::Prompt;
 
@@ -26,87 +29,83 @@ pub enum FollowUp {
 }
 
 pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
-    let (exit, hints) = match health::run_with_suggestions(context).await {
+    let (exit, problems) = match health::run_with_suggestions(context).await {
         Ok(found) => found,
-        Err(failure) if failure.what == NONE_CONFIGURED => {
+        Err(failure) if failure.no_cluster == Some(NoCluster::NoneConfigured) => {
             context.ui.talk(FIRST);
             return Ok(FollowUp::End(Exit::Usage));
         }
-        Err(failure) if failure.what == SEVERAL => {
+        Err(failure) if failure.no_cluster == Some(NoCluster::Ambiguous) => {
             let all = HealthArgs { all: true, ..HealthArgs::default() };
             return health::run(context, &all).await.map(FollowUp::End);
         }
         Err(failure) => return Err(failure),
     };
     let is_for_people = context.ui.manner.format == Format::Table && context.ui.shows_data();
-    let mut commands: Vec<(String, String)> = Vec::new();
-    for offered in hints.iter().flat_map(|(hint, why)| offers(hint, why)) {
-        if commands.iter().all(|(known, _)| *known != offered.0) {
-            commands.push(offered);
-        }
-    }
+    let offers = offers(&problems);
     if !is_for_people || context.ui.manner.quiet {
         return Ok(FollowUp::End(exit));
     }
-    if commands.is_empty() {
+    if offers.is_empty() {
         context.ui.say(&context.ui.with_cluster_flags(USUAL));
         return Ok(FollowUp::End(exit));
     }
     // Whatever changes something shows its plan and asks.
-    let chosen = Prompt::new(&context.ui).choose("What now?", &commands).await;
+    let entries: Vec<(String, String)> = offers.iter().map(|offer| (join(&offer.argv), offer.why.clone())).collect();
+    let chosen = Prompt::new(&context.ui).choose("What now?", &entries).await;
     Ok(match chosen {
-        Ok(Some(place)) => FollowUp::Command(commands[place].0.split(' ').map(str::to_owned).collect()),
+        Ok(Some(place)) => FollowUp::Command(offers[place].argv.clone()),
         _ => FollowUp::End(exit),
     })
 }
 
-/// The commands of a hint, each with its reason: a line may say in which case it helps.
-fn offers(hint: &str, why: &str) -> Vec<(String, String)> {
-    let lines = hint.lines().map(|line| match line.split_once(": etcdops ") {
-        Some((case, command)) => (format!("etcdops {command}"), case.to_owned()),
-        None => (line.to_owned(), why.to_owned()),
-    });
-    lines.filter(|(command, _)| can_be_run(command)).collect()
+/// An entry of the menu.
+#[derive(Debug)]
+struct Offer {
+    argv: Vec<String>,
+    why: String,
 }
 
-/// The hint is one whole command, without a word that must be replaced first, and needs no shell.
-fn can_be_run(hint: &str) -> bool {
-    let plain = |letter: char| letter.is_ascii_alphanumeric() || " -_./:=,@".contains(letter);
-    let is_to_replace = |word: &str| word.len() > 1 && word.chars().all(|letter| letter.is_ascii_uppercase());
-    hint.strip_prefix("etcdops ")
-        .is_some_and(|rest| rest.chars().all(plain) && !rest.contains(": ") && !rest.split(' ').any(is_to_replace))
+/// Each runnable command of the hints once, with its condition or else the problem that it solves.
+fn offers(problems: &[Problem]) -> Vec<Offer> {
+    let mut offers: Vec<Offer> = Vec::new();
+    for problem in problems {
+        for Suggestion { argv, when, runnable } in problem.hint.suggestions() {
+            if runnable && offers.iter().all(|offer| offer.argv != argv) {
+                offers.push(Offer { argv, why: when.unwrap_or_else(|| problem.text.clone()) });
+            }
+        }
+    }
+    offers
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{can_be_run, offers};
+    use super::*;
+    use crate::base::hint::{Hint, etcdops};
+    use crate::look::problem::{Code, warning};
 
-    #[test]
-    fn each_line_of_a_hint_is_offered_separately() {
-        let hint = "etcdops start etcd-2\nif its host is permanently lost: etcdops replace-member etcd-2";
-        let offered = offers(hint, "etcd-2 is unreachable");
-        let expected = [
-            ("etcdops start etcd-2", "etcd-2 is unreachable"),
-            ("etcdops replace-member etcd-2", "if its host is permanently lost"),
-        ];
-        let expected = expected.map(|(command, why)| (command.to_owned(), why.to_owned()));
-        assert_eq!(offered, expected);
-        assert_eq!(offers("start it there", "x"), []);
+    fn offered(hint: Hint) -> Vec<String> {
+        let problem = warning(Code::MemberUnreachable, "it is down", hint);
+        let offers = offers(&[problem.clone(), problem]);
+        offers.iter().map(|offer| format!("{} ({})", offer.argv.join("|"), offer.why)).collect()
     }
 
     #[test]
-    fn only_a_whole_command_can_be_chosen() {
-        for hint in ["etcdops start etcd-2", "etcdops --cluster b recover"] {
-            assert!(can_be_run(hint), "{hint}");
-        }
-        for hint in [
-            "etcdops replace-member etcd-1 --host NEW",
-            "etcdops start etcd-2; then look again",
-            "start etcd there",
-            "etcdops start 'etcd 1'",
-            "etcdops start etcd-1\netcdops health",
-        ] {
-            assert!(!can_be_run(hint), "{hint}");
-        }
+    fn each_step_is_offered_once_with_its_reason() {
+        let hint = Hint::from(etcdops("start").arg("etcd 2"))
+            .line(Hint::when("if its host is lost", etcdops("replace-member").arg("e2")));
+        assert_eq!(
+            offered(hint),
+            ["etcdops|start|etcd 2 (it is down)", "etcdops|replace-member|e2 (if its host is lost)"]
+        );
+    }
+
+    #[test]
+    fn placeholders_mentions_and_prose_are_not_offered() {
+        let hint = Hint::from(etcdops("replace-member").args(["e1", "--host"]).placeholder("NEW"))
+            .line(etcdops("start").arg("etcd-2") + "; then look again")
+            .line("the host says: etcdops stop etcd-1");
+        assert_eq!(offered(hint), [""; 0]);
     }
 }

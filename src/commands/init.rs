@@ -227,7 +227,7 @@ fn show(context: &Context, found: &[FoundHost]) {
     for one in found {
         if let Err(error) = &one.ssh {
             ui.warn(&format!("{}: ssh does not reach it: {}", one.name, error.message));
-            if let Some(hint) = Failure::from(error.clone()).hint.filter(|hint| !hint.contains("etcdops")) {
+            if let Some(hint) = error.remedy() {
                 ui.hint(&hint);
             }
         }
@@ -243,6 +243,7 @@ async fn show_health(context: &Context, place: &write::InventoryFile, draft: &Cl
         color: context.global.color,
         quiet: context.global.quiet,
         verbose: context.global.verbose,
+        subcommands: context.global.subcommands.clone(),
         ..GlobalOptions::default()
     };
     health::run(&Context::new(global), &health::HealthArgs::default()).await

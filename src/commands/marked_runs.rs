@@ -1,9 +1,11 @@
 //! Runs whose markers are on hosts. While one of them is unfinished every change is refused, so it comes before all other cures.
 
 use super::{Context, Failure};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::look::leftovers::{self, LeftOnHost};
-use crate::look::verdict::{Health, Problem, Severity};
+use crate::look::problem::{Code, Problem, Severity};
+use crate::look::verdict::Health;
 use crate::op::host::Marker;
 use crate::run::other::{OtherRun, RunProgress};
 use crate::runbook::command::COMMANDS;
@@ -36,12 +38,8 @@ pub(crate) fn changes() -> impl Iterator<Item = &'static str> {
 }
 
 /// Whether the hint names one of these commands.
-fn is_blocked(hint: &str) -> bool {
-    let is_change = |words: &str| {
-        let ends = |rest: &str| !rest.starts_with(|letter: char| letter.is_alphanumeric() || letter == '-');
-        changes().any(|command| words.strip_prefix(command).is_some_and(ends))
-    };
-    hint.split("etcdops ").skip(1).any(is_change)
+fn is_blocked(hint: &Hint) -> bool {
+    hint.commands().any(|command| changes().any(|name| name == command.name()))
 }
 
 /// A run with a marker, and the hosts that have it.
@@ -67,9 +65,9 @@ pub(super) async fn find(context: &Context, left: &[LeftOnHost], transport: &dyn
 }
 
 /// The commands for this run, in one line.
-pub(super) fn commands(runs: &[MarkedRun], run: &RunId) -> String {
+pub(super) fn commands(runs: &[MarkedRun], run: &RunId) -> Hint {
     let found = runs.iter().find(|marked| marked.other.run == *run);
-    found.map_or_else(|| format!("etcdops runs show {run}"), |marked| marked.other.commands().join("; "))
+    found.map_or_else(|| etcdops("runs show").arg(run.to_string()).into(), |marked| marked.other.hint().on_one_line())
 }
 
 impl MarkedRun {
@@ -82,8 +80,13 @@ impl MarkedRun {
         let hosts = self.hosts.join(", ");
         Problem {
             severity,
+            code: if matches!(self.other.progress, RunProgress::Over) {
+                Code::RunMarkerStale
+            } else {
+                Code::RunUnfinished
+            },
             text: format!("{hosts}: run {run} of {who} has been there since {since}: {doing}; {}", self.other.state()),
-            hint: self.other.commands().join("\n"),
+            hint: self.other.hint(),
         }
     }
 }
@@ -97,7 +100,7 @@ pub(super) fn put_first(health: &mut Health, runs: &[MarkedRun]) {
     if let Some(first) = runs.iter().find(unfinished) {
         for problem in &mut health.problems {
             if is_blocked(&problem.hint) {
-                problem.hint = format!("once run {} has ended: etcdops health", first.other.run);
+                problem.hint = Hint::when(format!("once run {} has ended", first.other.run), etcdops("health"));
             }
         }
     }
@@ -117,7 +120,7 @@ pub(super) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
         .cause(format!("{}, by {} since {}", marker.doing, marker.who, marker.since))
         .cause(other.state())
         .cause("nothing was changed")
-        .hint(other.commands().join("; ")))
+        .hint(other.hint().on_one_line().to_string()))
 }
 
 #[cfg(test)]
@@ -142,19 +145,23 @@ mod tests {
     }
 
     fn hints(severity: Severity, progress: RunProgress) -> Vec<String> {
-        let problem =
-            |hint: &str| Problem { severity, text: "etcd-1 is ill".to_owned(), hint: format!("etcdops {hint}") };
+        let problem = |name| Problem {
+            severity,
+            code: Code::MemberUnhealthy,
+            text: "etcd-1 is ill".to_owned(),
+            hint: etcdops(name).arg("etcd-1").into(),
+        };
         let mut health = Health {
             verdict: ClusterVerdict::Degraded,
             quorum: Quorum::default(),
             writes: Writes { accepted: Some(true), reason: None },
             alert: None,
-            problems: vec![problem("stop etcd-1"), problem("logs etcd-1")],
+            problems: vec![problem("stop"), problem("logs")],
             rehearsed: None,
         };
         put_first(&mut health, &[marked(progress)]);
         assert!(health.problems.is_sorted_by_key(|problem| problem.severity), "{health:?}");
-        health.problems.into_iter().map(|problem| problem.hint).collect()
+        health.problems.into_iter().map(|problem| problem.hint.to_string()).collect()
     }
 
     #[test]
@@ -175,13 +182,15 @@ mod tests {
 
     #[test]
     fn only_whole_commands_are_blocked() {
-        for hint in
-            ["etcdops stop etcd-1; then look again", "if it is gone: etcdops certs replace-ca", "etcdops recover"]
-        {
-            assert!(is_blocked(hint), "{hint}");
+        for hint in [
+            etcdops("stop") + "; then look again",
+            Hint::when("if it is gone", etcdops("certs replace-ca")),
+            etcdops("debug-log off").into(),
+        ] {
+            assert!(is_blocked(&hint), "{hint}");
         }
-        for hint in ["etcdops runs list", "etcdops certs", "start it there", "etcdops logs start"] {
-            assert!(!is_blocked(hint), "{hint}");
+        for hint in [etcdops("runs list").into(), Hint::text("start it there"), etcdops("logs").arg("start").into()] {
+            assert!(!is_blocked(&hint), "{hint}");
         }
     }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::{Context, Failure};
 use crate::base::duration::Span;
-use crate::base::quote;
 use crate::cluster::discover;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::{ClusterEntry, Discovery, Inventory, Origin, Origins};
@@ -104,6 +103,10 @@ pub struct GlobalOptions {
     /// Show more; twice: even more
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     pub verbose: u8,
+
+    /// The names of all subcommands, which `cli` fills in after parsing.
+    #[arg(skip)]
+    pub subcommands: Vec<String>,
 }
 
 impl GlobalOptions {
@@ -115,8 +118,8 @@ impl GlobalOptions {
     /// The flags that selected this cluster and its connection, in the form for suggested commands.
     pub fn flags(&self) -> ClusterFlags {
         let [config, cluster, credentials] = self.words();
-        let access = quote::join([&config[..], &credentials].concat());
-        ClusterFlags { all: quote::join([config, cluster, credentials].concat()), access }
+        let access = [&config[..], &credentials].concat();
+        ClusterFlags { all: [config, cluster, credentials].concat(), access, subcommands: self.subcommands.clone() }
     }
 
     /// The same as words: those of the inventory, of the cluster, and of its credentials.
@@ -144,11 +147,6 @@ impl GlobalOptions {
         })
     }
 }
-
-/// The error without any cluster.
-pub(super) const NONE_CONFIGURED: &str = "no cluster is configured";
-/// The error if there are several clusters and none is named.
-pub(super) const SEVERAL: &str = "there are several clusters, and none is named";
 
 /// The default time limit of read-only commands.
 pub const DEFAULT_LOOK: Span = Span::seconds(10);

@@ -3,7 +3,7 @@
 
 use super::Context;
 use super::marked_runs::MarkedRun;
-use crate::look::verdict::{Problem, Severity};
+use crate::look::problem::{Code, Problem, notice};
 use crate::run::other::{OtherRun, RunProgress};
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 
@@ -15,11 +15,8 @@ pub(super) fn problem(context: &Context, cluster: &str, marked: &[MarkedRun]) ->
     let mut found = stored.map(|stored| (OtherRun::recorded(&stored), stored.plan.title));
     let (other, title) =
         found.find(|(other, _)| matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_)))?;
-    (!marked.iter().any(|marked| *marked.run() == other.run)).then(|| Problem {
-        severity: Severity::Notice,
-        text: format!("run {} ({title}): {}", other.run, other.state()),
-        hint: other.commands().join("\n"),
-    })
+    let text = format!("run {} ({title}): {}", other.run, other.state());
+    (!marked.iter().any(|marked| *marked.run() == other.run)).then(|| notice(Code::RunUnfinished, text, other.hint()))
 }
 
 /// The runs of the cluster that may have stopped in the middle, the newest first, as in `rows`. A later run of the same runbook, or a recovery,

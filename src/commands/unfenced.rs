@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use super::folders;
 use super::remembered::last_record;
 use super::settings::Settings;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
-use crate::base::quote::{join, quote};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Observed, OwnList, Standing};
 use crate::look::leftovers::LeftOnHost;
-use crate::look::verdict::{Problem, Severity};
+use crate::look::problem::{Code, Problem, Severity};
 use crate::plan::types::Plan;
 use crate::run::left;
 use crate::run::store::Store;
@@ -142,31 +142,30 @@ fn warnings(open: &BTreeMap<String, Unfenced>, observed: &Observed) -> Vec<Probl
     let returned = back.first().map(|(_, first)| {
         let hosts: Vec<&str> = back.iter().map(|(host, _)| host.as_str()).collect();
         Problem {
-            severity: Severity::Critical,
+            severity: Severity::Critical, code: Code::DeadHostServing,
             text: format!(
                 "{}: declared dead in run {}, and serving again with old data: this is the cluster from before that recovery, not what it brought back",
                 hosts.join(", "),
                 first.run
             ),
-            hint: format!(
-                "before anything else: etcdops stop {} --accept quorum, then etcdops health",
-                join(&hosts)
-            ),
+            hint: Hint::text("before anything else: ") + etcdops("stop").args(&hosts).args(["--accept", "quorum"]) + ", then " + etcdops("health"),
         }
     });
     returned.into_iter().chain(away).collect()
 }
 
 fn absent_warning(host: &str, run: &str) -> Problem {
-    let word = quote(host);
     Problem {
         severity: Severity::Warning,
+        code: Code::DeadHostUnfenced,
         text: format!(
             "{host} was declared dead in run {run} and is not fenced: with others of its kind it may serve clients with old data when it returns"
         ),
-        hint: format!(
-            "keep it off the network; when it is back: etcdops stop {word}, then etcdops add-member {word}, which keeps its old data next to the new"
-        ),
+        hint: Hint::text("keep it off the network; when it is back: ")
+            + etcdops("stop").arg(host)
+            + ", then "
+            + etcdops("add-member").arg(host)
+            + ", which keeps its old data next to the new",
     }
 }
 
@@ -179,7 +178,7 @@ mod tests {
     fn the_warning_names_the_host_and_the_commands() {
         let problem = absent_warning("etcd 2", "2026-11-20-1304-k3f9");
         assert!(problem.text.contains("2026-11-20-1304-k3f9") && problem.text.contains("not fenced"));
-        assert!(problem.hint.contains("add-member 'etcd 2'"), "{}", problem.hint);
+        assert!(problem.hint.to_string().contains("add-member 'etcd 2'"), "{}", problem.hint);
     }
 
     fn row(host: &str, id: Option<u64>, standing: Standing) -> MemberSeen {
@@ -206,7 +205,7 @@ mod tests {
         let told = warnings(&open, &beside);
         assert_eq!(told.len(), 1);
         assert_eq!(told[0].severity, Severity::Critical);
-        assert!(told[0].hint.contains("etcdops stop etcd-2 --accept quorum"), "{}", told[0].hint);
+        assert!(told[0].hint.to_string().contains("etcdops stop etcd-2 --accept quorum"), "{}", told[0].hint);
         // The recovered cluster is down: the warning stays.
         let alone = seen(old.to_vec());
         assert!(!is_split(&alone) && !is_whole(&alone) && open["etcd-2"].is_back("etcd-2", &alone));

@@ -2,11 +2,10 @@
 
 use jiff::Timestamp;
 
-use super::problems::warning;
-use super::verdict::Problem;
 use crate::base::clock::rfc3339;
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Id;
+use crate::look::problem::{Code, Problem, warning};
 use crate::snapshot::{Manifest, Shelf};
 
 /// From this age on, in hours, the newest verified backup counts as old: one that is taken each day is never that old.
@@ -17,26 +16,22 @@ pub fn problems(shelf: &Shelf, cluster_id: Option<Id>, now: Timestamp) -> Vec<Pr
     let lack = match shelf.newest_verified(cluster_id, now) {
         Some(newest) if newest.manifest.is_ahead(now) => None,
         Some(newest) => too_old(now.duration_since(newest.manifest.taken).as_hours())
-            .map(|age| format!("the newest verified backup is {age} old")),
-        None => Some("the library has no verified backup of this cluster".to_owned()),
+            .map(|age| (Code::BackupOld, format!("the newest verified backup is {age} old"))),
+        None => Some((Code::BackupMissing, "the library has no verified backup of this cluster".to_owned())),
     };
     let ahead = shelf.backups.iter().find(|kept| kept.manifest.is_ahead(now));
     let future = ahead.map(|kept| {
         let Manifest { name, taken, .. } = &kept.manifest;
-        warning(
-            format!(
-                "backup {name} is dated {}, and it is {} here: a clock was wrong when it was taken, or is now",
+        warning(Code::BackupInFuture, format!("backup {name} is dated {}, and it is {} here: a clock was wrong when it was taken, or is now",
                 rfc3339(*taken),
                 rfc3339(now)
             ),
-            format!(
-                "if this machine's clock is wrong, set it; if it was wrong then, remove that backup once there are newer ones, for no rule of \
-                 `keep` does: etcdops backups remove {}",
-                quote(name)
+            Hint::when("if this machine's clock is wrong, set it; if it was wrong then, remove that backup once there are newer ones, for no rule of \
+                 `keep` does", etcdops("backups remove").arg(name)
             ),
         )
     });
-    let lack = lack.map(|text| warning(text, "etcdops backup"));
+    let lack = lack.map(|(code, text)| warning(code, text, etcdops("backup")));
     lack.into_iter().chain(future).collect()
 }
 
@@ -52,8 +47,8 @@ pub(super) fn too_old(hours: i64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::look::problem::Severity;
     use crate::look::sample::assert_contains;
-    use crate::look::verdict::Severity;
     use crate::snapshot::manifest::tests::sample;
 
     #[test]
@@ -63,7 +58,7 @@ mod tests {
             let taken = now - jiff::SignedDuration::from_hours(hours);
             let shelf = Shelf { backups: vec![sample("b", taken)], broken: Vec::new() };
             let found = problems(&shelf, Some(Id(0x1a)), now);
-            found.into_iter().next().map(|problem| (problem.text, problem.hint))
+            found.into_iter().next().map(|problem| (problem.text, problem.hint.to_string()))
         };
         let text = |hours| reported(hours).map(|(text, _)| text);
         assert_eq!(text(24), None);

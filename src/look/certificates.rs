@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::problems::limits::days_left;
-use super::problems::warning;
-use super::verdict::Problem;
 use crate::base::clock::rfc3339;
-use crate::base::quote::join;
+use crate::base::hint::{Command, etcdops};
 use crate::cluster::certificate::Certificate;
+use crate::look::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
 
@@ -22,6 +21,8 @@ pub struct FoundCertificate {
     pub certificate: Certificate,
     /// `server`, `peer`, `client`, `CA of peers` …
     pub uses: Vec<&'static str>,
+    /// Whether the certificate appears only in CA bundles.
+    pub is_authority: bool,
     /// By path: the hosts that have it there.
     pub places: BTreeMap<String, Vec<String>>,
 }
@@ -53,10 +54,6 @@ fn used_as(setting: &str) -> &'static str {
 }
 
 impl FoundCertificate {
-    fn is_authority(&self) -> bool {
-        self.uses.iter().all(|of| of.starts_with("CA"))
-    }
-
     fn hosts(&self) -> impl Iterator<Item = &String> {
         self.places.values().flatten()
     }
@@ -89,15 +86,22 @@ impl Overview {
             return;
         }
         // In a server's file, the certificates after the first are its issuers.
-        let many = if setting.ends_with("ca-file") || setting == "ca" { usize::MAX } else { 1 };
+        let is_bundle = setting.ends_with("ca-file") || setting == "ca";
+        let many = if is_bundle { usize::MAX } else { 1 };
         for certificate in Certificate::all(&file.pem).into_iter().take(many) {
             let mut known = self.found.iter();
             let known = known.position(|found| found.certificate.fingerprint == certificate.fingerprint);
             let place = known.unwrap_or_else(|| {
-                self.found.push(FoundCertificate { certificate, uses: Vec::new(), places: BTreeMap::new() });
+                self.found.push(FoundCertificate {
+                    certificate,
+                    uses: Vec::new(),
+                    is_authority: true,
+                    places: BTreeMap::new(),
+                });
                 self.found.len() - 1
             });
             let found = &mut self.found[place];
+            found.is_authority &= is_bundle;
             let usage = used_as(setting);
             if !found.uses.contains(&usage) {
                 found.uses.push(usage);
@@ -126,11 +130,12 @@ impl Overview {
         let early = early.first().map(|first| {
             let valid_from = rfc3339(first.certificate.not_before);
             warning(
+                Code::CertificateNotYetValid,
                 format!("{}: not valid before {valid_from}; is a clock wrong?", names(&early).join(", ")),
                 "compare the clock of this machine with those of the hosts: date -u",
             )
         });
-        let ends = |of: Vec<&FoundCertificate>, hint: &str| {
+        let ends = |of: Vec<&FoundCertificate>, hint: Command| {
             let first = of.first()?;
             let names = names(&of);
             let verb = match names.len() {
@@ -140,21 +145,24 @@ impl Overview {
             };
             let left = days_left(first.certificate.not_after, now);
             let text = format!("{}: {verb} {left} ({})", names.join(", "), rfc3339(first.certificate.not_after));
-            Some(warning(text, hint))
+            let has_expired = first.certificate.not_after < now;
+            Some(warning(if has_expired { Code::CertificateExpired } else { Code::CertificateExpiring }, text, hint))
         };
-        let own: Vec<&FoundCertificate> = ending().filter(|found| !found.is_authority() && !found.is_here()).collect();
+        let own: Vec<&FoundCertificate> = ending().filter(|found| !found.is_authority && !found.is_here()).collect();
         let mut hosts: Vec<&str> = own.iter().flat_map(|found| found.hosts()).map(String::as_str).collect();
         hosts.sort_unstable();
         hosts.dedup();
-        let renew = join(["etcdops", "certs", "renew"].into_iter().chain(hosts));
-        let clients: Vec<&FoundCertificate> =
-            ending().filter(|found| !found.is_authority() && found.is_here()).collect();
-        let authorities: Vec<&FoundCertificate> = ending().filter(|found| found.is_authority()).collect();
+        let renew = etcdops("certs renew").args(hosts);
+        let clients: Vec<&FoundCertificate> = ending().filter(|found| !found.is_authority && found.is_here()).collect();
+        let authorities: Vec<&FoundCertificate> = ending().filter(|found| found.is_authority).collect();
         let warnings = [
             early,
-            ends(own, &renew),
-            ends(clients, "etcdops certs renew --client"),
-            ends(authorities, "etcdops certs replace-ca --ca NEW.crt --ca-key NEW.key"),
+            ends(own, renew),
+            ends(clients, etcdops("certs renew").arg("--client")),
+            ends(
+                authorities,
+                etcdops("certs replace-ca").arg("--ca").placeholder("NEW.crt").arg("--ca-key").placeholder("NEW.key"),
+            ),
         ];
         warnings.into_iter().flatten().collect()
     }
@@ -209,7 +217,7 @@ mod tests {
         assert_eq!(overview.found[3].places["/ca.crt"], ["etcd-2", "etcd-1"]);
         let now = "2025-12-20T00:00:00Z".parse().unwrap();
         let due = overview.due(now, SignedDuration::from_hours(24 * 30));
-        let hints: Vec<&str> = due.iter().map(|due| due.hint.as_str()).collect();
+        let hints: Vec<String> = due.iter().map(|due| due.hint.to_string()).collect();
         assert_eq!(hints, ["etcdops certs renew etcd-1", "etcdops certs renew --client"]);
         assert_eq!(due[0].text, "etcd-1: ends in 12 days (2026-01-01T00:00:00Z)");
         assert!(overview.due(now, SignedDuration::from_hours(24)).is_empty());

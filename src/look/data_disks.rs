@@ -1,10 +1,9 @@
 //! The disks of the members' data: nearly full, or with what a failed defragmentation has left there.
 
 use super::next_start::UnitOnHost;
-use super::problems::warning;
-use super::verdict::Problem;
 use crate::action::etcd_defragment::remove_left;
 use crate::base::size::bytes;
+use crate::look::problem::{Code, Problem, warning};
 use crate::service::{DiskSeen, ServiceSeen};
 
 /// A disk with less free space than this, in percent, is nearly full.
@@ -26,6 +25,7 @@ pub fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
         let Some(disk) = nearly_full(service) else {
             let size = bytes(service.defrag_left.values().sum());
             return Some(warning(
+                Code::DefragLeftover,
                 format!("{host}: {size} of a failed defragmentation are next to the database"),
                 left?,
             ));
@@ -35,7 +35,7 @@ pub fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
             bytes(disk.free),
             bytes(disk.total)
         );
-        Some(warning(text, left.unwrap_or_else(|| format!("free space on {host}"))))
+        Some(warning(Code::DiskNearlyFull, text, left.unwrap_or_else(|| format!("free space on {host}"))))
     };
     found.iter().filter_map(about).collect()
 }
@@ -52,7 +52,7 @@ mod tests {
             ..ServiceSeen::default()
         };
         let problems = problems(&[("etcd-2".to_owned(), service)]);
-        problems.into_iter().next().map(|problem| (problem.text, problem.hint))
+        problems.into_iter().next().map(|problem| (problem.text, problem.hint.to_string()))
     }
 
     #[test]

@@ -1,13 +1,12 @@
 //! Leftovers of runs on hosts: fences, freezes, overrides, markers. Each with the command that removes it.
 
 use super::ask_hosts;
-use super::problems::warning;
-use super::verdict::Problem;
 use crate::action::service_inspect::gave_up;
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
-use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
+use crate::look::problem::{Code, Problem, warning};
 use crate::op::host::upgrade::OFTEN;
 use crate::op::host::{LeftoversSeen, Marker};
 use crate::op::{self, CallError};
@@ -43,7 +42,7 @@ pub fn markers(found: &[LeftOnHost]) -> Vec<(&Marker, Vec<&str>)> {
 
 /// Notes for the operator about everything but markers: the same leftover on several hosts is shown once. `commands`: what brings a run with
 /// a marker to its end.
-pub fn problems(found: &[LeftOnHost], commands: &dyn Fn(&RunId) -> String) -> Vec<Problem> {
+pub fn problems(found: &[LeftOnHost], commands: &dyn Fn(&RunId) -> Hint) -> Vec<Problem> {
     let mut all: Vec<(Leftover, Vec<&str>)> = Vec::new();
     for (host, left) in found {
         for leftover in left.iter().flat_map(|left| on_host(left, commands)) {
@@ -64,14 +63,15 @@ const ALL: &str = "{hosts}";
 /// A leftover in words that do not name its host, so that hosts with the same one can share them.
 #[derive(PartialEq)]
 struct Leftover {
+    code: Code,
     text: String,
-    hint: String,
+    hint: Hint,
 }
 
 impl Leftover {
     fn problem(self, hosts: &[&str]) -> Problem {
-        let hint = self.hint.replace(ALL, &join(hosts)).replace(ONE, &quote(hosts[0]));
-        warning(format!("{}: {}", hosts.join(", "), self.text), hint)
+        let hint = self.hint.fill(ALL, hosts).fill(ONE, &hosts[..1]);
+        warning(self.code, format!("{}: {}", hosts.join(", "), self.text), hint)
     }
 }
 
@@ -82,34 +82,38 @@ pub fn unanswered_host(found: &[LeftOnHost]) -> Vec<Problem> {
     if silent.is_empty() {
         return Vec::new();
     }
-    vec![warning(format!("not asked what runs left there: {}", silent.join(", ")), "etcdops config check")]
+    let text = format!("not asked what runs left there: {}", silent.join(", "));
+    vec![warning(Code::HostUnreachable, text, etcdops("config check"))]
 }
 
-fn on_host(left: &LeftoversSeen, commands: &dyn Fn(&RunId) -> String) -> Vec<Leftover> {
+fn on_host(left: &LeftoversSeen, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Leftover> {
     let run = left.marker.as_ref().map(|marker| &marker.run);
-    let run_hint_or = |otherwise: String| run.map_or(otherwise, commands);
+    let run_hint_or = |otherwise: Hint| run.map_or(otherwise, commands);
     let mut all = Vec::new();
-    let mut add = |text: String, hint: String| all.push(Leftover { text, hint });
+    let mut add = |code: Code, text: String, hint: Hint| all.push(Leftover { code, text, hint });
     if left.fenced && !left.departed {
         let by = run.map_or_else(
-            || "after a recovery that was given up: etcdops recover --start".to_owned(),
-            |run| format!("if run {run} did it: {}", commands(run)),
+            || Hint::when("after a recovery that was given up", etcdops("recover").arg("--start")),
+            |run| Hint::when(format!("if run {run} did it"), commands(run)),
         );
         add(
+            Code::HostFenced,
             "etcd is fenced: it does not start there".to_owned(),
-            format!("{by}; a host that has left the cluster: etcdops add-member {ONE}"),
+            by + "; a host that has left the cluster: " + etcdops("add-member").arg(ONE),
         );
     }
     if left.frozen == Some(true) {
+        let after_stop = Hint::text("by `") + etcdops("stop") + "`: " + etcdops("start").arg(ALL);
         add(
+            Code::HostFrozen,
             "configuration management is frozen".to_owned(),
-            run_hint_or(format!("by `etcdops stop`: etcdops start {ALL}; by another tool: with that tool")),
+            run_hint_or(after_stop + "; by another tool: with that tool"),
         );
     }
     let revert = |name: &str| match name {
-        "debug-log" => format!("etcdops debug-log off {ALL}"),
-        OFTEN => run_hint_or(format!("etcdops restart {ALL}")),
-        _ => run_hint_or("etcdops runs list".to_owned()),
+        "debug-log" => etcdops("debug-log off").arg(ALL).into(),
+        OFTEN => run_hint_or(etcdops("restart").arg(ALL).into()),
+        _ => run_hint_or(etcdops("runs list").into()),
     };
     for name in &left.overrides {
         let until = left.leases.get(name).filter(|_| !left.leases_given_up.contains_key(name));
@@ -117,18 +121,19 @@ fn on_host(left: &LeftoversSeen, commands: &dyn Fn(&RunId) -> String) -> Vec<Lef
             Some(until) => format!("the override {name} is in force until {until}"),
             None => format!("the override {name} is in force, and nothing ends it"),
         };
-        add(text, revert(name));
+        add(Code::OverrideActive, text, revert(name));
     }
     // An active run needs it.
     if left.no_start_limit && left.marker.is_none() {
         add(
+            Code::OverrideActive,
             "a start of etcd has no time limit (zz-etcdops-start.conf), as a run needed it".to_owned(),
-            format!("etcdops start {ALL}, which takes it away while etcd runs"),
+            etcdops("start").arg(ALL) + ", which takes it away while etcd runs",
         );
     }
     for (name, since) in &left.leases_given_up {
         let due = left.leases.get(name).map_or("", String::as_str);
-        add(gave_up(name, due, since), revert(name));
+        add(Code::OverrideRevertFailed, gave_up(name, due, since), revert(name));
     }
     all
 }
@@ -142,7 +147,7 @@ mod tests {
     use crate::op::Fault;
 
     fn texts(left: LeftoversSeen) -> Vec<String> {
-        problems(&[("etcd-1".to_owned(), Ok(left))], &|run| format!("etcdops resume {run}"))
+        problems(&[("etcd-1".to_owned(), Ok(left))], &|run| etcdops("resume").arg(run.to_string()).into())
             .into_iter()
             .map(|problem| format!("{} -> {}", problem.text, problem.hint))
             .collect()
@@ -233,10 +238,10 @@ mod tests {
         };
         let found = [("etcd-1", false), ("etcd-2", true), ("etcd-3", false)]
             .map(|(host, fenced)| (host.to_owned(), left(fenced)));
-        let reported = problems(&found, &RunId::to_string);
+        let reported = problems(&found, &|_| Hint::default());
         assert_eq!(reported.len(), 2, "{reported:?}");
         assert_eq!(reported[0].text, "etcd-1, etcd-2, etcd-3: configuration management is frozen");
-        assert_contains(&reported[0].hint, "etcdops start etcd-1 etcd-2 etcd-3;");
+        assert_contains(&reported[0].hint.to_string(), "etcdops start etcd-1 etcd-2 etcd-3;");
         assert!(reported[1].text.starts_with("etcd-2: etcd is fenced"), "{reported:?}");
     }
 

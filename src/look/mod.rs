@@ -13,6 +13,7 @@ pub mod next_start;
 pub mod off_site;
 pub mod old_copies;
 pub mod peer_ports;
+pub mod problem;
 pub mod problems;
 pub mod record;
 pub mod recovery;

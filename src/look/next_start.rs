@@ -4,15 +4,14 @@ use std::time::Duration;
 
 use super::ask_hosts;
 use super::problems::groups::without_details;
-use super::problems::{notice, warning};
-use super::verdict::Problem;
 use crate::base::duration::Span;
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::version::Version;
 use crate::condition::next_start::around;
 use crate::config::next_start::{KnownCluster, StartOutcome, StartTrouble};
+use crate::look::problem::{Code, Problem, notice, warning};
 use crate::op::{self, CallError};
 use crate::plan::misplaced::{Homes, Misplaced};
 use crate::service::ServiceSeen;
@@ -64,7 +63,8 @@ pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observ
     }
     let troubles = all.into_iter().map(SharedTrouble::problem);
     let moved = found.iter().filter_map(|(host, service)| listens_elsewhere(host, service, observed));
-    let misplaced = misplaced.iter().map(|wrong| warning(&wrong.text, wrong.remedy(&cluster.name, "\n")));
+    let misplaced =
+        misplaced.iter().map(|wrong| warning(Code::InventoryMismatch, &wrong.text, wrong.hint(&cluster.name)));
     misplaced.chain(troubles).chain(moved).chain(before_upgrade(&found)).collect()
 }
 
@@ -83,13 +83,14 @@ fn listens_elsewhere(host: &str, service: &ServiceSeen, observed: &Observed) -> 
         return None;
     }
     Some(warning(
+        Code::PeerUrlWrong,
         format!(
             "{host}: the other members look for it at {}, and it listens at {}: they cannot send it a snapshot, nor could two such members \
              elect a leader",
             listed.join(", "),
             listens.join(", ")
         ),
-        format!("etcdops update-member {} --peer-url {}", quote(host), quote(own.first()?)),
+        etcdops("update-member").args([host, "--peer-url", own.first()?]),
     ))
 }
 
@@ -112,7 +113,7 @@ impl SharedTrouble<'_> {
             1 => self.trouble.to_string(),
             _ => self.shared_text,
         };
-        warning(format!("{hosts}: {text}"), format!("on {hosts}: {}", self.trouble.remedy))
+        warning(Code::NextStartUnsafe, format!("{hosts}: {text}"), format!("on {hosts}: {}", self.trouble.remedy))
     }
 }
 
@@ -124,11 +125,14 @@ fn before_upgrade(found: &[&UnitOnHost]) -> Option<Problem> {
     let (hosts, requests): (Vec<String>, Vec<String>) = found.iter().filter(old).filter_map(left).unzip();
     let request = requests.first()?;
     Some(notice(
+        Code::V2RequestsInWal,
         format!(
             "{}: the log holds requests of the v2 API ({request}) after its last raft snapshot: etcd 3.6 would not start with it",
             hosts.join(", ")
         ),
-        "`etcdops upgrade --to 3.6` has each member write a new raft snapshot first",
+        Hint::text("`")
+            + etcdops("upgrade").args(["--to", "3.6"])
+            + "` has each member write a new raft snapshot first",
     ))
 }
 
@@ -155,7 +159,7 @@ mod tests {
             Observed { member_list_known: true, members: (1..=3).map(member).collect(), ..Observed::default() };
         let found: Vec<UnitOnHost> = hosts.iter().map(|host| ((*host).to_owned(), running(config.clone()))).collect();
         let problems = problems(&ClusterEntry::empty("lab").config, &found, &observed).into_iter();
-        problems.map(|problem| (problem.text, problem.hint)).collect()
+        problems.map(|problem| (problem.text, problem.hint.to_string())).collect()
     }
 
     #[test]

@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 
 use super::backups::too_old;
-use super::problems::warning;
-use super::verdict::Problem;
 use crate::base::counted::length;
+use crate::base::hint::etcdops;
 use crate::cluster::host::OffSite;
+use crate::look::problem::{Code, Problem, warning};
 use crate::snapshot::off_site::Sent;
 
 /// Reports places whose last copy failed, is missing or is old.
@@ -16,18 +16,21 @@ pub fn problems(places: &[OffSite], sent: &Sent, now: Timestamp) -> Vec<Problem>
         let known = sent.places.get(to).cloned().unwrap_or_default();
         if let Some(failed) = known.failed {
             let ago = length(now.duration_since(failed.at).as_secs().max(0));
-            return Some(format!("backups could not be copied to {to} {ago} ago: {}", failed.why));
+            return Some((
+                Code::OffSiteSyncFailed,
+                format!("backups could not be copied to {to} {ago} ago: {}", failed.why),
+            ));
         }
         match known.newest {
-            None => Some(format!("no backup has been copied to {to} yet")),
+            None => Some((Code::OffSiteCopyMissing, format!("no backup has been copied to {to} yet"))),
             Some(newest) => {
                 let age = too_old(now.duration_since(newest).as_hours())?;
-                Some(format!("the newest copy of a backup in {to} is {age} old"))
+                Some((Code::OffSiteCopyOld, format!("the newest copy of a backup in {to} is {age} old")))
             }
         }
     };
     let lacks = places.iter().filter_map(lack);
-    lacks.map(|text| warning(text, "etcdops backups sync")).collect()
+    lacks.map(|(code, text)| warning(code, text, etcdops("backups sync"))).collect()
 }
 
 #[cfg(test)]

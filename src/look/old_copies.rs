@@ -11,12 +11,12 @@ use futures_util::future::join_all;
 
 use self::history::History;
 use super::ask_hosts;
-use super::problems::notice;
-use super::verdict::Problem;
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::base::size;
 use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Standing};
+use crate::look::problem::{Code, Problem, notice};
 use crate::op::copy::CopySeen;
 use crate::op::host::{OldCopiesSeen, OldCopy};
 use crate::op::{self, CallError};
@@ -40,7 +40,11 @@ pub fn problems(found: &[CopiesOnHost]) -> Vec<Problem> {
             copies.iter().map(|copy| format!("{} ({})", copy.path, size::bytes(copy.size))).collect();
         (!paths.is_empty()).then(|| {
             let (total, paths) = (size::bytes(total), paths.join(", "));
-            notice(format!("{host}: old data of earlier runs takes {total}: {paths}"), "etcdops clean --plan")
+            notice(
+                Code::OldData,
+                format!("{host}: old data of earlier runs takes {total}: {paths}"),
+                etcdops("clean").arg("--plan"),
+            )
         })
     });
     problems.collect()

@@ -20,10 +20,12 @@ mod versions;
 mod whole;
 
 use super::Evidence;
-use super::verdict::{Circumstances, ClusterVerdict, Problem, Quorum, Severity, voters};
+use super::verdict::{Circumstances, ClusterVerdict, Quorum, voters};
 use crate::action::explain::has_damaged_database;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role};
+use crate::look::problem::{Code, Problem, warning};
 
 use self::advertised::advertised;
 use self::groups::{TroubledMembers, groups};
@@ -38,11 +40,13 @@ use self::whole::whole;
 /// A member this many raft entries behind the leader is behind: etcd itself refuses writes at 5000 unapplied ones.
 const BEHIND: u64 = 5000;
 
-/// Shows every way to recover, and what it loses.
-const RECOVER: &str = "etcdops recover";
+/// The advice if etcd requires credentials.
+const GIVE_CREDENTIALS: &str = "give `--user` and `--password-file`, or `--cert` and `--key` of a user of etcd";
 
-/// A line of a hint that is completed with the name of the backup.
-const FROM_BACKUP: &str = "to go back to a backup: etcdops recover --from-backup";
+/// A hint line that is completed with the name of the backup once the backup store has been read.
+fn from_backup(name: Option<&str>) -> Hint {
+    Hint::when("to go back to a backup", etcdops("recover").arg("--from-backup").args(name))
+}
 
 /// Whether etcd has ended on all voters because of their damaged databases.
 fn all_are_damaged(evidence: &Evidence) -> bool {
@@ -110,34 +114,21 @@ pub(super) fn all(
     found
 }
 
-fn problem(severity: Severity, text: impl Into<String>, hint: impl Into<String>) -> Problem {
-    Problem { severity, text: text.into(), hint: hint.into() }
-}
-
-pub(super) fn notice(text: impl Into<String>, hint: impl Into<String>) -> Problem {
-    problem(Severity::Notice, text, hint)
-}
-
-pub(super) fn warning(text: impl Into<String>, hint: impl Into<String>) -> Problem {
-    problem(Severity::Warning, text, hint)
-}
-
-fn critical(text: impl Into<String>, hint: impl Into<String>) -> Problem {
-    problem(Severity::Critical, text, hint)
-}
-
 fn old_data(evidence: &Evidence) -> Option<Problem> {
     let members = &evidence.observed.members;
     // The copy needs a stop, which matters least on a follower.
     let by_preference = |seen: &&MemberSeen| (seen.host.is_some(), seen.role == Some(Role::Follower));
     let host = members.iter().max_by_key(by_preference);
     (evidence.v2_data == Some(true)).then(|| {
+        let backup = etcdops("backup").arg("--offline");
+        let backup = match host {
+            Some(seen) => backup.arg(host_or_name(seen)),
+            None => backup.placeholder("HOST"),
+        };
         warning(
+            Code::V2Data,
             "there is data in the old v2 store (/v2/keys), and v3 snapshots hold none of it",
-            format!(
-                "etcdops backup --offline {}\nand migrate it before 3.6",
-                host.map_or_else(|| "HOST".to_owned(), host_or_name)
-            ),
+            Hint::from(backup).line("and migrate it before 3.6"),
         )
     })
 }

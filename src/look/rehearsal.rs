@@ -5,12 +5,12 @@ use std::path::Path;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::problems::{notice, warning};
-use super::verdict::Problem;
 use crate::base::counted::length;
 use crate::base::duration::in_seconds;
 use crate::base::files::{FileError, create_private_dir, safe_name, write_private};
+use crate::base::hint::etcdops;
 use crate::cluster::version::Version;
+use crate::look::problem::{Code, Problem, notice, warning};
 
 /// The format of the file.
 pub const SCHEMA: &str = "etcdops/rehearsal/v1";
@@ -67,14 +67,14 @@ impl Rehearsal {
 
     /// Reports a failed rehearsal, and one that is long ago.
     pub fn problems(&self, now: Timestamp) -> Vec<Problem> {
-        let command = "etcdops rehearse";
+        let command = etcdops("rehearse");
         if let Some(why) = &self.failure {
             let text = format!("the last rehearsal of a recovery failed {} ago: {why}", self.age(now));
-            return vec![warning(text, command)];
+            return vec![warning(Code::RehearsalFailed, text, command)];
         }
         if now.duration_since(self.at) > LONG_AGO {
             let text = format!("a recovery was last rehearsed {} ago", self.age(now));
-            return vec![notice(text, command)];
+            return vec![notice(Code::RehearsalOld, text, command)];
         }
         Vec::new()
     }
@@ -101,7 +101,7 @@ fn file_name(cluster: &str) -> String {
 #[cfg(test)]
 pub mod tests {
     use super::*;
-    use crate::look::verdict::Severity;
+    use crate::look::problem::Severity;
 
     pub fn sample(at: Timestamp) -> Rehearsal {
         Rehearsal {

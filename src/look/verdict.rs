@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::alarms::{Writes, writes};
 use super::compare::Comparison;
+use super::problem::Problem;
 use super::rehearsal::Rehearsal;
 use super::{Evidence, problems};
 use crate::cluster::host::ClusterConfig;
@@ -36,27 +37,6 @@ impl ClusterVerdict {
             Self::Unknown => "unknown",
         }
     }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Severity {
-    /// Service or data is lost now.
-    Critical,
-    /// It is worse than it should be, or will be.
-    Warning,
-    /// Nothing is wrong now, but it matters for a later change. It must not raise an alert.
-    #[serde(rename = "warning")]
-    Notice,
-}
-
-/// Something that is not as it should be, and what to type.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Problem {
-    pub severity: Severity,
-    pub text: String,
-    /// The exact command, or what to do.
-    pub hint: String,
 }
 
 /// Voters, counted.

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use crate::base::files::is_full;
-use crate::cluster::observed::{Cause, CauseKind};
+use crate::cluster::observed::{Cause, CauseKind, Symptom};
 
 /// The kind of failure; it decides the hint, and whether a change may have happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -55,6 +55,7 @@ pub const FIND_OUT: &str = "find out why: etcdops config check";
 #[error("{what} on {place}: {message}")]
 pub struct CallError {
     pub fault: Fault,
+    pub symptom: Option<Symptom>,
     /// What was tried: `stop unit etcd`.
     pub what: String,
     /// The host or endpoint.
@@ -75,17 +76,19 @@ impl From<&CallError> for String {
 impl CallError {
     pub fn new(fault: Fault, what: impl Into<String>, place: impl Into<String>, message: impl Into<String>) -> Self {
         let maybe_done = matches!(fault, Fault::Timeout | Fault::Silent | Fault::Lost | Fault::Garbage);
-        Self { fault, what: what.into(), place: place.into(), message: message.into(), maybe_done }
+        let symptom = (fault == Fault::Silent).then_some(Symptom::Silent);
+        Self { fault, symptom, what: what.into(), place: place.into(), message: message.into(), maybe_done }
+    }
+
+    /// Sets the symptom. `None` keeps the present one.
+    #[must_use]
+    pub fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {
+        Self { symptom: symptom.into().or(self.symptom), ..self }
     }
 
     /// The host is up, but an obstacle that the operator can remove prevents the look. Such a host cannot be declared dead.
     pub fn is_removable_obstacle(&self) -> bool {
         matches!(self.fault, Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Missing | Fault::Masked)
-    }
-
-    /// Whether ssh refused it, and not etcd. Such a message ends with advice.
-    pub fn is_from_ssh(&self) -> bool {
-        self.message.starts_with("ssh: ")
     }
 
     /// The connection could not be made, or was lost: the same call may succeed later.
@@ -95,17 +98,27 @@ impl CallError {
 
     /// What the operator can do about it.
     pub fn next_step(&self) -> Option<String> {
+        let is_unreachable = self.is_connection_fault() || matches!(self.fault, Fault::Name | Fault::Silent);
+        if is_unreachable { Some(FIND_OUT.to_owned()) } else { self.remedy() }
+    }
+
+    /// The fix, if the fault itself implies one.
+    pub fn remedy(&self) -> Option<String> {
         let place = &self.place;
         Some(match self.fault {
-            Fault::Name | Fault::Connect | Fault::Timeout | Fault::Silent | Fault::Lost => FIND_OUT.to_owned(),
             Fault::Tls => "check --cacert, --cert and --key, or `tls:` in the inventory".to_owned(),
-            Fault::Auth if !self.is_from_ssh() => "check --user and --password-file".to_owned(),
+            Fault::Auth if self.symptom != Some(Symptom::SshDenied) => "check --user and --password-file".to_owned(),
             Fault::Sudo => "give the ssh user sudo on the host, or let etcdops ask for the password: -K; \
                 a user that needs no sudo: `ssh: {become: none}` in the inventory"
                 .to_owned(),
             Fault::DiskFull => format!("make room on {place}"),
             // `Auth` is from ssh here, whose message already ends with advice.
             Fault::Auth
+            | Fault::Name
+            | Fault::Connect
+            | Fault::Timeout
+            | Fault::Silent
+            | Fault::Lost
             | Fault::HostKey
             | Fault::Refused
             | Fault::Missing
@@ -127,6 +140,6 @@ impl CallError {
                 CauseKind::Etcd
             }
         };
-        Cause { kind, message: self.message.clone() }
+        Cause { kind, symptom: self.symptom, message: self.message.clone() }
     }
 }

@@ -8,6 +8,7 @@ use ports::unit_line;
 pub use ports::{NAME, ports_in, runs_another};
 
 use super::hosts::host_of;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
@@ -29,13 +30,20 @@ pub struct Misplaced {
 }
 
 impl Misplaced {
-    /// What to do. `between`: separates the steps.
-    pub fn remedy(&self, cluster: &str, between: &str) -> String {
+    /// What to do.
+    pub fn hint(&self, cluster: &str) -> Hint {
+        let check = etcdops("config check");
         if self.ports.is_empty() {
-            format!("correct the line below `hosts:` of {cluster}: {}{between}then: etcdops config check", self.line)
+            Hint::text(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
+                .line(Hint::when("then", check))
         } else {
-            "etcdops config check, which looks for the unit and prints the line to correct".to_owned()
+            check + ", which looks for the unit and prints the line to correct"
         }
+    }
+
+    /// The hint as text. `between`: separates the steps.
+    pub fn remedy(&self, cluster: &str, between: &str) -> String {
+        self.hint(cluster).to_string().replace('\n', between)
     }
 }
 

@@ -6,6 +6,7 @@ use super::lock::{self, LockError};
 use super::recorder::Recorder;
 use super::store::{Store, Stored};
 use super::{left, operator};
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::event::RunOutcome;
@@ -83,9 +84,9 @@ impl OtherRun {
         self.progress.blocks_nothing() && self.from.is_none()
     }
 
-    fn command(&self, verb: &str) -> String {
-        let from = self.from.as_ref().map(|host| format!(" --from {}", quote(host))).unwrap_or_default();
-        format!("etcdops {verb} {}{from}", self.run)
+    fn command(&self, name: &'static str) -> Command {
+        let from = self.from.iter().flat_map(|host| ["--from", host]);
+        etcdops(name).arg(self.run.to_string()).args(from)
     }
 
     /// What is known of it, in words that follow its name.
@@ -101,21 +102,21 @@ impl OtherRun {
     }
 
     /// What to type, one line for each command, the first one first.
-    pub fn commands(&self) -> Vec<String> {
+    pub fn hint(&self) -> Hint {
         let (resume, abandon) = (self.command("resume"), self.command("runs abandon"));
         match &self.progress {
             // The record is with the account that has begun it.
             RunProgress::UnderWay if self.from.is_some() => {
-                vec!["wait for it, or interrupt it there with Ctrl-C".to_owned()]
+                Hint::text("wait for it, or interrupt it there with Ctrl-C")
             }
-            RunProgress::UnderWay => vec![format!("etcdops runs show {} --follow", self.run)],
-            RunProgress::Over => vec![abandon],
-            RunProgress::Resumable => vec![resume, format!("or, to give it up: {abandon}")],
-            RunProgress::Unfinished(_) => vec![resume, format!("only if that cannot help: {abandon}")],
+            RunProgress::UnderWay => etcdops("runs show").arg(self.run.to_string()).arg("--follow").into(),
+            RunProgress::Over => abandon.into(),
+            RunProgress::Resumable => Hint::from(resume).line(Hint::when("or, to give it up", abandon)),
+            RunProgress::Unfinished(_) => Hint::from(resume).line(Hint::when("only if that cannot help", abandon)),
             RunProgress::Elsewhere => {
-                vec![format!("if it was left behind: {resume}"), format!("or, to give it up: {abandon}")]
+                Hint::when("if it was left behind", resume).line(Hint::when("or, to give it up", abandon))
             }
-            RunProgress::Unrecorded => vec![format!("if it was left behind: {abandon}")],
+            RunProgress::Unrecorded => Hint::when("if it was left behind", abandon),
         }
     }
 }
@@ -198,7 +199,7 @@ pub(super) async fn explained(error: &LockError, recorder: &Recorder<'_>) -> Str
         return error.to_string();
     };
     let other = holder((host, marker), recorder).await;
-    let commands = other.commands();
+
     let first = if matches!(other.progress, RunProgress::Unfinished(_)) { "first: " } else { "" };
-    format!("{error}; {}; {first}{}", other.state(), commands.join("; "))
+    format!("{error}; {}; {first}{}", other.state(), other.hint().on_one_line())
 }

@@ -30,7 +30,8 @@ use crate::base::duration::in_seconds;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::Route;
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::op::Fault;
+use crate::cluster::observed::Symptom;
+use crate::op::{CallError, Fault};
 
 /// A connection attempt ends after this time, whatever the call's limit is: TCP has then sent four packets.
 const ATTEMPT_BOUND: Duration = Duration::from_secs(8);
@@ -38,8 +39,6 @@ const ATTEMPT_BOUND: Duration = Duration::from_secs(8);
 const DIRECT_BOUND: Duration = Duration::from_secs(2);
 /// The time that a port has to explain why it closed a connection.
 const LISTEN_BOUND: Duration = Duration::from_secs(1);
-/// The error if nothing listens on the port.
-const REFUSED: &str = "connection refused";
 /// Head start of an address before the next one is tried in parallel.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
@@ -48,12 +47,23 @@ const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 #[error("{message}")]
 pub struct DialError {
     pub fault: Fault,
+    pub symptom: Option<Symptom>,
     pub message: String,
 }
 
 impl DialError {
     pub fn new(fault: Fault, message: impl Into<String>) -> Self {
-        Self { fault, message: message.into() }
+        Self { fault, symptom: None, message: message.into() }
+    }
+
+    #[must_use]
+    pub fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {
+        Self { symptom: symptom.into(), ..self }
+    }
+
+    /// The error of the call that needed the connection.
+    pub fn in_call(self, what: &str, place: &str) -> CallError {
+        CallError::new(self.fault, what, place, self.message).with_symptom(self.symptom)
     }
 }
 
@@ -231,7 +241,7 @@ impl Dialer {
         let ended =
             attempt.unwrap_or_else(|_| Err(timeout_error(notes, self.silent.silent_for(&authority).max(bound))));
         match &ended {
-            Err(error) if !error.message.starts_with(REFUSED) => self.silent.attempt_failed(&authority),
+            Err(error) if error.symptom != Some(Symptom::ConnectionRefused) => self.silent.attempt_failed(&authority),
             _ => self.silent.answered(&authority),
         }
         let socket = ended?;
@@ -245,7 +255,9 @@ impl Dialer {
 async fn forward_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNotes) -> Result<PathBuf, DialError> {
     with_notes(notes, |notes| notes.stage = Stage::Connecting);
     let way = hosts.forward_to(&target.host, target.port).await;
-    way.map_err(|error| DialError::new(error.fault, format!("through ssh: {}", error.message)))
+    way.map_err(|error| {
+        DialError::new(error.fault, format!("through ssh: {}", error.message)).with_symptom(error.symptom)
+    })
 }
 
 async fn connect_through_ssh(
@@ -282,9 +294,7 @@ async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, DialError> {
             if place > 0 {
                 tokio::time::sleep(NEXT_ADDRESS_AFTER * place).await;
             }
-            TcpStream::connect(address)
-                .await
-                .map_err(|error| DialError::new(Fault::Connect, connect_problem(&address, &error)))
+            TcpStream::connect(address).await.map_err(|error| connect_error(&address, &error))
         })
     });
     let attempts: Vec<_> = attempts.collect();
@@ -294,15 +304,17 @@ async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, DialError> {
     select_ok(attempts).await.map(|(socket, _)| socket)
 }
 
-fn connect_problem(address: &SocketAddr, error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::ConnectionRefused => format!("{REFUSED} ({address}): nothing listens there"),
+fn connect_error(address: &SocketAddr, error: &io::Error) -> DialError {
+    let message = match error.kind() {
+        io::ErrorKind::ConnectionRefused => format!("connection refused ({address}): nothing listens there"),
         io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {
             format!("no route to host ({address})")
         }
         io::ErrorKind::TimedOut => format!("no answer to the connection attempt ({address})"),
         _ => format!("cannot connect to {address}: {error}"),
-    }
+    };
+    let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
+    DialError::new(Fault::Connect, message).with_symptom(is_refused.then_some(Symptom::ConnectionRefused))
 }
 
 fn tls_failure(error: &io::Error, target: &Address, notes: &SharedNotes, tls: &Tls) -> DialError {

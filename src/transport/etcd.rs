@@ -46,8 +46,7 @@ impl Etcd {
         watch: &dyn Watch,
     ) -> Result<EtcdAnswer, CallError> {
         let what = op.what();
-        let link =
-            self.link(endpoint).await.map_err(|error| CallError::new(error.fault, what, endpoint, error.message))?;
+        let link = self.link(endpoint).await.map_err(|error| error.in_call(what, endpoint))?;
         let mut unanswered = Unanswered { links: &self.links, endpoint, armed: self.credentials.is_some() };
         let detector = StallDetector::new(watch);
         let call = Box::pin(async {
@@ -59,7 +58,7 @@ impl Etcd {
             if error.fault == Fault::Lost
                 && let Some(why) = Box::pin(self.dialer.refusal(&link.target, &link.notes)).await
             {
-                return Err(CallError::new(why.fault, what, endpoint, why.message));
+                return Err(why.in_call(what, endpoint));
             }
             ended
         });
@@ -70,7 +69,7 @@ impl Etcd {
             let ended = tokio::time::timeout(bound, call).await;
             ended.map_err(|_| timeout_error(&link.notes, bound))
         };
-        let ended = in_time.map_err(|late| CallError::new(late.fault, what, endpoint, late.message))?;
+        let ended = in_time.map_err(|late| late.in_call(what, endpoint))?;
         unanswered.armed = false;
         ended
     }

@@ -45,7 +45,7 @@ impl Http {
     /// Sends the request. An answer with any status is a success.
     pub async fn perform(&self, request: &HttpRequest, bound: Duration) -> Result<HttpAnswer, CallError> {
         let what = format!("{} request", request.method);
-        let error = |found: DialError| CallError::new(found.fault, what.clone(), &request.url, found.message);
+        let error = |found: DialError| found.in_call(&what, &request.url);
         let sent = SentRequest {
             request,
             target: target_of(&request.url).map_err(error)?,

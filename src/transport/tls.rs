@@ -11,6 +11,7 @@ use super::dial::DialError;
 use crate::base::clock;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::TlsFiles;
+use crate::cluster::observed::Symptom;
 use crate::cluster::tls;
 use crate::op::Fault;
 
@@ -145,7 +146,25 @@ pub fn explain(error: &rustls::Error, name: &str, own: Option<&Certificate>) -> 
         rustls::Error::NoApplicationProtocol => "the server offers no HTTP/2: no etcd?".to_owned(),
         other => format!("TLS failed: {other}"),
     };
-    DialError::new(Fault::Tls, text)
+    DialError::new(Fault::Tls, text).with_symptom(symptom(error, own))
+}
+
+fn symptom(error: &rustls::Error, own: Option<&Certificate>) -> Option<Symptom> {
+    match error {
+        rustls::Error::InvalidCertificate(error) => match error {
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => Some(Symptom::CertificateExpired),
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => Some(Symptom::ClockSkew),
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+                Some(Symptom::NameMismatch)
+            }
+            _ => None,
+        },
+        rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
+            let has_expired = own.is_some_and(|own| clock::now() > own.not_after);
+            Some(if has_expired { Symptom::ClientCertificateExpired } else { Symptom::ClockSkew })
+        }
+        _ => None,
+    }
 }
 
 fn certificate_problem(error: &CertificateError, name: &str) -> String {
@@ -212,14 +231,18 @@ mod tests {
 
     #[test]
     fn a_refused_client_certificate_is_explained_by_its_own_dates() {
-        let said = |from: i32, until: i32| {
+        let explained = |from: i32, until: i32| {
             let mut params = rcgen::CertificateParams::new(["me".to_owned()]).unwrap();
             params.not_before = rcgen::date_time_ymd(from, 1, 1);
             params.not_after = rcgen::date_time_ymd(until, 1, 1);
             let made = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
             let alert = rustls::Error::AlertReceived(AlertDescription::CertificateExpired);
-            explain(&alert, "etcd-1", Certificate::first(&made).as_ref()).message
+            explain(&alert, "etcd-1", Certificate::first(&made).as_ref())
         };
+        let said = |from, until| explained(from, until).message;
+        assert_eq!(explained(2020, 2021).symptom, Some(Symptom::ClientCertificateExpired));
+        assert_eq!(explained(2090, 2091).symptom, Some(Symptom::ClockSkew));
+        assert_eq!(explained(2020, 2090).symptom, Some(Symptom::ClockSkew));
         assert!(said(2020, 2021).ends_with("our client certificate, which has expired (2021-01-01T00:00:00Z)"));
         let early = said(2090, 2091);
         assert!(early.ends_with("which is valid only from 2090-01-01T00:00:00Z on: is a clock wrong?"), "{early}");

@@ -10,8 +10,10 @@ use super::health_view::health_document;
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::text::{self, one_line};
+use crate::base::hint::etcdops;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::look::verdict::{ClusterVerdict, Health, Severity};
+use crate::look::problem::Severity;
+use crate::look::verdict::{ClusterVerdict, Health};
 
 /// A cluster and its state.
 pub struct ClusterRow {
@@ -62,7 +64,7 @@ pub fn text(ui: &Ui, rows: &[ClusterRow]) -> String {
     let mut lines = vec![text::wrap("", &headline(rows), ui.screen.headline_width()), String::new()];
     lines.extend(table.lines().map(fit));
     if let Some(worst) = rows.first().filter(|row| row.rank() < 5) {
-        let command = ui.with_flags_of("etcdops health", &worst.cluster);
+        let command = ui.cluster_flags().of_cluster(&worst.cluster).add_to(&etcdops("health").into());
         lines.push(String::new());
         lines.push(format!("{} {command}", paint.cyan("->")));
     }
@@ -241,12 +243,12 @@ mod tests {
     use super::*;
     use crate::cluster::member::{Id, Member};
     use crate::look::alarms::Writes;
-    use crate::look::verdict::{Problem, Quorum};
+    use crate::look::problem::{Code, warning};
+    use crate::look::verdict::Quorum;
 
     #[test]
     fn a_warning_about_a_healthy_cluster_names_its_reason() {
-        let problem =
-            Problem { severity: Severity::Warning, text: "no backup for 3 days".to_owned(), hint: String::new() };
+        let problem = warning(Code::BackupOld, "no backup for 3 days", etcdops("backup"));
         let health = Health {
             verdict: ClusterVerdict::Healthy,
             quorum: Quorum::default(),

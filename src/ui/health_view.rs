@@ -12,8 +12,9 @@ use super::text;
 use crate::base::clock;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::look::problem::{Problem, Severity};
 use crate::look::problems::name;
-use crate::look::verdict::{ClusterVerdict, Health, Problem, Severity};
+use crate::look::verdict::{ClusterVerdict, Health};
 
 /// From this width on, the table shows all columns.
 const WIDE: usize = 140;
@@ -128,7 +129,7 @@ pub fn problem_lines(problems: &[Problem], paint: Paint, columns: usize) -> Vec<
         lines.push(text::wrap(&format!("{head} "), &text::harmless(&problem.text), columns));
         if !problem.hint.is_empty() {
             let head = format!("      {} ", paint.cyan("->"));
-            lines.push(text::wrap(&head, &text::harmless(&problem.hint), columns));
+            lines.push(text::wrap(&head, &text::harmless(&problem.hint.to_string()), columns));
         }
     }
     lines

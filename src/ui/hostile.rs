@@ -15,15 +15,17 @@ use super::prompt::{DrawnQuestion, rows, shown};
 use super::runbook_view::RunbookRow;
 use super::screen::Screen;
 use super::{Captured, OutputOptions, Ui, backups_view, health_view, plan_view, recover_view, runs_view, sample};
+use crate::base::hint::etcdops;
 use crate::base::printable::is_hidden;
 use crate::base::yaml::{SourceFile, render};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Observed};
 use crate::event::Renderer;
 use crate::look::alarms::Writes;
+use crate::look::problem::{Code, Problem, Severity};
 use crate::look::recovery::{Choice, Choices, Findings, Way};
 use crate::look::rehearsal::{self, Rehearsal};
-use crate::look::verdict::{ClusterVerdict, Health, Problem, Quorum, Severity};
+use crate::look::verdict::{ClusterVerdict, Health, Quorum};
 use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault};
 use crate::run::consent::{Question, QuestionKind};
@@ -85,7 +87,7 @@ fn observed() -> Observed {
         member: Some(member(number)),
         host: Some(NAME.to_owned()),
         alarms: Some(vec![NAME.to_owned()]),
-        cause: Some(Cause { kind: CauseKind::Etcd, message: NAME.to_owned() }),
+        cause: Some(Cause::new(CauseKind::Etcd, NAME)),
         ..MemberSeen::without_answer(&format!("https://{NAME}:2379"))
     };
     Observed { leader: Some(Id(1)), members: vec![seen(1), seen(2)], ..Observed::default() }
@@ -99,8 +101,9 @@ fn health() -> Health {
         alert: None,
         problems: vec![Problem {
             severity: Severity::Critical,
+            code: Code::MemberStopped,
             text: format!("{NAME} is ill"),
-            hint: format!("etcdops start {NAME}"),
+            hint: etcdops("start").arg(NAME).into(),
         }],
         rehearsed: Some(Rehearsal {
             backup: NAME.to_owned(),

@@ -106,12 +106,12 @@ impl Ui {
 
     /// The text with this command's cluster flags in the commands that it suggests.
     pub fn with_cluster_flags(&self, text: &str) -> String {
-        cluster_flags::insert(text, &self.flags)
+        self.flags.add_to_text(text)
     }
 
-    /// The same for another cluster of the inventory.
-    pub fn with_flags_of(&self, text: &str, cluster: &str) -> String {
-        cluster_flags::insert(text, &self.flags.of_cluster(cluster))
+    /// The flags that suggested commands need.
+    pub fn cluster_flags(&self) -> &ClusterFlags {
+        &self.flags
     }
 
     fn with(manner: OutputOptions, screen: Screen, data: Box<dyn Write + Send>, talk: Box<dyn Write + Send>) -> Self {
@@ -226,9 +226,9 @@ impl Ui {
     }
 
     /// The next command or action.
-    pub fn hint(&self, text: &str) {
+    pub fn hint(&self, hint: &(impl std::fmt::Display + ?Sized)) {
         let head = self.paint_talk().cyan("hint:");
-        self.say(&self.wrap_talk(&format!("{head} "), text));
+        self.say(&self.wrap_talk(&format!("{head} "), &hint.to_string()));
     }
 
     /// Only with `-v`.

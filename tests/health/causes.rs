@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::TlsFiles;
-use etcdops::cluster::observed::CauseKind;
+use etcdops::cluster::observed::{CauseKind, Symptom};
 use etcdops::look::verdict::ClusterVerdict;
 
 use super::{all_healthy, cause, cluster_of, configured, in_time, judged, look, until};
@@ -27,13 +27,14 @@ async fn an_endpoint_that_is_no_member_is_a_row() {
 }
 
 /// The cause for one endpoint, and that the look ended in time.
-async fn only_cause(url: String, tls: TlsFiles) -> (CauseKind, String) {
+async fn only_cause(url: String, tls: TlsFiles, symptom: Option<Symptom>) -> (CauseKind, String) {
     let cluster = configured(vec![url], tls);
     let (bound, started) = (Span::seconds(2), Instant::now());
     let evidence = look(&cluster, bound).await;
     in_time(started, bound);
     assert_eq!(judged(&evidence, &cluster).verdict, ClusterVerdict::Unknown, "{evidence:#?}");
     let (kind, message) = cause(&evidence.observed.members[0]);
+    assert_eq!(evidence.observed.members[0].symptom(), symptom, "{message}");
     (kind, message.to_owned())
 }
 
@@ -41,31 +42,32 @@ async fn only_cause(url: String, tls: TlsFiles) -> (CauseKind, String) {
 async fn what_is_no_etcd_has_a_cause_and_ends_in_time() {
     let none = TlsFiles::default;
     let hole = Fake::black_hole().await;
-    let (kind, message) = only_cause(hole.url("http"), none()).await;
+    let (kind, message) = only_cause(hole.url("http"), none(), Some(Symptom::Silent)).await;
     assert_eq!(kind, CauseKind::Timeout, "{message}");
     assert!(message.contains("accepted, then nothing comes"), "{message}");
 
     let garbage = Fake::saying(b"\x00\xff\x13garbage that is nothing\n").await;
-    let (kind, message) = only_cause(garbage.url("http"), none()).await;
+    let (kind, message) = only_cause(garbage.url("http"), none(), Some(Symptom::NotEtcd)).await;
     assert_eq!(kind, CauseKind::Etcd, "{message}");
     assert!(message.contains("is not etcd"), "{message}");
 
     let web = Fake::web().await;
-    let (kind, message) = only_cause(web.url("http"), none()).await;
+    let (kind, message) = only_cause(web.url("http"), none(), Some(Symptom::NotEtcd)).await;
     assert_eq!(kind, CauseKind::Etcd, "{message}");
     assert!(message.contains("HTTP/1 server"), "{message}");
 
     let free = Port::take();
-    let (kind, message) = only_cause(format!("http://127.0.0.1:{}", free.number), none()).await;
+    let (kind, message) =
+        only_cause(format!("http://127.0.0.1:{}", free.number), none(), Some(Symptom::ConnectionRefused)).await;
     assert_eq!(kind, CauseKind::Connect, "{message}");
     assert!(message.contains("connection refused"), "{message}");
 
     // The kernel has no way for a connection to everybody.
-    let (kind, message) = only_cause("http://255.255.255.255:2379".to_owned(), none()).await;
+    let (kind, message) = only_cause("http://255.255.255.255:2379".to_owned(), none(), None).await;
     assert_eq!(kind, CauseKind::Connect, "{message}");
     assert_eq!(message, "no route to host (255.255.255.255:2379)");
 
-    let (kind, message) = only_cause("http://no-such-host.invalid:2379".to_owned(), none()).await;
+    let (kind, message) = only_cause("http://no-such-host.invalid:2379".to_owned(), none(), None).await;
     assert_eq!(kind, CauseKind::Dns, "{message}");
 }
 
@@ -81,17 +83,17 @@ async fn each_tls_check_that_fails_has_its_own_words() {
     authority.issue(folder.path(), "elsewhere", &["elsewhere.example"]);
     authority.issue_until(folder.path(), "old", &["127.0.0.1"], "old", (2021, 1, 1));
     let mut cases = Vec::new();
-    for (file, tls, words) in [
-        ("good", trusting(&stranger), "unknown authority"),
-        ("cn-only", trusting(&authority), "not valid for any names"),
-        ("elsewhere", trusting(&authority), "not valid for 127.0.0.1, only for"),
-        ("old", trusting(&authority), "has expired (2021-01-01"),
+    for (file, tls, words, symptom) in [
+        ("good", trusting(&stranger), "unknown authority", None),
+        ("cn-only", trusting(&authority), "not valid for any names", Some(Symptom::NameMismatch)),
+        ("elsewhere", trusting(&authority), "not valid for 127.0.0.1, only for", Some(Symptom::NameMismatch)),
+        ("old", trusting(&authority), "has expired (2021-01-01", Some(Symptom::CertificateExpired)),
     ] {
         let server = Fake::secure(folder.path(), file).await;
-        cases.push((only_cause(server.url("https"), tls).await, words));
+        cases.push((only_cause(server.url("https"), tls, symptom).await, words));
     }
     let plain = Fake::web().await;
-    cases.push((only_cause(plain.url("https"), trusting(&authority)).await, "plain http://"));
+    cases.push((only_cause(plain.url("https"), trusting(&authority), None).await, "plain http://"));
     for ((kind, message), words) in cases {
         assert_eq!(kind, CauseKind::Tls, "{message}");
         assert!(message.contains(words), "no `{words}` in: {message}");
@@ -104,10 +106,10 @@ async fn a_member_that_wants_a_client_certificate_says_so() {
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let without = TlsFiles { ca: cluster.tls.ca.clone(), ..TlsFiles::default() };
-    let (kind, message) = only_cause(etcds.url(0), without).await;
+    let (kind, message) = only_cause(etcds.url(0), without, None).await;
     assert_eq!(kind, CauseKind::Tls, "{message}");
     assert!(message.contains("client certificate"), "{message}");
-    let (kind, message) = only_cause(etcds.url(0).replace("https", "http"), TlsFiles::default()).await;
+    let (kind, message) = only_cause(etcds.url(0).replace("https", "http"), TlsFiles::default(), None).await;
     assert_eq!(kind, CauseKind::Tls, "{message}");
     assert!(message.contains("https://"), "{message}");
 }

@@ -115,6 +115,6 @@ async fn what_could_not_be_learned_is_null() {
     assert_eq!(whole["quorum"].to_string(), r#"{"voters":3,"healthy":2,"needed":2,"tolerates":0}"#);
     for problem in whole["problems"].as_array().unwrap() {
         let fields: Vec<&String> = problem.as_object().unwrap().keys().collect();
-        assert_eq!(fields, ["severity", "text", "hint"]);
+        assert_eq!(fields, ["severity", "text", "hint", "code", "commands"]);
     }
 }

@@ -1,6 +1,7 @@
 //! Power, network, and how a host's shell answers when it cannot.
 
 use super::state::State;
+use etcdops::cluster::observed::Symptom;
 use etcdops::op::host::DetachedState;
 use etcdops::op::{CallError, Fault};
 
@@ -67,7 +68,9 @@ impl State {
 
 /// An error after which the change has certainly not happened.
 pub(super) fn refused(fault: Fault, what: &str, place: &str, message: &str) -> CallError {
-    let mut error = CallError::new(fault, what, place, message);
+    // The message is what the operating system or ssh would report.
+    let symptom = message.contains("Connection refused").then_some(Symptom::ConnectionRefused);
+    let mut error = CallError::new(fault, what, place, message).with_symptom(symptom);
     error.maybe_done = false;
     error
 }

@@ -1,11 +1,14 @@
 //! Log lines of etcd and systemd about a member that does not work, with their meaning. The first matching sign counts.
 
+use super::{HOST, MEMBER, Reason, SINGLE_HOST, logs, start, then_start};
+use crate::base::hint::{Command, Hint, etcdops};
+
 /// The words that identify a log line, and its meaning. The texts may contain `{host}` and `{member}`.
 pub(super) struct Sign {
     pub(super) words: &'static [&'static str],
     pub(super) text: &'static str,
-    pub(super) hint: &'static str,
-    pub(super) lost: bool,
+    pub(super) hint: fn() -> Hint,
+    pub(super) reason: Reason,
 }
 
 /// Both members log this, also the one that belongs to the cluster.
@@ -17,51 +20,59 @@ pub(super) const REFUSED: &str = "remote error: tls: ";
 /// The log line is the same whether another process has the port or etcd itself, through another setting.
 pub(super) const PORT_IN_USE: &str = "address already in use";
 
-/// The database's messages about damaged pages.
-pub(super) const DAMAGED: &str =
-    "its database is damaged: a page of it is not what it should be, as after a power cut or on a bad disk";
-
 /// The meaning of log lines about a raft log that does not belong to the data.
 const FOREIGN_LOG: &str = "its raft log is missing, or is that of other data: it does not begin where the database ends, as after a restore \
     that left a separate log directory as it was";
 
-const OTHER_VERSION: &str =
-    "install the version that the other members run on {host} again, then: etcdops start {host}";
+fn replace() -> Command {
+    etcdops("replace-member").arg(MEMBER)
+}
 
 /// The disk with the data may only be unmounted. If it were mounted later, it would hide the new data.
-pub(super) const REPLACE_EMPTY: &str = "etcdops replace-member {member}\nif its data is on a disk that is not mounted on {host}: mount \
-    that instead, then: etcdops start {host}";
+pub(super) fn replace_empty() -> Hint {
+    Hint::from(replace()).line(then_start("if its data is on a disk that is not mounted on {host}: mount that instead"))
+}
+
+fn correct_initial_cluster() -> Hint {
+    Hint::when(etcdops("members") + " shows the right ones; correct ETCD_INITIAL_CLUSTER on {host}, then", start())
+}
 
 /// A sign of unusable data.
 const fn lost(words: &'static [&'static str], text: &'static str) -> Sign {
-    Sign { words, text, hint: "etcdops replace-member {member}", lost: true }
+    Sign { words, text, hint: || replace().into(), reason: Reason::DataLost }
+}
+
+/// A sign of corrupt pages in the database.
+const fn damaged(words: &'static [&'static str]) -> Sign {
+    let text = "its database is damaged: a page of it is not what it should be, as after a power cut or on a bad disk";
+    Sign { reason: Reason::DatabaseCorrupt, ..lost(words, text) }
 }
 
 /// A sign of a member that was removed from the cluster.
 const fn removed(words: &'static [&'static str]) -> Sign {
     let text = "it was removed from the cluster; its data directory must not be used again";
-    Sign { hint: "etcdops add-member {host}", ..lost(words, text) }
+    Sign { words, text, hint: || etcdops("add-member").arg(SINGLE_HOST).into(), reason: Reason::Removed }
 }
 
 /// A sign of intact data.
-const fn fixable(words: &'static [&'static str], text: &'static str, hint: &'static str) -> Sign {
-    Sign { words, text, hint, lost: false }
+const fn fixable(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
+    Sign { words, text, hint, reason: Reason::CannotStart }
 }
 
 /// A sign of intact data that only another version can read.
 const fn other_version(words: &'static [&'static str], text: &'static str) -> Sign {
-    fixable(words, text, OTHER_VERSION)
+    fixable(words, text, || then_start("install the version that the other members run on {host} again"))
 }
 
 pub(super) const SIGNS: &[Sign] = &[
-    lost(&["assertion failed: "], DAMAGED),
-    lost(&["invalid page type"], DAMAGED),
-    lost(&["unexpected page type"], DAMAGED),
-    lost(&["invalid freelist page"], DAMAGED),
-    lost(&["already freed"], DAMAGED),
-    lost(&["unexpected fault address"], DAMAGED),
-    lost(&["invalid database"], DAMAGED),
-    lost(&["checksum error"], DAMAGED),
+    damaged(&["assertion failed: "]),
+    damaged(&["invalid page type"]),
+    damaged(&["unexpected page type"]),
+    damaged(&["invalid freelist page"]),
+    damaged(&["already freed"]),
+    damaged(&["unexpected fault address"]),
+    damaged(&["invalid database"]),
+    damaged(&["checksum error"]),
     lost(&["crc mismatch"], "its raft log is damaged, as after a power cut or on a bad disk"),
     lost(&["wal: file not found"], FOREIGN_LOG),
     lost(&["conflicting metadata found"], FOREIGN_LOG),
@@ -94,7 +105,7 @@ pub(super) const SIGNS: &[Sign] = &[
         "its disk was rolled back: the raft log lacks entries that it had acknowledged",
     ),
     Sign {
-        hint: REPLACE_EMPTY,
+        hint: replace_empty,
         ..lost(&["has already been bootstrapped"], "its data directory is empty although the cluster knows it")
     },
     removed(&["permanently removed from the cluster"]),
@@ -102,77 +113,80 @@ pub(super) const SIGNS: &[Sign] = &[
     fixable(
         &[ID_MISMATCH],
         "it meets members of another cluster: the data of one side is foreign (cluster ID mismatch)",
-        "etcdops logs {host} --grep mismatch shows both IDs; if {member} has the foreign one: etcdops replace-member {member}",
+        || {
+            Hint::when(
+                logs().args(["--grep", "mismatch"]) + " shows both IDs; if {member} has the foreign one",
+                replace(),
+            )
+        },
     ),
-    fixable(&["no space left on device"], "its disk is full", "free space on {host}, then: etcdops start {host}"),
+    fixable(&["no space left on device"], "its disk is full", || then_start("free space on {host}")),
     fixable(
         &[REFUSED, "certificate"],
         "the other members refuse its certificate: it has expired, or an authority signed it that they do not know",
-        "etcdops certs renew {host}",
+        || etcdops("certs renew").arg(HOST).into(),
     ),
     fixable(
         &["certificate has expired or is not yet valid"],
         "it refuses the certificate of another member, which has expired, unless the clock of {host} is wrong",
-        "etcdops logs {host} --grep x509 shows whose; new certificates belong on that member's host, not on {host}",
+        || {
+            logs().args(["--grep", "x509"])
+                + " shows whose; new certificates belong on that member's host, not on {host}"
+        },
     ),
-    fixable(
-        &[PORT_IN_USE],
-        "one of its ports is used by another process",
-        "find out which on {host} (`ss -ltnp`), then: etcdops start {host}",
-    ),
-    fixable(
-        &["Failed at step "],
-        "systemd cannot start it as its unit says",
-        "etcdops logs {host} shows what is missing; correct that or the unit, then: etcdops start {host}",
-    ),
-    fixable(
-        &["Failed to load environment files"],
-        "the environment file that its unit names cannot be read",
-        "put it in its place on {host}, then: etcdops start {host}",
-    ),
-    fixable(
-        &["flag provided but not defined"],
-        "it was started with a flag that this version does not know",
-        "correct the unit's flags on {host}, then: etcdops start {host}",
-    ),
+    fixable(&[PORT_IN_USE], "one of its ports is used by another process", || {
+        then_start("find out which on {host} (`ss -ltnp`)")
+    }),
+    fixable(&["Failed at step "], "systemd cannot start it as its unit says", || {
+        then_start(logs() + " shows what is missing; correct that or the unit")
+    }),
+    fixable(&["Failed to load environment files"], "the environment file that its unit names cannot be read", || {
+        then_start("put it in its place on {host}")
+    }),
+    fixable(&["flag provided but not defined"], "it was started with a flag that this version does not know", || {
+        then_start("correct the unit's flags on {host}")
+    }),
     fixable(
         &["conflicting environment variable"],
         "a setting is given both as a flag and in the environment, which etcd refuses",
-        "remove one of the two on {host}, then: etcdops start {host}",
+        || then_start("remove one of the two on {host}"),
     ),
-    fixable(
-        &["member count is unequal"],
-        "its initial cluster does not list the members that the cluster has",
-        "etcdops replace-member {member}",
-    ),
+    fixable(&["member count is unequal"], "its initial cluster does not list the members that the cluster has", || {
+        replace().into()
+    }),
     fixable(
         &["no match found for existing member"],
         "its initial cluster has a peer URL that no member of the cluster has",
-        "etcdops members shows the right ones; correct ETCD_INITIAL_CLUSTER on {host}, then: etcdops start {host}",
+        correct_initial_cluster,
     ),
     fixable(
         &["unmatched member while checking PeerURLs"],
         "its initial cluster has other peer URLs than the cluster's members",
-        "etcdops members shows the right ones; correct ETCD_INITIAL_CLUSTER on {host}, then: etcdops start {host}",
+        correct_initial_cluster,
     ),
-    fixable(
-        &["couldn't find local name"],
-        "its own name is not in its initial cluster",
-        "correct ETCD_INITIAL_CLUSTER on {host}, then: etcdops start {host}",
-    ),
-    fixable(
-        &["bind: permission denied"],
-        "it may not listen on one of its ports",
-        "ports below 1024 need AmbientCapabilities=CAP_NET_BIND_SERVICE in the unit on {host}; then: etcdops start {host}",
-    ),
-    fixable(
-        &["permission denied"],
-        "it may not read or write one of its files",
-        "on {host}: chown -R {user}: {data}\nthen: etcdops start {host}\nif it is a key or a certificate, etcdops logs {host} names it",
-    ),
-    fixable(
-        &["cannot fetch cluster info from peer urls"],
-        "it reaches none of the other members' peer ports",
-        "check firewall and certificates between {host} and the other members, then: etcdops restart {host}",
-    ),
+    fixable(&["couldn't find local name"], "its own name is not in its initial cluster", || {
+        then_start("correct ETCD_INITIAL_CLUSTER on {host}")
+    }),
+    fixable(&["bind: permission denied"], "it may not listen on one of its ports", || {
+        Hint::when(
+            "ports below 1024 need AmbientCapabilities=CAP_NET_BIND_SERVICE in the unit on {host}; then",
+            start(),
+        )
+    }),
+    fixable(&["permission denied"], "it may not read or write one of its files", || {
+        Hint::text("on {host}: chown -R {user}: {data}")
+            .line(Hint::when("then", start()))
+            .line(Hint::text("if it is a key or a certificate, ") + logs() + " names it")
+    }),
+    Sign {
+        words: &["cannot fetch cluster info from peer urls"],
+        text: "it reaches none of the other members' peer ports",
+        hint: || {
+            Hint::when(
+                "check firewall and certificates between {host} and the other members, then",
+                etcdops("restart").arg(HOST),
+            )
+        },
+        reason: Reason::PeersUnreachable,
+    },
 ];

@@ -5,8 +5,11 @@ use crate::config::{ConfigSeen, Setting, SettingFrom};
 
 /// With the names filled in.
 fn explained(service: &ServiceSeen, host: &str, member: &str, is_new: bool) -> Option<Explanation> {
-    let named = |text: String| text.replace("{host}", host).replace("{member}", member);
-    explain(service, is_new).map(|found| Explanation { text: named(found.text), hint: named(found.hint), ..found })
+    explain(service, is_new).map(|found| Explanation {
+        text: found.text.replace(HOST, host),
+        hint: for_member(&found.hint, host, member),
+        reason: found.reason,
+    })
 }
 
 fn with_log(lines: &[&str]) -> ServiceSeen {
@@ -94,7 +97,7 @@ fn etcds_last_words_are_understood() {
     let mut understood: BTreeSet<&[&str]> = BTreeSet::new();
     for (line, command) in LINES {
         let found = explained(&with_log(&["starting", line]), "etcd-2", "e2", false).unwrap();
-        assert!(found.hint.contains(command), "{line}: {}", found.hint);
+        assert!(found.hint.to_string().contains(command), "{line}: {}", found.hint);
         let means = |sign: &&Sign| sign.words.iter().all(|word| line.contains(word));
         understood.extend(SIGNS.iter().find(means).map(|sign| sign.words));
     }
@@ -120,8 +123,8 @@ fn a_port_that_etcd_itself_needs_twice_is_not_blamed_on_another_process() {
     let found = explained(&service, "etcd-2", "e2", false).unwrap();
     let text = "its own settings exclude each other: listen-peer-urls and listen-client-urls both need port 2379";
     assert_eq!(found.text, text);
-    assert_eq!(found.hint, "give each of them a port of its own on etcd-2, then: etcdops start etcd-2");
-    assert_eq!(cure(&service, "etcd-2"), Some(found.hint));
+    assert_eq!(found.hint.to_string(), "give each of them a port of its own on etcd-2, then: etcdops start etcd-2");
+    assert_eq!(cure(&service, "etcd-2"), Some(found.hint.to_string()));
     assert_eq!(how_it_ended(&service, "etcd-2"), format!(" with status 2: {text}; etcd said: {line}"));
 }
 
@@ -131,7 +134,7 @@ fn a_panic_counts_and_not_the_last_line_of_its_stack() {
     let stack = ["goroutine 1 [running]:", "go.etcd.io/etcd/server/v3@v3.5.35/etcdserver/backend.go:75 +0x18e"];
     let known = with_log(&["panic: assertion failed: Page expected to be: 45", stack[0], stack[1]]);
     let found = explained(&known, "etcd-2", "e2", false).unwrap();
-    assert!(found.lost && found.text.contains("damaged"), "{found:?}");
+    assert!(found.reason.is_lost() && found.text.contains("damaged"), "{found:?}");
     for words in ["panic: an unknown message", r#"{"level":"fatal","msg":"an unknown message"}"#] {
         let unknown = explained(&with_log(&[words, stack[0], stack[1]]), "etcd-2", "e2", false).unwrap();
         assert!(unknown.text.ends_with("an unknown message"), "{unknown:?}");
@@ -159,11 +162,11 @@ fn what_a_good_member_logs_of_others_does_not_explain_why_it_is_stopped() {
     let denied = r#"{"level":"warn","msg":"failed to apply request","error":"auth: permission denied"}"#;
     let stopped = with_log(&[mismatch, refused, denied]);
     let found = explained(&stopped, "etcd-1", "e1", false).unwrap();
-    assert_eq!(found.hint, "etcdops start etcd-1");
+    assert_eq!(found.hint.to_string(), "etcdops start etcd-1");
     // A member that never finishes its start may be the foreign one; the log does not show which one it is.
     let waiting = ServiceSeen { active: "activating".to_owned(), ..stopped };
     let found = explained(&waiting, "etcd-1", "e1", false).unwrap();
-    assert!(found.text.contains("cluster ID mismatch") && !found.lost, "{found:?}");
+    assert!(found.text.contains("cluster ID mismatch") && !found.reason.is_lost(), "{found:?}");
     // Whom the others refuse has the bad certificate.
     let refused_by_others = ServiceSeen {
         last_log: vec![r#"{"msg":"rejected connection","error":"remote error: tls: bad certificate"}"#.to_owned()],
@@ -198,14 +201,14 @@ fn an_etcd_that_ends_over_and_over_is_told_with_its_words() {
     };
     let found = explained(&looping, "etcd-2", "e2", false).unwrap();
     assert!(found.text.ends_with("over and over with status 2; its last words: panic: what"), "{found:?}");
-    assert!(found.hint.starts_with("etcdops logs etcd-2"), "{found:?}");
+    assert!(found.hint.to_string().starts_with("etcdops logs etcd-2"), "{found:?}");
     assert!(looping.is_active() && !looping.proved_stopped(), "it comes back");
 }
 
 #[test]
 fn a_fence_is_lifted_by_what_brings_the_member_there() {
     let fenced = ServiceSeen { fenced: true, ..with_log(&[]) };
-    let hint = |is_new| explained(&fenced, "etcd-4", "1a", is_new).unwrap().hint;
+    let hint = |is_new| explained(&fenced, "etcd-4", "1a", is_new).unwrap().hint.to_string();
     assert_eq!(hint(true), "etcdops add-member etcd-4");
     assert!(hint(false).ends_with("etcdops recover --start"));
 }
@@ -214,11 +217,11 @@ fn a_fence_is_lifted_by_what_brings_the_member_there() {
 fn a_stopped_unit_is_told_and_a_running_one_is_left_alone() {
     let found = explained(&with_log(&["bye"]), "etcd-2", "e2", false).unwrap();
     assert_eq!(found.text, "its unit is failed with status 2; its last words: bye");
-    assert_eq!(found.hint, "etcdops start etcd-2");
+    assert_eq!(found.hint.to_string(), "etcdops start etcd-2");
     let running = ServiceSeen { exists: true, active: "active".to_owned(), ..ServiceSeen::default() };
     assert_eq!(explained(&running, "etcd-2", "e2", false), None);
     let lost = ServiceSeen { data_dir: Some("/d".to_owned()), last_log: Vec::new(), ..with_log(&[]) };
     let found = explained(&lost, "etcd-2", "e2", false).unwrap();
     assert_eq!(found.text, "its unit is failed and /d holds no data");
-    assert!(found.lost, "{found:?}");
+    assert!(found.reason.is_lost(), "{found:?}");
 }

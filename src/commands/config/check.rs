@@ -167,7 +167,7 @@ async fn misplaced(
         let Misplaced { host, text, mut line, ports } = found;
         let what = if ports.is_empty() { "ssh" } else { "unit" };
         let wanted = find_unit::WantedEtcd { host: &host, ports: &ports, stopped: false };
-        if what == "unit"
+        if !ports.is_empty()
             && let Some(unit) = find_unit::find(&wanted, cluster, transport).await
         {
             line = line.replace(misplaced::NAME, &unit);
@@ -180,9 +180,7 @@ async fn misplaced(
 
 fn no_shell(host: &Host, error: &CallError) -> Finding {
     // A hint must not name this command itself.
-    let hint = Failure::from(error.clone()).hint;
-    let hint = hint.filter(|hint| !hint.contains("config check"));
-    let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
+    let hint = error.remedy().map_or_else(String::new, |hint| format!("; {hint}"));
     finding(&host.name, "shell", CheckVerdict::Wrong, format!("{}{hint}", error.message))
 }
 

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
 use crate::commands::Context;
 use crate::commands::settings::Settings;
 use crate::look;
-use crate::look::verdict::{Problem, Severity};
+use crate::look::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::snapshot::Shelf;
 use crate::snapshot::off_site::Sent;
@@ -54,9 +55,10 @@ impl LibraryReading {
         let patience = if self.late { Duration::ZERO } else { remaining };
         let answer = tokio::time::timeout(patience, reading).await;
         self.late = answer.is_err();
-        let warning = |text: String, hint: &str| Problem { severity: Severity::Warning, text, hint: hint.to_owned() };
+
         let Ok(answer) = answer else {
             return vec![warning(
+                Code::BackupStoreUnavailable,
                 format!("the backup library {} does not answer", folder.display()),
                 "check that its file server is up (`findmnt -t nfs,nfs4,cifs` names it)",
             )];
@@ -75,7 +77,7 @@ impl LibraryReading {
                 self.found = Some(found);
                 problems
             }
-            Ok(Err(error)) => vec![warning(error.to_string(), "etcdops backups list")],
+            Ok(Err(error)) => vec![warning(Code::BackupStoreUnavailable, error.to_string(), etcdops("backups list"))],
             Err(broken) => std::panic::resume_unwind(broken.into_panic()),
         }
     }

@@ -7,11 +7,13 @@ use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
 use super::{Mode, Rounds, examine, exit, nagios, time_limit};
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
 use crate::commands::settings::{GlobalOptions, Loaded, Surroundings, load, resolve_in};
 use crate::commands::{Context, Exit, Failure};
 use crate::look::alarms::Writes;
-use crate::look::verdict::{ClusterVerdict, Health, Problem, Quorum, Severity};
+use crate::look::problem::{Code, critical};
+use crate::look::verdict::{ClusterVerdict, Health, Quorum};
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::transport::process;
 use crate::ui::Format;
@@ -93,26 +95,21 @@ async fn look(
     let transport = context.connect_unasked(&settings).await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, settings.look_timeout());
     let mut rounds = Rounds::default();
-    let (evidence, mut health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::InFleet).await;
-    for problem in &mut health.problems {
-        problem.hint = context.ui.with_flags_of(&problem.hint, &settings.cluster.name);
-    }
+    let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::InFleet).await;
+    let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&settings.cluster.name));
     Ok((evidence.named(&settings.cluster), health))
 }
 
 /// The health of a cluster that could not be asked.
 fn unknown(context: &Context, failure: &Failure, name: &str) -> Health {
-    let hint = failure.hint.as_deref().unwrap_or("etcdops health");
+    let hint = failure.hint.as_ref().map_or_else(|| etcdops("health").into(), Hint::text);
+    let hint = context.ui.cluster_flags().of_cluster(name).add_to(&hint);
     Health {
         verdict: ClusterVerdict::Unknown,
         quorum: Quorum::default(),
         writes: Writes { accepted: None, reason: Some("the cluster could not be asked".to_owned()) },
         alert: None,
-        problems: vec![Problem {
-            severity: Severity::Critical,
-            text: failure.one_line(),
-            hint: context.ui.with_flags_of(hint, name),
-        }],
+        problems: vec![critical(Code::ClusterUnreachable, failure.one_line(), hint)],
         rehearsed: None,
     }
 }

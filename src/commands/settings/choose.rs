@@ -12,6 +12,7 @@ use crate::base::text::plain;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::cluster::inventory::address;
 use crate::commands::Failure;
+use crate::commands::failure::NoCluster;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::ui::text::count;
 
@@ -203,14 +204,14 @@ fn no_such(name: &str, loaded: &Loaded) -> Failure {
 fn several(loaded: &Loaded) -> Failure {
     let names = loaded.inventory.names();
     let example = names.first().copied().unwrap_or_default();
-    Failure::usage(super::SEVERAL)
+    Failure::no_cluster(NoCluster::Ambiguous)
         .cause(format!("the clusters: {}", names.join(", ")))
         .hint(format!("name one, for example `--cluster {example}`"))
 }
 
 fn none_configured(surroundings: &Surroundings) -> Failure {
     let places: Vec<String> = surroundings.places.iter().map(|path| path.display().to_string()).collect();
-    Failure::usage(super::NONE_CONFIGURED)
+    Failure::no_cluster(NoCluster::NoneConfigured)
         .cause(format!("no inventory was found in {}", places.join(", ")))
         .hint(
             "`etcdops init` finds a cluster and writes the inventory; without one: `--endpoints https://HOST:2379`; to try things out: `etcdops playground up`",

@@ -1,10 +1,12 @@
 //! Members that answer, and advertise a client URL that does not answer. Clients take their endpoints from the member list.
 
-use super::Severity;
-use super::groups::Trouble;
+use super::groups::{ENDPOINT, Trouble};
+use crate::action::explain::HOST;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Route};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::observed::MemberSeen;
+use crate::look::problem::{Code, Severity};
 
 pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<Trouble> {
     // Only an answer of the member itself shows how it can be reached.
@@ -31,16 +33,18 @@ pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<T
     let right = if only_local { vec![own_url(host, seen)] } else { corrected(&urls, &answers, has_other_scheme) };
     // Members whose line differs only in their own URL share one problem.
     let right = match right.as_slice() {
-        [one] if *one == seen.endpoint => "{endpoint}".to_owned(),
+        [one] if *one == seen.endpoint => ENDPOINT.to_owned(),
         all => all.join(","),
     };
     Some(Trouble {
         severity: Severity::Warning,
+        code: Code::ClientUrlWrong,
         text: format!("{why}: clients that follow the member list, such as `etcdctl --cluster`, do not reach it"),
         detail: None,
-        hint: format!(
-            "on {{host}} set ETCD_ADVERTISE_CLIENT_URLS=\"{right}\", in whichever way that is set there\nonce that is set: etcdops restart {{host}}"
-        ),
+        hint: Hint::text(format!(
+            "on {HOST} set ETCD_ADVERTISE_CLIENT_URLS=\"{right}\", in whichever way that is set there"
+        ))
+        .line(Hint::when("once that is set", etcdops("restart").arg(HOST))),
     })
 }
 

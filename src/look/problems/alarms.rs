@@ -1,9 +1,10 @@
 //! Alarms of etcd: one line for each kind, regardless of the member that raised it.
 
-use super::{Evidence, critical, difference, etcdctl, name, notice, space};
+use super::{Evidence, difference, etcdctl, name, space};
+use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
 use crate::look::alarms::Alarm;
-use crate::look::verdict::Problem;
+use crate::look::problem::{Code, Problem, critical, notice};
 
 /// The members that raised an alarm of this kind, in words. `None`: there is no such alarm.
 fn raised_by(evidence: &Evidence, kind: &str) -> Option<String> {
@@ -38,7 +39,7 @@ pub(super) fn all(evidence: &Evidence) -> Vec<Problem> {
     others.dedup();
     found.extend(others.into_iter().filter_map(|kind| {
         let by = raised_by(evidence, kind)?;
-        Some(critical(format!("alarm {kind}, {by}"), "etcdops logs --since 1h"))
+        Some(critical(Code::AlarmOther, format!("alarm {kind}, {by}"), etcdops("logs").args(["--since", "1h"])))
     }));
     found
 }
@@ -51,6 +52,7 @@ pub(super) fn unreported(evidence: &Evidence, cluster: &ClusterConfig) -> Option
         return None;
     }
     Some(notice(
+        Code::AlarmsUnknown,
         "whether the cluster accepts writes is not known: this version reports its alarms only to a request that writes to its log",
         etcdctl::command(evidence, cluster, "alarm list"),
     ))

@@ -1,12 +1,12 @@
 //! Members that hold different data, and the alarm CORRUPT. The majority shows which member is wrong; the alarm may name a good one.
 
-use super::space::DISARM;
-use super::{Evidence, critical};
+use super::Evidence;
+use super::space::disarm;
 use crate::base::counted::counted;
-use crate::base::quote::quote;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::look::compare::{Comparison, EqualMembers};
 use crate::look::losses::Lost;
-use crate::look::verdict::Problem;
+use crate::look::problem::{Code, Problem, critical};
 
 /// `raised_by`: the members that raised the alarm CORRUPT, if there is one.
 pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
@@ -15,11 +15,12 @@ pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Pr
     let Some(found) = found else {
         return alarm.map(|alarm| {
             critical(
+                Code::AlarmCorrupt,
                 format!(
                     "{alarm}. Which member is wrong is not known: the alarm may name a good one{}",
                     why_not(evidence)
                 ),
-                "etcdops health --deep",
+                etcdops("health").arg("--deep"),
             )
         });
     };
@@ -29,16 +30,18 @@ pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Pr
         let alarm = alarm?;
         return Some(if missing.is_empty() {
             critical(
+                Code::AlarmStale,
                 format!(
                     "{alarm}. All members hold the same data at revision {}: only the alarm is left",
                     found.revision
                 ),
-                DISARM,
+                disarm(),
             )
         } else {
             critical(
+                Code::AlarmCorrupt,
                 format!("{alarm}. The members that answer hold the same data; not compared: {}", missing.join(", ")),
-                format!("{}\n{DISARM}", each("replace-member", missing)),
+                each(&etcdops("replace-member"), missing).line(disarm()),
             )
         });
     }
@@ -50,9 +53,9 @@ pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Pr
     let before = alarm.map_or_else(String::new, |alarm| format!("{alarm}. "));
     let (text, mut hint) = difference(&found);
     if raised_by.is_some() {
-        hint = format!("{hint}\n{DISARM}");
+        hint = hint.line(disarm());
     }
-    Some(critical(format!("{before}{text}"), hint))
+    Some(critical(Code::DataDiffers, format!("{before}{text}"), hint))
 }
 
 fn why_not(evidence: &Evidence) -> String {
@@ -74,7 +77,9 @@ fn with_names(evidence: &Evidence, found: &Comparison) -> Comparison {
     named
 }
 
-fn difference(found: &Comparison) -> (String, String) {
+fn difference(found: &Comparison) -> (String, Hint) {
+    let cold_backup = etcdops("backup").arg("--offline");
+    let restore = etcdops("recover").arg("--from-backup");
     let at =
         if found.by_revision { "after the same changes".to_owned() } else { format!("at revision {}", found.revision) };
     let held = |group: &EqualMembers| {
@@ -90,33 +95,32 @@ fn difference(found: &Comparison) -> (String, String) {
         let places = found.groups.iter().flat_map(|group| &group.places);
         return (
             format!("members hold different data {at}, and no majority agrees: {}", all.join("; ")),
-            format!(
-                "a copy of each, before anything else:\n{}\nthen: etcdops backups list, and with the one that is right: etcdops recover --from-backup NAME",
-                each("backup --offline", places)
-            ),
+            Hint::text("a copy of each, before anything else:").line(each(&cold_backup, places)).line(Hint::when(
+                Hint::text("then: ") + etcdops("backups list") + ", and with the one that is right",
+                restore.placeholder("NAME"),
+            )),
         );
     };
     let odd: Vec<String> = others.iter().map(held).collect();
     let places = others.iter().flat_map(|group| &group.places);
     let text = format!("{} holds other data {at} than {}, which agree", odd.join("; "), held(most));
-    let replace = each("replace-member", places);
+    let replace = each(&etcdops("replace-member"), places);
     let more = found.with_more();
     if more.is_empty() {
         return (text, replace);
     }
     (
         format!("{text}, and lack keys that it has"),
-        format!(
-            "its copy first, for it may be the only one with older data:\n{}\nthen, to go back to that data:\netcdops recover --from-backup\n\
-             or, to keep what the others have:\n{}",
-            each("backup --offline", more),
-            replace
-        ),
+        Hint::text("its copy first, for it may be the only one with older data:")
+            .line(each(&cold_backup, more))
+            .line("then, to go back to that data:")
+            .line(restore)
+            .line("or, to keep what the others have:")
+            .line(replace),
     )
 }
 
 /// The command for each of these members, one on each line: it takes only one.
-fn each(command: &str, places: impl IntoIterator<Item = impl AsRef<str>>) -> String {
-    let lines = places.into_iter().map(|place| format!("etcdops {command} {}", quote(place.as_ref())));
-    lines.collect::<Vec<_>>().join("\n")
+fn each(command: &Command, places: impl IntoIterator<Item = impl AsRef<str>>) -> Hint {
+    places.into_iter().map(|place| command.clone().arg(place)).collect()
 }

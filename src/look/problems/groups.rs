@@ -2,26 +2,27 @@
 
 use std::net::SocketAddr;
 
-use super::Severity;
 use super::member::is_stray;
 use super::names::{host_or_name, name, unique_name};
+use crate::action::explain::{HOST, MEMBER, SINGLE_HOST, for_member};
+use crate::base::hint::Hint;
+use crate::base::quote::quote;
 use crate::cluster::observed::MemberSeen;
 use crate::look::Evidence;
-use crate::look::verdict::Problem;
+use crate::look::problem::{Code, Problem, Severity};
 
-/// Commands that take several hosts.
-const MULTI_HOST_COMMANDS: [&str; 5] = ["start", "stop", "restart", "logs", "certs renew"];
-/// A line of a hint with one of these is about a single member, and is repeated for each.
-const SINGLE_MEMBER_PARTS: [&str; 3] = ["{member}", "{endpoint}", "add-member {host}"];
+/// The template variable for the endpoint of a member, in prose.
+pub(super) const ENDPOINT: &str = "{endpoint}";
 
 /// Why a member is unhealthy, with `{host}`, `{member}` and `{endpoint}` in the place of its names, so that members can share it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Trouble {
     pub(super) severity: Severity,
+    pub(super) code: Code,
     pub(super) text: String,
     /// Additional information, shown only if a single member has this trouble.
     pub(super) detail: Option<String>,
-    pub(super) hint: String,
+    pub(super) hint: Hint,
 }
 
 /// The names of one member.
@@ -66,59 +67,46 @@ pub(super) fn groups<'a>(
 }
 
 fn are_the_same(one: &Trouble, other: &Trouble) -> bool {
-    let own = |trouble: &Trouble| (trouble.severity, without_details(&trouble.text), trouble.hint.clone());
+    let own =
+        |trouble: &Trouble| (trouble.severity, trouble.code, without_details(&trouble.text), trouble.hint.clone());
     own(one) == own(other)
 }
 
 impl TroubledMembers {
     pub(super) fn problem(&self) -> Problem {
-        Problem { severity: self.trouble.severity, text: self.text(), hint: self.hint() }
+        Problem { severity: self.trouble.severity, code: self.trouble.code, text: self.text(), hint: self.hint() }
     }
 
     /// `e1: its disk is full`, or `each of e1, e2: its disk is full`.
     pub(super) fn text(&self) -> String {
         let Trouble { text, detail, .. } = &self.trouble;
+        let hosts: Vec<String> = self.names.iter().map(|names| quote(&names.host)).collect();
+        let text = text.replace(HOST, &hosts.join(", "));
         if let [one] = self.names.as_slice() {
             let detail = detail.as_ref().map(|detail| format!(" ({detail})")).unwrap_or_default();
-            return self.fill(&format!("{}: {text}{detail}", one.shown));
+            return format!("{}: {text}{detail}", one.shown);
         }
         let shown: Vec<&str> = self.names.iter().map(|names| names.shown.as_str()).collect();
-        let text = self.fill(&without_details(text));
-        let each = if text.starts_with("it") { "each of " } else { "" };
-        format!("{each}{}: {text}", shown.join(", "))
+        format!("each of {}: {}", shown.join(", "), without_details(&text))
     }
 
-    pub(super) fn hint(&self) -> String {
-        self.fill(&self.trouble.hint)
-    }
-
-    fn fill(&self, template: &str) -> String {
-        let mut lines: Vec<String> = Vec::new();
-        for line in template.lines() {
-            if SINGLE_MEMBER_PARTS.iter().any(|word| line.contains(word)) {
-                lines.extend(self.names.iter().map(|names| fill_line(line, &[names])));
+    /// The hint with the names of the members. A line about a single member is repeated for each.
+    pub(super) fn hint(&self) -> Hint {
+        let hosts: Vec<&String> = self.names.iter().map(|names| &names.host).collect();
+        let mut lines: Vec<Hint> = Vec::new();
+        for line in self.trouble.hint.lines() {
+            if [MEMBER, SINGLE_HOST, ENDPOINT].iter().any(|variable| line.has_variable(variable)) {
+                let for_one = |names: &NamesOfMember| {
+                    for_member(&line, &names.host, &names.member).fill_text(ENDPOINT, &names.endpoint)
+                };
+                lines.extend(self.names.iter().map(for_one));
             } else {
-                lines.push(fill_line(line, &self.names.iter().collect::<Vec<_>>()));
+                lines.push(line.fill(HOST, &hosts));
             }
         }
         lines.dedup();
-        lines.join("\n")
+        lines.into_iter().collect()
     }
-}
-
-fn fill_line(line: &str, all: &[&NamesOfMember]) -> String {
-    let joined = |part: fn(&NamesOfMember) -> &String, with: &str| {
-        let parts: Vec<&str> = all.iter().map(|names| part(names).as_str()).collect();
-        parts.join(with)
-    };
-    let mut line = line.to_owned();
-    for command in MULTI_HOST_COMMANDS {
-        let hosts = joined(|names| &names.host, " ");
-        line = line.replace(&format!("etcdops {command} {{host}}"), &format!("etcdops {command} {hosts}"));
-    }
-    line.replace("{host}", &joined(|names| &names.host, ", "))
-        .replace("{member}", &joined(|names| &names.member, ", "))
-        .replace("{endpoint}", &joined(|names| &names.endpoint, ", "))
 }
 
 /// A message without addresses and times in brackets, which differ from member to member.

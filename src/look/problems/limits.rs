@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use jiff::{Timestamp, ToSpan};
 
-use super::{host_or_name, name, warning};
+use super::{host_or_name, name};
+use crate::action::explain::HOST;
 use crate::base::clock::rfc3339;
-use crate::cluster::observed::{CauseKind, MemberSeen};
-use crate::look::verdict::Problem;
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::observed::{MemberSeen, Symptom};
+use crate::look::problem::{Code, Problem, warning};
 
 /// Certificates that end sooner than this are reported.
 const CERTIFICATE_DAYS: i64 = 30;
@@ -30,7 +32,12 @@ pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<Proble
         let first = ending.iter().map(|(_, end)| *end).min().unwrap_or(now);
         let whose = if names.len() == 1 { "its certificate ends" } else { "their certificates end" };
         let left = days_left(first, now);
-        warning(format!("{}: {whose} {left} ({})", names.join(", "), rfc3339(first)), renew(&hosts.join(" ")))
+        let code = if first < now { Code::CertificateExpired } else { Code::CertificateExpiring };
+        warning(
+            code,
+            format!("{}: {whose} {left} ({})", names.join(", "), rfc3339(first)),
+            etcdops("certs renew").args(hosts),
+        )
     });
     warnings.collect()
 }
@@ -46,30 +53,20 @@ pub fn days_left(end: Timestamp, now: Timestamp) -> String {
     }
 }
 
-pub(super) fn renew(hosts: &str) -> String {
-    format!("etcdops certs renew {hosts}")
-}
-
 /// Whether the member's certificate has expired: clients and the other members refuse it.
 pub(super) fn has_expired(seen: &MemberSeen) -> bool {
-    let cause = seen.cause.as_ref();
-    cause.is_some_and(|cause| cause.kind == CauseKind::Tls && cause.message.contains("its certificate has expired"))
+    seen.symptom() == Some(Symptom::CertificateExpired)
 }
 
 /// The advice for a member whose own certificate is wrong, unlike the files given to this command. `{host}` is filled in later.
-pub(super) fn refused_certificate(seen: &MemberSeen) -> Option<String> {
-    let cause = seen.cause.as_ref().filter(|cause| cause.kind == CauseKind::Tls)?;
-    let says = |words: &str| cause.message.contains(words);
-    if has_expired(seen) {
-        Some(renew("{host}"))
-    } else if says("our client certificate, which has expired") {
-        Some("etcdops certs renew --client".to_owned())
-    } else if says("its certificate is not valid yet") || says("our client certificate") && says("clock") {
-        Some("compare the clocks of this machine and of {host}, then: etcdops health".to_owned())
-    } else if says("its certificate is not valid for") || says("its certificate names no host") {
-        let hint = "name it in `endpoints:` or --endpoints as its certificate does, or issue that again with the name in {endpoint}";
-        Some(hint.to_owned())
-    } else {
-        None
-    }
+pub(super) fn refused_certificate(seen: &MemberSeen) -> Option<Hint> {
+    Some(match seen.symptom()? {
+        Symptom::CertificateExpired => etcdops("certs renew").arg(HOST).into(),
+        Symptom::ClientCertificateExpired => etcdops("certs renew").arg("--client").into(),
+        Symptom::ClockSkew => Hint::when("compare the clocks of this machine and of {host}, then", etcdops("health")),
+        Symptom::NameMismatch => Hint::text(
+            "name it in `endpoints:` or --endpoints as its certificate does, or issue that again with the name in {endpoint}",
+        ),
+        _ => return None,
+    })
 }

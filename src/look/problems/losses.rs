@@ -1,16 +1,22 @@
 //! Data of an earlier look that is gone, with the hosts that may still have it.
 
-use super::{Evidence, FROM_BACKUP, RECOVER, critical, etcdctl, warning};
+use super::{Evidence, etcdctl, from_backup};
 use crate::base::counted::counted;
-use crate::base::quote::join;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Standing};
 use crate::look::compare::Comparison;
 use crate::look::losses::{Lost, UnexplainedLoss};
+use crate::look::problem::{Code, Problem, critical, warning};
 use crate::look::record::LastKnown;
-use crate::look::verdict::Problem;
 
-const ACCEPT: &str = "if the state is right as it is now: etcdops health --accept-state";
+fn accept_state() -> Command {
+    etcdops("health").arg("--accept-state")
+}
+
+fn accept() -> Hint {
+    Hint::when("if the state is right as it is now", accept_state())
+}
 
 /// The most severe loss, for the headline.
 pub(in crate::look) fn alert(evidence: &Evidence) -> Option<&'static str> {
@@ -48,37 +54,41 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
     let keys = keys.unwrap_or_default();
     match &finding.lost {
         Lost::Revision { to } if may_be_back(evidence, record) => warning(
+            Code::RevisionRecovered,
             format!(
                 "the cluster was at revision {revision}{keys} on {at}, and at {to} on {}; now it is at {} with {}: the old data may be back",
                 finding.found,
                 evidence.observed.read_revision.unwrap_or_default(),
                 counted(evidence.keys().unwrap_or_default(), "key", "keys")
             ),
-            format!("if the data is complete: etcdops health --accept-state\nif not: {RECOVER}"),
+            Hint::when("if the data is complete", accept_state()).line(Hint::when("if not", etcdops("recover"))),
         ),
         Lost::Revision { to } => critical(
+            Code::RevisionDecreased,
             format!(
                 "data is lost: the cluster was at revision {revision}{keys} on {at}, and at {to} on {}: it began again, or older data was \
                  brought back, and not by a run of this machine{}",
                 finding.found,
                 still_there(evidence, finding)
             ),
-            bring_back(evidence, finding, &format!("{RECOVER}\n{FROM_BACKUP}")),
+            bring_back(evidence, finding, Hint::from(etcdops("recover")).line(from_backup(None))),
         ),
         Lost::Cluster { now } => {
             let before = record.cluster_id.map_or_else(String::new, |id| id.to_string());
             let names: Vec<&str> = record.members.iter().map(|member| member.name.as_str()).collect();
             critical(
+                Code::ClusterIdChanged,
                 format!(
                     "another cluster answers than on {at}: its ID is {now}, and was {before} (members {}, revision {revision}{keys}){}",
                     names.join(", "),
                     still_there(evidence, finding)
                 ),
-                bring_back(evidence, finding, FROM_BACKUP),
+                bring_back(evidence, finding, from_backup(None)),
             )
         }
         Lost::Members { names } => members_lost(evidence, cluster, record, names),
         Lost::Keys => critical(
+            Code::KeysLost,
             format!(
                 "{}: there were {} on {at}, at revision {revision}",
                 match evidence.keys().unwrap_or_default() {
@@ -87,10 +97,14 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
                 },
                 record.keys.unwrap_or_default()
             ),
-            format!(
-                "until the next compaction etcd still has them; this saves them:\n{} >keys.json\n{FROM_BACKUP}\n{ACCEPT}",
-                etcdctl::command(evidence, cluster, &format!("get --prefix '' --rev={revision} --write-out=json"))
-            ),
+            Hint::text("until the next compaction etcd still has them; this saves them:")
+                .line(etcdctl::command(
+                    evidence,
+                    cluster,
+                    &format!("get --prefix '' --rev={revision} --write-out=json >keys.json"),
+                ))
+                .line(from_backup(None))
+                .line(accept()),
         ),
     }
 }
@@ -105,16 +119,20 @@ fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown
     let took_part = format!("{} took part on {}", names.join(", "), record.at);
     if !is_alone(evidence) {
         return warning(
+            Code::MembersRemoved,
             format!("{took_part}, and not any more: removed by a run of another machine, or by hand"),
-            format!("{ACCEPT}\nto have it back: {add}"),
+            accept().line(Hint::when("to have it back", add)),
         );
     }
     critical(
+        Code::MembersLost,
         format!(
             "{took_part}, and not any more, although no run of this machine removed them: a member may have been started with \
              force-new-cluster"
         ),
-        format!("remove force-new-cluster from the settings of the members that are left, then:\n{add}\n{ACCEPT}"),
+        Hint::text("remove force-new-cluster from the settings of the members that are left, then:")
+            .line(add)
+            .line(accept()),
     )
 }
 
@@ -135,33 +153,32 @@ fn still_there(evidence: &Evidence, finding: &UnexplainedLoss) -> String {
     format!(". {} did not answer then and may still have the old data", finding.away.join(", "))
 }
 
-fn add_again(cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> String {
+fn add_again(cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> Hint {
     let gone = record.members.iter().filter(|member| names.contains(&member.name));
     let hosts = gone.map(|member| cluster.host_of_member(member).map_or(member.name.as_str(), |host| &host.name));
-    let lines: Vec<String> = hosts.map(|host| format!("etcdops add-member {}", join([host]))).collect();
-    lines.join("\n")
+    hosts.map(|host| etcdops("add-member").arg(host)).collect()
 }
 
 /// How to bring back the data of absent hosts. A host that starts while the others serve would take over their data.
-fn bring_back(evidence: &Evidence, finding: &UnexplainedLoss, otherwise: &str) -> String {
+fn bring_back(evidence: &Evidence, finding: &UnexplainedLoss, otherwise: Hint) -> Hint {
     let Some(host) = with_more(evidence).into_iter().chain(&finding.away).next() else {
-        return format!("{otherwise}\n{ACCEPT}");
+        return otherwise.line(accept());
     };
-    let copy = format!("etcdops backup --offline {}\netcdops recover --from-backup", join([host]));
+    let restore = Hint::from(etcdops("backup").args(["--offline", host]))
+        .line(etcdops("recover").arg("--from-backup"))
+        .line(accept());
     let is_off = |host: &String| {
         let seen = evidence.observed.on_host(host);
         seen.is_none_or(|seen| seen.standing == Standing::Unreachable)
     };
     if !is_off(host) {
-        return format!("its copy first, before anything else:\n{copy}\n{ACCEPT}");
+        return Hint::text("its copy first, before anything else:").line(restore);
     }
     let rows = evidence.observed.members.iter();
     let serving = rows.filter(|seen| seen.standing != Standing::Unreachable);
     let serving: Vec<&String> = serving.filter_map(|seen| seen.host.as_ref()).collect();
-    format!(
-        "keep {} switched off until etcd is stopped on the others:\netcdops stop {} --accept quorum\nthen switch it on, and take its data:\n\
-         {copy}\n{ACCEPT}",
-        finding.away.join(", "),
-        join(&serving)
-    )
+    Hint::text(format!("keep {} switched off until etcd is stopped on the others:", finding.away.join(", ")))
+        .line(etcdops("stop").args(serving).args(["--accept", "quorum"]))
+        .line("then switch it on, and take its data:")
+        .line(restore)
 }

@@ -4,18 +4,21 @@ use super::groups::Trouble;
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
 use super::whole::has_no_names;
-use super::{RECOVER, lag, losses, moved, no_quorum, separate, warning};
-use crate::action::explain::{Explanation, explain};
-use crate::cluster::observed::{CauseKind, MemberSeen, Role};
+use super::{GIVE_CREDENTIALS, lag, losses, moved, no_quorum, separate};
+use crate::action::explain::{Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
 use crate::look::Evidence;
-use crate::look::verdict::{Circumstances, ClusterVerdict, Problem, Quorum, Severity, answers_without_leader};
+use crate::look::problem::{Code, Problem, Severity, warning};
+use crate::look::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
 use crate::op::{CallError, Fault};
 
 pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> {
     let entries = lag(evidence, seen)?;
     Some(warning(
+        Code::MemberBehind,
         format!("{} is {entries} raft entries behind the leader", name(seen)),
-        look_into_log(seen).replace("{host}", &host_or_name(seen)),
+        look_into_log(seen).fill(HOST, &[host_or_name(seen)]),
     ))
 }
 
@@ -29,9 +32,12 @@ pub(super) fn stray(evidence: &Evidence, seen: &MemberSeen) -> Option<Trouble> {
     let cause = seen.cause.as_ref().filter(|_| is_stray(evidence, seen) && !is_reported)?;
     Some(Trouble {
         severity: Severity::Warning,
+        code: Code::StrayEndpoint,
         text: cause.message.clone(),
         detail: None,
-        hint: "name the members' own client URLs (etcdops members) in `endpoints:` or --endpoints".to_owned(),
+        hint: Hint::text("name the members' own client URLs (")
+            + etcdops("members")
+            + ") in `endpoints:` or --endpoints",
     })
 }
 
@@ -69,7 +75,35 @@ pub(super) fn member(
         _ => (cause.message.clone(), None),
     };
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
-    Some(Trouble { severity, text, detail, hint: remedy(evidence, seen, why, (verdict, quorum)) })
+    let code = code(seen, why.as_ref().map(|why| why.reason));
+    Some(Trouble { severity, code, text, detail, hint: remedy(evidence, seen, why, (verdict, quorum)) })
+}
+
+/// The code of an unhealthy member. `reason`: what its host shows, which is more specific than a failed request.
+fn code(seen: &MemberSeen, reason: Option<Reason>) -> Code {
+    if let Some(reason) = reason {
+        return match reason {
+            Reason::Stopped => Code::MemberStopped,
+            Reason::Fenced => Code::MemberFenced,
+            Reason::CannotStart => Code::MemberCannotStart,
+            Reason::CrashLoop => Code::MemberCrashLoop,
+            Reason::PeersUnreachable => Code::PeerLinkDown,
+            Reason::DatabaseCorrupt => Code::MemberDatabaseCorrupt,
+            Reason::DataLost => Code::MemberDataLost,
+            Reason::Removed => Code::MemberRemoved,
+        };
+    }
+    match (seen.symptom(), seen.cause.as_ref().map(|cause| cause.kind)) {
+        (Some(Symptom::CertificateExpired | Symptom::ClientCertificateExpired), _) => Code::CertificateExpired,
+        (Some(Symptom::ClockSkew), _) => Code::CertificateNotYetValid,
+        (Some(Symptom::NotEtcd), _) => Code::NotEtcd,
+        _ if seen.role == Some(Role::Unstarted) => Code::MemberUnstarted,
+        (_, Some(CauseKind::Dns)) => Code::NameNotResolved,
+        (_, Some(CauseKind::Tls)) => Code::TlsFailed,
+        (_, Some(CauseKind::Auth)) => Code::AuthenticationFailed,
+        _ if seen.standing == Standing::Unreachable => Code::MemberUnreachable,
+        _ => Code::MemberUnhealthy,
+    }
 }
 
 /// Whether the member runs without a leader, or may run without answering.
@@ -77,12 +111,11 @@ fn may_wait(evidence: &Evidence, seen: &MemberSeen) -> bool {
     moved::runs_without_leader(evidence, seen) || no_quorum::may_run(evidence, seen)
 }
 
-fn look_into_log(seen: &MemberSeen) -> String {
-    let hint = match &seen.host {
-        Some(_) => "etcdops logs {host}",
-        None => "look into etcd's log on its host, which the inventory does not know",
-    };
-    hint.to_owned()
+fn look_into_log(seen: &MemberSeen) -> Hint {
+    match &seen.host {
+        Some(_) => etcdops("logs").arg(HOST).into(),
+        None => Hint::text("look into etcd's log on its host, which the inventory does not know"),
+    }
 }
 
 /// What to do, with `{host}`, `{member}` and `{endpoint}`.
@@ -91,17 +124,17 @@ fn remedy(
     seen: &MemberSeen,
     why: Option<Explanation>,
     (verdict, quorum): (ClusterVerdict, Quorum),
-) -> String {
+) -> Hint {
     if let Some(hint) = refused_certificate(seen) {
         return hint;
     }
     if let Some(why) = why {
         // Nothing is replaced without a quorum.
         return match verdict {
-            ClusterVerdict::NoQuorum if why.lost && no_quorum::comes_back(evidence, quorum) => {
-                format!("once the others have a quorum: {}", why.hint)
+            ClusterVerdict::NoQuorum if why.reason.is_lost() && no_quorum::comes_back(evidence, quorum) => {
+                Hint::when("once the others have a quorum", why.hint)
             }
-            ClusterVerdict::NoQuorum if why.lost => RECOVER.to_owned(),
+            ClusterVerdict::NoQuorum if why.reason.is_lost() => etcdops("recover").into(),
             _ => why.hint,
         };
     }
@@ -109,8 +142,8 @@ fn remedy(
     if seen.role == Some(Role::Unstarted) {
         return match &seen.host {
             // It finds the member in the list, and also lifts the fence of a host that was once removed.
-            Some(_) => "etcdops add-member {host}".to_owned(),
-            None => "start etcd on its host, or: etcdops remove-member {member}".to_owned(),
+            Some(_) => etcdops("add-member").arg(SINGLE_HOST).into(),
+            None => Hint::when("start etcd on its host, or", etcdops("remove-member").arg(MEMBER)),
         };
     }
     if answers_without_leader(evidence, seen) {
@@ -119,28 +152,36 @@ fn remedy(
     if let Some(hint) = hint_if_running(evidence, seen) {
         return hint;
     }
+    let (start, replace) = (etcdops("start").arg(HOST), etcdops("replace-member").arg(MEMBER));
     if verdict != ClusterVerdict::NoQuorum && is_host_off(evidence, seen) {
-        return "switch {host} on\nif it is permanently lost: etcdops replace-member {member}".to_owned();
+        return Hint::text("switch {host} on").line(Hint::when("if it is permanently lost", replace));
     }
-    let hint = match cause {
-        Some(CauseKind::Dns) => "check the name in {endpoint} and this machine's resolver\nthen: etcdops config check",
-        Some(CauseKind::Tls) => "check `--cacert`, `--cert` and `--key`; `etcdops config show` shows their source",
-        Some(CauseKind::Auth) => "give `--user` and `--password-file`, or `--cert` and `--key` of a user of etcd",
-        Some(CauseKind::Etcd) if is_no_etcd(seen) => {
-            "is {endpoint} right? etcd's client port is 2379 by default; `etcdops config show` shows where it is configured"
+    let if_host_is_lost = |command| Hint::when("if its host is permanently lost", command);
+    match cause {
+        Some(CauseKind::Dns) => Hint::text("check the name in {endpoint} and this machine's resolver")
+            .line(Hint::when("then", etcdops("config check"))),
+        Some(CauseKind::Tls) => {
+            Hint::text("check `--cacert`, `--cert` and `--key`; `") + etcdops("config show") + "` shows their source"
         }
-        Some(CauseKind::Etcd) if seen.raft_term.is_some() => return look_into_log(seen),
+        Some(CauseKind::Auth) => Hint::text(GIVE_CREDENTIALS),
+        Some(CauseKind::Etcd) if seen.symptom() == Some(Symptom::NotEtcd) => {
+            Hint::text("is {endpoint} right? etcd's client port is 2379 by default; ") + where_configured()
+        }
+        Some(CauseKind::Etcd) if seen.raft_term.is_some() => look_into_log(seen),
         _ if verdict == ClusterVerdict::NoQuorum => match (cause, &seen.host) {
-            (Some(CauseKind::Connect), Some(_)) => "etcdops start {host}",
-            _ => RECOVER,
+            (Some(CauseKind::Connect), Some(_)) => start.into(),
+            _ => etcdops("recover").into(),
         },
         Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Shell) => match &seen.host {
-            Some(_) => "etcdops start {host}\nif its host is permanently lost: etcdops replace-member {member}",
-            None => "start etcd there\nif its host is permanently lost: etcdops replace-member {member} --host HOST",
+            Some(_) => Hint::from(start).line(if_host_is_lost(replace)),
+            None => Hint::text("start etcd there").line(if_host_is_lost(replace.arg("--host").placeholder("HOST"))),
         },
-        _ => return look_into_log(seen),
-    };
-    hint.to_owned()
+        _ => look_into_log(seen),
+    }
+}
+
+fn where_configured() -> Hint {
+    Hint::text("`") + etcdops("config show") + "` shows where it is configured"
 }
 
 /// Whether nothing answers on the host, ssh included: then no command can start etcd there.
@@ -150,18 +191,13 @@ fn is_host_off(evidence: &Evidence, seen: &MemberSeen) -> bool {
     // A port that refuses connections belongs to a host that is on.
     matches!(service, Some(Err(error)) if is_silent(error))
         && seen.cause.as_ref().is_some_and(|cause| {
-            matches!(cause.kind, CauseKind::Connect | CauseKind::Timeout) && !cause.message.contains("refused")
+            matches!(cause.kind, CauseKind::Connect | CauseKind::Timeout)
+                && cause.symptom != Some(Symptom::ConnectionRefused)
         })
 }
 
-/// Whether another program answers on that port.
-fn is_no_etcd(seen: &MemberSeen) -> bool {
-    let cause = seen.cause.as_ref();
-    cause.is_some_and(|cause| cause.message.contains("no etcd") || cause.message.contains("not etcd"))
-}
-
 /// The hint for a member that does not answer, but whose unit is active or whose peer port answers: it need not be started.
-fn hint_if_running(evidence: &Evidence, seen: &MemberSeen) -> Option<String> {
+fn hint_if_running(evidence: &Evidence, seen: &MemberSeen) -> Option<Hint> {
     let cause = seen.cause.as_ref()?;
     if !matches!(cause.kind, CauseKind::Connect | CauseKind::Timeout) {
         return None;
@@ -174,15 +210,16 @@ fn hint_if_running(evidence: &Evidence, seen: &MemberSeen) -> Option<String> {
         return None;
     }
     if seen.endpoint.ends_with(":2380") {
-        return Some(
-            "{endpoint} is the port for peers; clients use 2379: `etcdops config show` shows where it is configured"
-                .to_owned(),
-        );
+        return Some(Hint::text("{endpoint} is the port for peers; clients use 2379: ") + where_configured());
     }
     if moved::accepts_and_is_silent(seen) {
-        return Some(format!("it runs and hangs: {}\nthen: etcdops restart {{host}}", look_into_log(seen)));
+        return Some(
+            Hint::when("it runs and hangs", look_into_log(seen)).line(Hint::when("then", etcdops("restart").arg(HOST))),
+        );
     }
-    let hint = "it runs, and this machine does not reach {endpoint}: look at firewalls between them and at its listen-client-urls\n`api: ssh` in \
-        the inventory goes through the host, and etcdops config check tries every way";
-    Some(hint.to_owned())
+    let firewall = "it runs, and this machine does not reach {endpoint}: look at firewalls between them and at its listen-client-urls";
+    let through_ssh = Hint::text("`api: ssh` in the inventory goes through the host, and ")
+        + etcdops("config check")
+        + " tries every way";
+    Some(Hint::text(firewall).line(through_ssh))
 }

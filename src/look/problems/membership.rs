@@ -1,13 +1,14 @@
 //! Problems of the member list: the number of voters, learners, and members that the inventory does not know.
 
 use super::names::{command_name, name};
-use super::{notice, warning};
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Role, Standing};
 use crate::look::Evidence;
+use crate::look::problem::{Code, Problem, notice, warning};
 use crate::look::rows::label;
-use crate::look::verdict::{Problem, Quorum};
+use crate::look::verdict::Quorum;
 
 /// Members on hosts that are not in the inventory.
 pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberSeen]) -> Option<Problem> {
@@ -23,11 +24,11 @@ pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberSee
         _ => ("run on hosts", "them"),
     };
     Some(warning(
+        Code::MemberNotInInventory,
         format!("{} {run} that the inventory does not know", names.join(", ")),
-        format!(
-            "add {it} under `hosts:` of {} (peer URL {}), then: etcdops config check",
-            cluster.name,
-            urls.join("; ")
+        Hint::when(
+            format!("add {it} under `hosts:` of {} (peer URL {}), then", cluster.name, urls.join("; ")),
+            etcdops("config check"),
         ),
     ))
 }
@@ -35,8 +36,12 @@ pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberSee
 pub(super) fn even(quorum: Quorum) -> Option<Problem> {
     (quorum.voters > 0 && quorum.voters.is_multiple_of(2)).then(|| {
         warning(
+            Code::EvenVoterCount,
             format!("{} voters tolerate no more failures than {} would", quorum.voters, quorum.voters - 1),
-            "add or remove one: etcdops add-member HOST, or etcdops remove-member MEMBER",
+            Hint::text("add or remove one: ")
+                + etcdops("add-member").placeholder("HOST")
+                + ", or "
+                + etcdops("remove-member").placeholder("MEMBER"),
         )
     })
 }
@@ -46,24 +51,27 @@ pub(super) fn learners(members: &[MemberSeen]) -> Option<Problem> {
     let ready = |seen: &&MemberSeen| seen.role == Some(Role::Learner) && seen.standing == Standing::Healthy;
     let ready: Vec<&MemberSeen> = members.iter().filter(ready).collect();
     let names: Vec<String> = ready.iter().map(|seen| name(seen)).collect();
-    let promote: Vec<String> =
-        ready.iter().map(|seen| format!("etcdops promote-member {}", command_name(seen))).collect();
+    let promote: Hint = ready.iter().map(|seen| etcdops("promote-member").arg(command_name(seen))).collect();
     let (is, it) = match names.len() {
         0 => return None,
         1 => ("is a learner", "it does"),
         _ => ("are learners", "they do"),
     };
     Some(notice(
+        Code::LearnerNotPromoted,
         format!("{} {is}: {it} not vote, and would not replace a member that fails", names.join(", ")),
-        promote.join("\n"),
+        promote,
     ))
 }
 
 pub(super) fn views(evidence: &Evidence) -> Option<Problem> {
     (!evidence.other_views.is_empty()).then(|| {
         warning(
+            Code::MemberListsDiffer,
             format!("members do not agree about who is a member: {}", evidence.other_views.join("; ")),
-            "ask again in a moment: etcdops members; one that stays different was cut off or belongs to another cluster",
+            Hint::text("ask again in a moment: ")
+                + etcdops("members")
+                + "; one that stays different was cut off or belongs to another cluster",
         )
     })
 }

@@ -1,11 +1,13 @@
 //! Members that run and look for each other at addresses that their hosts no longer have.
 
-use super::{critical, host_or_name};
+use super::host_or_name;
+use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{Cause, CauseKind, MemberSeen};
+use crate::cluster::observed::{MemberSeen, Symptom};
 use crate::look::Evidence;
-use crate::look::verdict::{Problem, Quorum, answers_without_leader, voters};
+use crate::look::problem::{Code, Problem, critical};
+use crate::look::verdict::{Quorum, answers_without_leader, voters};
 use crate::service::ServiceSeen;
 
 /// `None`: enough members are at the expected addresses, or too few run to decide.
@@ -20,13 +22,14 @@ pub(super) fn problem(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quor
     let new: Vec<&str> = gone.iter().map(|(_, new)| new.as_str()).collect();
     let hosts: Vec<String> = waiting.iter().map(|seen| host_or_name(seen)).collect();
     Some(critical(
+        Code::PeerAddressesChanged,
         format!(
             "quorum is lost, but all data is there: {} run and look for each other at {}, while their hosts are now at {}",
             hosts.join(", "),
             old.join(", "),
             new.join(", ")
         ),
-        "etcdops recover",
+        etcdops("recover"),
     ))
 }
 
@@ -40,8 +43,7 @@ pub(super) fn runs_without_leader(evidence: &Evidence, seen: &MemberSeen) -> boo
 
 /// Whether the member's client port accepts connections without answering. The kernel also accepts them for a process that hangs.
 pub(super) fn accepts_and_is_silent(seen: &MemberSeen) -> bool {
-    let accepts = |cause: &Cause| cause.kind == CauseKind::Timeout && cause.message.contains("connection is accepted");
-    seen.cause.as_ref().is_some_and(accepts)
+    seen.symptom() == Some(Symptom::Silent)
 }
 
 /// The peer URL at which the others look for the member, and its present one, if they differ.

@@ -1,6 +1,5 @@
 //! The names of members, in texts and in commands.
 
-use crate::base::quote::quote;
 use crate::cluster::observed::MemberSeen;
 use crate::look::Evidence;
 use crate::look::rows::label;
@@ -18,13 +17,12 @@ pub fn name(seen: &MemberSeen) -> String {
 
 /// The name of a member in commands: its name, its ID if it has none, its host or URL if it is not a member.
 pub(super) fn command_name(seen: &MemberSeen) -> String {
-    let name = match (&seen.member, &seen.host) {
+    match (&seen.member, &seen.host) {
         (Some(member), _) if member.started() => member.name.clone(),
         (Some(member), _) => member.id.to_string(),
         (None, Some(host)) => host.clone(),
         (None, None) => seen.endpoint.clone(),
-    };
-    quote(&name)
+    }
 }
 
 /// The same, for commands about one member: its host or ID if other members have the same name.
@@ -32,14 +30,12 @@ pub(super) fn unique_name(evidence: &Evidence, seen: &MemberSeen) -> String {
     let own = |seen: &MemberSeen| seen.member.as_ref().map(|member| member.name.clone());
     let same = evidence.observed.members.iter().filter(|other| own(other) == own(seen));
     match (&seen.member, &seen.host) {
-        (Some(member), host) if same.count() > 1 => {
-            host.as_ref().map_or_else(|| member.id.to_string(), |host| quote(host))
-        }
+        (Some(member), host) if same.count() > 1 => host.clone().unwrap_or_else(|| member.id.to_string()),
         _ => command_name(seen),
     }
 }
 
 /// The member's host in commands, or its name if no host is known.
 pub(super) fn host_or_name(seen: &MemberSeen) -> String {
-    seen.host.as_ref().map_or_else(|| command_name(seen), |host| quote(host))
+    seen.host.clone().unwrap_or_else(|| command_name(seen))
 }

@@ -1,14 +1,15 @@
 //! A lost quorum, and what brings it back. Ways that lose nothing come first.
 
 use super::groups::TroubledMembers;
-use super::limits::{has_expired, renew};
-use super::{RECOVER, critical, host_or_name, moved, name};
+use super::limits::has_expired;
+use super::{host_or_name, moved, name};
 use crate::action::explain::{explain, is_hindered};
-use crate::base::quote::join;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
+use crate::cluster::observed::{MemberSeen, Role, Standing, Symptom};
 use crate::look::Evidence;
-use crate::look::verdict::{Problem, Quorum, voters};
+use crate::look::problem::{Code, Problem, critical};
+use crate::look::verdict::{Quorum, voters};
 
 /// `ill`: why members are unhealthy. A single reason is moved into this problem.
 pub(super) fn no_quorum(
@@ -34,8 +35,11 @@ pub(super) fn no_quorum(
         }
         let names: Vec<String> = silent.iter().map(|seen| host_or_name(seen)).collect();
         return critical(
+            Code::QuorumLost,
             format!("{text}. {} do not answer: they hang, or are off", names.join(", ")),
-            format!("etcdops logs {}\nif they run and hang: etcdops restart HOST, one after another", names.join(" ")),
+            Hint::from(etcdops("logs").args(&names)).line(
+                Hint::text("if they run and hang: ") + etcdops("restart").placeholder("HOST") + ", one after another",
+            ),
         );
     }
     let startable: Vec<&String> = startable(evidence).collect();
@@ -47,28 +51,28 @@ pub(super) fn no_quorum(
     let mut first = Vec::new();
     // Too few members are no reason to start them: `recover` shows what is left.
     if !startable.is_empty() && (hindered || comes_back(evidence, quorum)) {
-        let start = format!("etcdops start {}", join(startable));
+        let start = etcdops("start").args(startable);
         first.push(match &only {
             // Its hint says what to do before the start.
             Some(group) if hindered => group.hint(),
-            _ if hindered => format!("first what is said below for each host, then: {start}"),
-            _ => start,
+            _ if hindered => Hint::when("first what is said below for each host, then", start),
+            _ => start.into(),
         });
     }
     if !expired.is_empty() {
-        first.push(renew(&expired.join(" ")));
+        first.push(etcdops("certs renew").args(expired).into());
     }
     if first.is_empty() {
         first.push(recover(evidence, quorum));
     }
-    critical(text, first.join("\n"))
+    critical(Code::QuorumLost, text, first.into_iter().collect::<Hint>())
 }
 
 /// Hosts whose etcd is stopped and still has its data.
 fn startable(evidence: &Evidence) -> impl Iterator<Item = &String> {
     evidence.services.iter().filter_map(|(host, service)| {
         let service = service.as_ref().ok()?;
-        let lost = explain(service, evidence.observed.is_new_on(host)).is_some_and(|why| why.lost);
+        let lost = explain(service, evidence.observed.is_new_on(host)).is_some_and(|why| why.reason.is_lost());
         (service.exists && !service.is_active() && !service.fenced && !lost).then_some(host)
     })
 }
@@ -89,12 +93,13 @@ fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberSeen]) -> Problem
     let missing = quorum.needed.saturating_sub(waiting);
     let which = if missing < names.len() { format!("{missing} of {}", names.join(", ")) } else { names.join(", ") };
     let hosts: Vec<&str> = away.iter().filter_map(|seen| seen.host.as_deref()).collect();
-    let start = if hosts.is_empty() {
-        String::new()
-    } else {
-        format!("\nif a host is on and its etcd is not: etcdops start {}", join(&hosts))
-    };
+    let mut hint = (Hint::text("run `") + etcdops("health") + "` on another machine before anything else")
+        .line(format!("if they are off, switch on {which}: that is enough, and nothing is lost"));
+    if !hosts.is_empty() {
+        hint = hint.line(Hint::when("if a host is on and its etcd is not", etcdops("start").args(hosts)));
+    }
     critical(
+        Code::MajorityUnreachable,
         format!(
             "whether the cluster serves is not known: {} of {} voters answer, and know no leader; {} cannot be reached from here: they are \
              off, or they serve without the others",
@@ -102,32 +107,28 @@ fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberSeen]) -> Problem
             quorum.voters,
             names.join(", ")
         ),
-        format!(
-            "run `etcdops health` on another machine before anything else\nif they are off, switch on {which}: that is enough, and nothing is \
-             lost{start}"
-        ),
+        hint,
     )
 }
 
 /// The hint if nothing is stopped. If enough members run, they only fail to find each other, and a recovery would lose their data.
-fn recover(evidence: &Evidence, quorum: Quorum) -> String {
+fn recover(evidence: &Evidence, quorum: Quorum) -> Hint {
     let waiting = voters(evidence).filter(|seen| moved::runs_without_leader(evidence, seen));
     let waiting: Vec<String> = waiting.map(host_or_name).collect();
     if waiting.len() < quorum.needed {
-        return RECOVER.to_owned();
+        return etcdops("recover").into();
     }
-    format!(
-        "they run but elect no leader: etcdops logs {} shows why, for example a firewall between their peer ports; if that cannot be fixed: \
-         etcdops recover",
-        waiting.join(" ")
+    let logs = Hint::text("they run but elect no leader: ") + etcdops("logs").args(waiting);
+    Hint::when(
+        logs + " shows why, for example a firewall between their peer ports; if that cannot be fixed",
+        etcdops("recover"),
     )
 }
 
 /// Whether the member may run: it does not answer, and nothing proves that it is stopped.
 pub(super) fn may_run(evidence: &Evidence, seen: &MemberSeen) -> bool {
     let stopped = evidence.service_of(seen).is_some_and(|service| !service.is_active());
-    let cause = seen.cause.as_ref();
-    let refused = cause.is_some_and(|cause| cause.kind == CauseKind::Connect && cause.message.contains("refused"));
+    let refused = seen.symptom() == Some(Symptom::ConnectionRefused);
     seen.standing == Standing::Unreachable
         && !has_expired(seen)
         && seen.role != Some(Role::Unstarted)

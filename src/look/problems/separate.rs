@@ -1,12 +1,12 @@
 //! Members that have become a cluster of their own: a problem for each, with the way back.
 
-use super::{Evidence, critical, warning};
+use super::Evidence;
 use crate::base::counted::counted;
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberSeen;
+use crate::look::problem::{Code, Problem, critical, warning};
 use crate::look::separate::SeparateCluster;
-use crate::look::verdict::Problem;
 
 /// Whether a problem of this module is about this row.
 pub(super) fn is_reported(evidence: &Evidence, seen: &MemberSeen) -> bool {
@@ -50,29 +50,35 @@ fn alone(separate: &SeparateCluster) -> Problem {
     let holds = holds(separate.keys, separate.revision);
     if let Some(members) = separate.members.filter(|members| *members > 1) {
         return critical(
+            Code::ForeignCluster,
             format!(
                 "{place} belongs to another cluster, of {members} members ({holds}): clients that ask it read and write elsewhere"
             ),
-            format!("etcdops members --endpoints {}", quote(&separate.endpoint)),
+            etcdops("members").args(["--endpoints", &separate.endpoint]),
         );
     }
-    let Some(host) = separate.host.as_deref().map(quote) else {
+    let Some(host) = &separate.host else {
         return critical(
+            Code::ForeignCluster,
             format!("a cluster of its own answers at {place} ({holds}): clients that ask it read and write elsewhere"),
-            "take it out of `endpoints:`, or add its host under `hosts:`, then: etcdops health",
+            Hint::when("take it out of `endpoints:`, or add its host under `hosts:`, then", etcdops("health")),
         );
     };
     if separate.member.is_some() {
         return critical(
+            Code::SplitBrain,
             format!("{place} is a cluster of its own ({holds}): clients that ask it read and write elsewhere"),
-            format!("etcdops replace-member {host}\nwhat was written there since is kept next to its new data"),
+            Hint::from(etcdops("replace-member").arg(host))
+                .line("what was written there since is kept next to its new data"),
         );
     }
-    let report = if is_harmless(separate) { warning } else { critical };
-    report(
-        format!("{place} runs a cluster of its own ({holds}), as a package starts it before it is configured"),
-        format!("etcdops stop {host}\netcdops add-member {host}"),
-    )
+    let text = format!("{place} runs a cluster of its own ({holds}), as a package starts it before it is configured");
+    let hint = Hint::from(etcdops("stop").arg(host)).line(etcdops("add-member").arg(host));
+    if is_harmless(separate) {
+        warning(Code::UnconfiguredEtcd, text, hint)
+    } else {
+        critical(Code::SplitBrain, text, hint)
+    }
 }
 
 /// Each has the IDs of the others, so that they look like one member. The one with most data is kept.
@@ -91,14 +97,19 @@ fn split(evidence: &Evidence, cluster: &ClusterConfig, twins: &[&SeparateCluster
         all.len(),
         all.join(", ")
     );
-    let hosts: Option<Vec<String>> = twins.iter().map(|twin| twin.host.as_deref().map(quote)).collect();
+    let hosts: Option<Vec<&str>> = twins.iter().map(|twin| twin.host.as_deref()).collect();
     let (Some(hosts), Some(kept)) = (hosts, kept_host) else {
-        return critical(text, "name their hosts under `hosts:` in the inventory, then: etcdops health");
+        let hint = Hint::when("name their hosts under `hosts:` in the inventory, then", etcdops("health"));
+        return critical(Code::SplitBrain, text, hint);
     };
-    let mut lines = vec![format!("etcdops stop {}", hosts.join(" "))];
+    let mut steps = vec![etcdops("stop").args(&hosts)];
     let peer_url = cluster.host(kept).and_then(|host| host.peer_url.as_ref());
-    lines.extend(peer_url.map(|url| format!("etcdops update-member {} --peer-url {}", quote(kept), quote(url))));
-    lines.extend(hosts.iter().map(|host| format!("etcdops add-member {host}")));
-    lines.push(format!("this keeps the data of {kept}, and the others' next to their new data"));
-    critical(text, lines.join("\n"))
+    steps.extend(peer_url.map(|url| etcdops("update-member").args([kept, "--peer-url", url])));
+    steps.extend(hosts.iter().map(|host| etcdops("add-member").arg(host)));
+    let steps: Hint = steps.into_iter().collect();
+    critical(
+        Code::SplitBrain,
+        text,
+        steps.line(format!("this keeps the data of {kept}, and the others' next to their new data")),
+    )
 }

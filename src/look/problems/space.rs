@@ -1,20 +1,25 @@
 //! The database and its quota: full, nearly full, or with room again while the alarm is still raised.
 
-use super::{critical, name, warning};
+use super::name;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::config::quota::{self, DEFAULT};
 use crate::look::Evidence;
-use crate::look::verdict::Problem;
+use crate::look::problem::{Code, Problem, critical, warning};
 
 /// From this part of the quota on, in percent, a database is nearly full.
 const NEARLY: u64 = 80;
 
 /// Compacts, defragments, and disarms the alarm.
-const MAKE_ROOM: &str = "etcdops defrag --compact";
+fn make_room() -> Hint {
+    etcdops("defrag").arg("--compact").into()
+}
 
 /// Disarms alarms whose cause is gone.
-pub(super) const DISARM: &str = "etcdops alarms disarm";
+pub(super) fn disarm() -> Command {
+    etcdops("alarms disarm")
+}
 
 /// One member's database compared with its quota.
 struct QuotaUse<'a> {
@@ -83,30 +88,39 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
     let by = raised_by.map_or_else(String::new, |by| format!(" (alarm NOSPACE, {by})"));
     let fullest = rooms(evidence).max_by_key(|room| room.percent(room.size));
     let Some(room) = fullest else {
-        return Some(critical(format!("the cluster refuses all writes: its database is full{by}"), MAKE_ROOM));
+        return Some(critical(
+            Code::DatabaseFull,
+            format!("the cluster refuses all writes: its database is full{by}"),
+            make_room(),
+        ));
     };
     let sizes = format!("{} of {}", bytes(room.size), room.quota_in_words());
     if raised_by.is_some() && !room.assumed && room.percent(room.size) <= NEARLY {
         return Some(critical(
+            Code::AlarmStale,
             format!(
                 "the cluster refuses all writes, although its database has room again ({sizes}): only the alarm is left{by}"
             ),
-            DISARM,
+            disarm(),
         ));
     }
-    let mut steps = MAKE_ROOM.to_owned();
+    let mut steps = make_room();
     if room.percent(room.in_use) > NEARLY {
-        steps = format!("{steps}\n{}", more_quota(&room));
+        steps = steps.line(more_quota(&room));
     }
-    Some(critical(format!("the cluster refuses all writes: its database is full, {sizes}{by}"), steps))
+    Some(critical(
+        Code::DatabaseFull,
+        format!("the cluster refuses all writes: its database is full, {sizes}{by}"),
+        steps,
+    ))
 }
 
-fn more_quota(room: &QuotaUse<'_>) -> String {
-    format!(
-        "if that frees too little: delete keys, or raise ETCD_QUOTA_BACKEND_BYTES (now {}) on every host, then restart them one at a time \
-         with: etcdops restart",
+fn more_quota(room: &QuotaUse<'_>) -> Hint {
+    let raise = format!(
+        "if that frees too little: delete keys, or raise ETCD_QUOTA_BACKEND_BYTES (now {}) on every host, then restart them one at a time with",
         room.quota
-    )
+    );
+    Hint::when(raise, etcdops("restart"))
 }
 
 /// Members whose database is nearly full, in one line with the fullest one's numbers.
@@ -115,11 +129,12 @@ pub(super) fn nearly_full(evidence: &Evidence) -> Option<Problem> {
     let fullest = near.iter().max_by_key(|room| (room.percent(room.in_use), room.size))?;
     let names: Vec<String> = near.iter().map(|room| name(room.seen)).collect();
     let (percent, in_use) = (fullest.percent(fullest.size), fullest.percent(fullest.in_use));
-    let mut hint = MAKE_ROOM.to_owned();
+    let mut hint = make_room();
     if in_use > NEARLY {
-        hint = format!("{hint}\n{}", more_quota(fullest));
+        hint = hint.line(more_quota(fullest));
     }
     Some(warning(
+        Code::DatabaseNearlyFull,
         format!(
             "{}: the database ({}, {} in use) fills {percent} % of {}; when it is full, the cluster refuses all writes",
             names.join(", "),

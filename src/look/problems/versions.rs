@@ -1,25 +1,26 @@
 //! Problems that follow from the members' versions.
 
-use super::{name, notice, warning};
+use super::name;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::MemberSeen;
 use crate::cluster::version::Version;
 use crate::look::Evidence;
-use crate::look::verdict::Problem;
+use crate::look::problem::{Code, Problem, notice, warning};
 
 pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
     let members = &evidence.observed.members;
     let mut versions: Vec<Version> = members.iter().filter_map(|seen| seen.version).collect();
     versions.sort_unstable();
     versions.dedup();
-    let newest = *versions.last()?;
+    let upgrade = etcdops("upgrade").args(["--to", &versions.last()?.to_string()]);
     if let Some(target) = evidence.observed.downgrade_to {
         let to = format!("{}.{}", target.major, target.minor);
         // It explains the different versions.
         return Some(warning(
+            Code::DowngradeInProgress,
             format!("a downgrade to {to} is under way"),
-            format!(
-                "finish it: etcdops downgrade --to {to}\nto stay at the newer version: etcdops upgrade --to {newest}"
-            ),
+            Hint::when("finish it", etcdops("downgrade").args(["--to", &to]))
+                .line(Hint::when("to stay at the newer version", upgrade)),
         ));
     }
     if versions.len() == 1 {
@@ -27,8 +28,9 @@ pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
     }
     let all: Vec<String> = versions.iter().map(ToString::to_string).collect();
     Some(warning(
+        Code::VersionsDiffer,
         format!("members run different versions: {}", all.join(", ")),
-        format!("finish the upgrade: etcdops upgrade --to {newest}"),
+        Hint::when("finish the upgrade", upgrade),
     ))
 }
 
@@ -42,10 +44,11 @@ pub(super) fn stale_store(evidence: &Evidence) -> Option<Problem> {
     let forgets = affected.iter().any(|(_, version)| version.forgets_promotions());
     let also = if forgets { " and learners that were promoted may be learners" } else { "" };
     Some(notice(
+        Code::StaleMemberStore,
         format!(
             "{} of etcd {lowest}: after an upgrade to 3.6 members that were removed may be back{also}; until then nothing is amiss",
             names.join(", ")
         ),
-        "`etcdops upgrade` brings 3.5.32 or newer before 3.6, which corrects the store",
+        Hint::text("`") + etcdops("upgrade") + "` brings 3.5.32 or newer before 3.6, which corrects the store",
     ))
 }

@@ -1,15 +1,16 @@
 //! Problems of the cluster as a whole: it has no quorum, or its state is unknown.
 
-use super::critical;
+use super::GIVE_CREDENTIALS;
 use super::groups::TroubledMembers;
-use super::limits::{has_expired, renew};
+use super::limits::has_expired;
 use super::names::host_or_name;
 use super::no_quorum::no_quorum;
-use super::warning;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberSeen};
 use crate::look::Evidence;
-use crate::look::verdict::{ClusterVerdict, Problem, Quorum, proved_stopped};
+use crate::look::problem::{Code, Problem, critical, warning};
+use crate::look::verdict::{ClusterVerdict, Quorum, proved_stopped};
 
 /// The problem of the cluster as a whole. If all unhealthy members share one reason, it is moved from `ill` into this problem.
 pub(super) fn whole(
@@ -22,12 +23,18 @@ pub(super) fn whole(
         ClusterVerdict::NoQuorum => Some(no_quorum(evidence, cluster, quorum, ill)),
         ClusterVerdict::Unknown => Some(unknown(evidence, cluster, ill)),
         ClusterVerdict::Degraded if !evidence.observed.quorum_proved && !evidence.read_denied => Some(critical(
+            Code::QuorumReadFailed,
             "a leader is known, but no read through the quorum was answered from here",
-            "run `etcdops health` on another machine too, and look at `etcdops logs`: the network between members, or a slow disk",
+            Hint::text("run `")
+                + etcdops("health")
+                + "` on another machine too, and look at `"
+                + etcdops("logs")
+                + "`: the network between members, or a slow disk",
         )),
         ClusterVerdict::Healthy | ClusterVerdict::Degraded if !evidence.observed.quorum_proved => Some(warning(
+            Code::QuorumUnverified,
             "the quorum could not be proved by a read: these credentials do not allow it",
-            "give `--user` and `--password-file`, or `--cert` and `--key` of a user of etcd",
+            GIVE_CREDENTIALS,
         )),
         _ => None,
     }
@@ -36,44 +43,51 @@ pub(super) fn whole(
 fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledMembers>) -> Problem {
     if evidence.observed.members.is_empty() && cluster.endpoints.is_empty() {
         return critical(
+            Code::NoEndpoints,
             format!("cluster {} has no endpoints", cluster.name),
             "give `--endpoints`, or `endpoints:` in the inventory",
         );
     }
     if failed_by(evidence, CauseKind::Auth) {
         return critical(
+            Code::AuthenticationFailed,
             "etcd answers, but reveals nothing without a login: membership, leader and quorum are unknown",
-            "give `--user` and `--password-file`, or `--cert` and `--key` of a user of etcd",
+            GIVE_CREDENTIALS,
         );
     }
     if has_no_names(evidence) {
         let members = evidence.observed.members.iter();
         let urls: Vec<&str> = members.map(|seen| seen.endpoint.as_str()).collect();
         return critical(
+            Code::NameNotResolved,
             format!("the names of all endpoints are unknown here: {}", urls.join(", ")),
-            "check them and this machine's resolver (/etc/resolv.conf), then: etcdops config check",
+            Hint::when("check them and this machine's resolver (/etc/resolv.conf), then", etcdops("config check")),
         );
     }
     if evidence.observed.members.iter().all(has_expired) {
         ill.clear();
         let hosts: Vec<String> = evidence.observed.members.iter().map(host_or_name).collect();
         return critical(
+            Code::CertificateExpired,
             "the certificates of all members have expired: whether the cluster works is not known",
-            renew(&hosts.join(" ")),
+            etcdops("certs renew").args(hosts),
         );
     }
     let stopped = proved_stopped(evidence);
     let also = if stopped > 0 { format!(" ({stopped} proved stopped by their host)") } else { String::new() };
     let mut text = format!("nothing could be asked{also}, and whether the cluster works is not known");
-    let mut hint =
-        "run `etcdops health` on another machine; `etcdops config check` tries every way to every host".to_owned();
+    let mut hint = Hint::text("run `")
+        + etcdops("health")
+        + "` on another machine; `"
+        + etcdops("config check")
+        + "` tries every way to every host";
     if let [only] = ill.as_slice() {
         text.push_str(&format!(": {}", only.text()));
         // Further lines are for clusters that still have a quorum.
-        hint = format!("{}\n{hint}", only.hint().lines().next().unwrap_or_default());
+        hint = only.hint().lines().next().unwrap_or_default().line(hint);
         ill.clear();
     }
-    critical(text, hint)
+    critical(Code::ClusterUnreachable, text, hint)
 }
 
 /// Whether this is why no member answers.

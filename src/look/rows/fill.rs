@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Standing};
+use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Standing, Symptom};
 use crate::cluster::version::Version;
 use crate::look::alarms::Alarm;
 use crate::look::answers::EndpointAnswers;
@@ -56,7 +56,7 @@ pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberSeen {
             }
         }
         None => {
-            row.cause = Some(Cause { kind: CauseKind::Timeout, message: "no answer in time".to_owned() });
+            row.cause = Some(Cause::new(CauseKind::Timeout, "no answer in time"));
         }
     }
     row
@@ -84,9 +84,10 @@ fn fill_status(row: &mut MemberSeen, status: &StatusAnswer, took_ms: f64) {
 /// The cause for a mute member whose certificate has expired, as its peer port shows: the other members refuse it too.
 fn refused_by_others(endpoint: &EndpointAnswers) -> Option<Cause> {
     let error = endpoint.peer_version.as_ref()?.as_ref().err()?;
-    let expired = error.fault == Fault::Tls && error.message.contains("its certificate has expired");
+    let expired = error.symptom == Some(Symptom::CertificateExpired);
     (expired && is_mute(endpoint)).then(|| Cause {
         kind: CauseKind::Tls,
+        symptom: error.symptom,
         message: format!("waits for quorum since its start, and the others refuse it: {}", error.message),
     })
 }
@@ -128,5 +129,5 @@ fn http_version(answer: &HttpAnswer) -> Option<Version> {
 }
 
 pub(super) fn etcd_cause(message: &str) -> Cause {
-    Cause { kind: CauseKind::Etcd, message: message.to_owned() }
+    Cause::new(CauseKind::Etcd, message)
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::cluster::observed::Symptom;
 use crate::look::answers::Answers;
 use crate::look::sample::assert_contains;
 use crate::op::{CallError, EtcdAnswer};
@@ -37,13 +38,16 @@ fn a_member_that_waits_because_its_certificate_has_expired_says_so() {
     let failed = |fault, why| CallError::new(fault, "ask", "https://etcd-1", why);
     let waiting = |peer| EndpointAnswers {
         status: Some(Err(failed(Fault::Silent, "no answer"))),
-        peer_version: Some(Err(failed(Fault::Tls, peer))),
+        peer_version: Some(Err(peer)),
         ..EndpointAnswers::new("https://etcd-1:2379", true, None)
     };
     let cause = |peer| fill(&waiting(peer)).cause.unwrap().message;
-    let expired = cause("its certificate has expired (2026-01-01T00:00:00Z)");
+    let expired = cause(
+        failed(Fault::Tls, "its certificate has expired (2026-01-01T00:00:00Z)")
+            .with_symptom(Symptom::CertificateExpired),
+    );
     assert_contains(&expired, "the others refuse it: its certificate has expired (2026");
-    assert!(cause("it wants a client certificate").ends_with("its peer port lives"));
+    assert!(cause(failed(Fault::Tls, "it wants a client certificate")).ends_with("its peer port lives"));
 }
 
 /// A member that answers here, and lists members 1 to 3 with names that cannot be resolved here.

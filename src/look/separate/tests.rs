@@ -1,9 +1,10 @@
 use super::*;
 use crate::cluster::host::Host;
 use crate::look::answers::{Answers, Counted};
+use crate::look::problem::Severity;
 use crate::look::rows::evidence;
 use crate::look::sample::{self, assert_contains};
-use crate::look::verdict::{Circumstances, ClusterVerdict, Health, Severity, verdict};
+use crate::look::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use crate::op::etcd::StatusAnswer;
 
 fn url(host: u64) -> String {
@@ -53,10 +54,10 @@ fn judged(cluster: &ClusterConfig, endpoints: Vec<EndpointAnswers>) -> Health {
     verdict(&evidence(cluster, answers), cluster, around)
 }
 
-fn only(health: &Health) -> (&str, Vec<&str>) {
+fn only(health: &Health) -> (&str, Vec<String>) {
     assert_eq!(health.problems.len(), 1, "{:#?}", health.problems);
     let problem = &health.problems[0];
-    (&problem.text, problem.hint.lines().collect())
+    (&problem.text, problem.hint.lines().map(|line| line.to_string()).collect())
 }
 
 /// Members 1 to 3 on their hosts.

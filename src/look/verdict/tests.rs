@@ -1,12 +1,14 @@
 use super::*;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{Cause, Observed, OwnList};
+use crate::cluster::observed::{Cause, Observed, OwnList, Symptom};
 use crate::config::{Setting, SettingFrom};
+use crate::look::problem::{Code, Severity};
 use crate::look::sample::assert_contains;
 use crate::op::{CallError, Fault};
 use crate::service::ServiceSeen;
 
 mod causes;
+mod codes;
 mod writes;
 
 fn cluster() -> ClusterConfig {
@@ -57,13 +59,18 @@ fn gone(number: u64, kind: CauseKind, message: &str) -> MemberSeen {
         raft_applied_index: None,
         alarms: None,
         leader: None,
-        cause: Some(Cause { kind, message: message.to_owned() }),
+        cause: Some(Cause::new(kind, message)),
         ..row(number)
     }
 }
 
+fn showing(symptom: Symptom, mut seen: MemberSeen) -> MemberSeen {
+    seen.cause.as_mut().unwrap().symptom = Some(symptom);
+    seen
+}
+
 fn refused(number: u64) -> MemberSeen {
-    gone(number, CauseKind::Connect, "connection refused: nothing listens there")
+    showing(Symptom::ConnectionRefused, gone(number, CauseKind::Connect, "nothing listens there"))
 }
 
 fn silent(number: u64) -> MemberSeen {
@@ -74,7 +81,7 @@ fn leaderless(number: u64) -> MemberSeen {
     MemberSeen {
         standing: Standing::Unhealthy,
         leader: None,
-        cause: Some(Cause { kind: CauseKind::Etcd, message: "it knows no leader".to_owned() }),
+        cause: Some(Cause::new(CauseKind::Etcd, "it knows no leader")),
         ..row(number)
     }
 }
@@ -103,8 +110,13 @@ fn judge_in(cluster: &ClusterConfig, evidence: &Evidence) -> Health {
     let around = Circumstances { now: "2026-11-20T12:00:00Z".parse().unwrap(), inventory: true, voters: None };
     let health = verdict(evidence, cluster, around);
     for problem in &health.problems {
+        assert_eq!(
+            problem.hint.to_string().matches("etcdops ").count(),
+            problem.hint.commands().count(),
+            "{problem:?}"
+        );
         let command = ["etcdops ", "etcdctl ", "--"];
-        let named = command.iter().any(|command| problem.hint.contains(command));
+        let named = command.iter().any(|command| problem.hint.to_string().contains(command));
         assert!(named, "no command: {} -> {}", problem.text, problem.hint);
     }
     health
@@ -176,13 +188,13 @@ fn silent_members_whose_units_never_became_ready_have_no_quorum() {
     let health = judge(&evidence);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-    assert_contains(&health.problems[0].hint, "etcdops logs h1 h2 h3");
+    assert_contains(&health.problems[0].hint.to_string(), "etcdops logs h1 h2 h3");
 }
 
 #[test]
 fn a_bastion_that_is_cut_off_never_proposes_a_recovery() {
     let health = judge(&evidence(false, vec![leaderless(1), silent(2), silent(3)]));
-    assert!(!health.problems[0].hint.contains("recover"), "{}", hints(&health));
+    assert!(!health.problems[0].hint.to_string().contains("recover"), "{}", hints(&health));
     assert_contains(&health.problems[0].text, "whether the cluster serves is not known: 1 of 3 voters answer");
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
     assert!(!hints(&health).contains("quorum is lost"), "{}", hints(&health));
@@ -193,11 +205,11 @@ fn a_bastion_that_is_cut_off_never_proposes_a_recovery() {
 #[test]
 fn what_is_stopped_is_started_before_anything_else() {
     let mut evidence = evidence(false, vec![leaderless(1), refused(2), refused(3)]);
-    assert_eq!(judge(&evidence).problems[0].hint, "etcdops recover");
+    assert_eq!(judge(&evidence).problems[0].hint.to_string(), "etcdops recover");
     for host in ["h2", "h3"] {
         evidence.services.insert(host.to_owned(), Ok(service("inactive", &[])));
     }
-    assert_eq!(judge(&evidence).problems[0].hint, "etcdops start h2 h3");
+    assert_eq!(judge(&evidence).problems[0].hint.to_string(), "etcdops start h2 h3");
     // One that has its data would stay alone.
     evidence.observed.members[0] = refused(1);
     for host in ["h1", "h2"] {
@@ -210,7 +222,7 @@ fn what_is_stopped_is_started_before_anything_else() {
         evidence.services.insert(host.to_owned(), Ok(empty));
     }
     let health = judge(&evidence);
-    assert_eq!(health.problems[0].hint, "etcdops recover", "{}", hints(&health));
+    assert_eq!(health.problems[0].hint.to_string(), "etcdops recover", "{}", hints(&health));
 }
 
 #[test]
@@ -228,7 +240,7 @@ fn a_member_without_its_data_is_not_started_even_if_it_is_set_to_join() {
         evidence.services.insert(host.to_owned(), Ok(stopped));
     }
     let health = judge(&evidence);
-    assert_eq!(health.problems[0].hint, "etcdops start h2", "{}", hints(&health));
+    assert_eq!(health.problems[0].hint.to_string(), "etcdops start h2", "{}", hints(&health));
 }
 
 #[test]
@@ -290,9 +302,8 @@ fn a_downgrade_that_was_stopped_is_finished_or_taken_back() {
 
 #[test]
 fn a_member_that_runs_and_does_not_answer_here_is_not_to_be_started() {
-    let hangs = "the connection is accepted, then nothing comes within 8 s";
-    for (why, part) in [(hangs, "etcdops restart h3"), ("no answer to the connection attempt", "firewalls")] {
-        let mut evidence = evidence(true, vec![row(1), row(2), gone(3, CauseKind::Timeout, why)]);
+    for (seen, part) in [(showing(Symptom::Silent, silent(3)), "etcdops restart h3"), (silent(3), "firewalls")] {
+        let mut evidence = evidence(true, vec![row(1), row(2), seen]);
         assert!(hints(&judge(&evidence)).contains("etcdops start h3"));
         evidence.services.insert("h3".to_owned(), Ok(service("active", &[])));
         let reported = hints(&judge(&evidence));
@@ -308,7 +319,7 @@ fn a_host_that_is_off_is_switched_on_and_a_member_that_never_started_is_added() 
     let reported = hints(&judge(&evidence));
     assert!(reported.contains("switch h3 on") && !reported.contains("etcdops start"), "{reported}");
 
-    let never = Cause { kind: CauseKind::Etcd, message: "it has never started".to_owned() };
+    let never = Cause::new(CauseKind::Etcd, "it has never started");
     evidence.observed.members[2].role = Some(Role::Unstarted);
     evidence.observed.members[2].cause = Some(never);
     evidence.services.clear();
@@ -318,7 +329,7 @@ fn a_host_that_is_off_is_switched_on_and_a_member_that_never_started_is_added() 
 
 #[test]
 fn members_that_run_and_do_not_find_each_other_are_not_given_up() {
-    let expired = |number| gone(number, CauseKind::Tls, "its certificate has expired (2026-01-01T00:00:00Z)");
+    let expired = |number| showing(Symptom::CertificateExpired, gone(number, CauseKind::Tls, "too old"));
     let all = judge(&evidence(false, vec![expired(1), expired(2), expired(3)]));
     assert!(all.problems[0].text.contains("have expired"), "{}", hints(&all));
     let mut restarted = evidence(false, vec![expired(1), expired(2), expired(3)]);
@@ -327,7 +338,7 @@ fn members_that_run_and_do_not_find_each_other_are_not_given_up() {
     for (evidence, part) in [(restarted, "etcdops certs renew h1 h2 h3"), (cut, "etcdops logs h1 h2")] {
         let health = judge(&evidence);
         assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
-        assert!(health.problems[0].hint.contains(part), "{}", hints(&health));
+        assert!(health.problems[0].hint.to_string().contains(part), "{}", hints(&health));
     }
 }
 
@@ -371,7 +382,7 @@ fn without_a_member_list_a_host_that_had_no_member_is_not_a_voter() {
 
 #[test]
 fn for_a_server_that_is_not_etcd_no_log_is_proposed() {
-    let mut evidence = evidence(false, vec![gone(1, CauseKind::Etcd, "the server that answers here is not etcd")]);
+    let mut evidence = evidence(false, vec![showing(Symptom::NotEtcd, gone(1, CauseKind::Etcd, "a web server"))]);
     evidence.observed.member_list_known = false;
     let hints = hints(&judge(&evidence));
     assert!(hints.contains("is http://10.0.0.1:2379 right?"), "{hints}");
@@ -396,5 +407,5 @@ fn without_rights_only_what_was_learned_is_said() {
     evidence.read_denied = true;
     let health = judge(&evidence);
     assert_eq!(health.verdict, ClusterVerdict::Unknown);
-    assert!(health.problems[0].hint.contains("--user"), "{}", hints(&health));
+    assert!(health.problems[0].hint.to_string().contains("--user"), "{}", hints(&health));
 }

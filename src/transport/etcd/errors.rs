@@ -6,6 +6,7 @@ use etcd_client::Error;
 use tonic::{Code, Status};
 
 use super::link::Link;
+use crate::cluster::observed::Symptom;
 use crate::op::etcd::COMPACTED;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault};
 use crate::transport::causes;
@@ -47,18 +48,17 @@ const TABLE: &[KnownError] = &[
     KnownError(None, "member not found", Fault::Missing, ""),
     KnownError(None, "database space exceeded", Fault::Refused, "alarm NOSPACE: etcd accepts no writes"),
     KnownError(None, "not supported for learner", Fault::Refused, ""),
-    KnownError(None, "grpc-status header missing", Fault::Garbage, "the HTTP server that answers here is not etcd"),
-    KnownError(
-        None,
-        "protocol error: received message with invalid compression flag",
-        Fault::Garbage,
-        "no etcd answers here",
-    ),
     KnownError(Some(Code::Unimplemented), "", Fault::Missing, "this etcd does not know the call"),
     KnownError(Some(Code::NotFound), "", Fault::Missing, ""),
     KnownError(Some(Code::DeadlineExceeded), "", Fault::Timeout, ""),
     KnownError(Some(Code::Cancelled), "", Fault::Timeout, ""),
     KnownError(Some(Code::DataLoss), "", Fault::Garbage, ""),
+];
+
+/// Messages of the gRPC client about a server that is not etcd, each with its explanation.
+const NOT_ETCD: [(&str, &str); 2] = [
+    ("grpc-status header missing", "the HTTP server that answers here is not etcd"),
+    ("protocol error: received message with invalid compression flag", "no etcd answers here"),
 ];
 
 /// The error of a call, or an answer if the message proves one: a read can be denied after it went through the quorum.
@@ -75,8 +75,7 @@ pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> R
 }
 
 pub(super) fn failure(error: &Error, what: &str, link: &Link) -> CallError {
-    let (fault, message) = classify_error(error, &link.notes);
-    CallError::new(fault, what, &link.endpoint, message)
+    classify_error(error, &link.notes).in_call(what, &link.endpoint)
 }
 
 /// etcd confirms a linearizable read with the quorum before it checks permissions (tested with 3.3 to 3.7).
@@ -127,34 +126,38 @@ pub(super) fn login_failure(error: &Error, what: &str, link: &Link) -> CallError
     CallError { message, maybe_done: false, ..error }
 }
 
-fn classify_error(error: &Error, notes: &SharedNotes) -> (Fault, String) {
+fn classify_error(error: &Error, notes: &SharedNotes) -> DialError {
     match error {
         Error::GRpcStatus(status) => status_meaning(status, notes),
-        Error::TransportError(error) => {
-            let dial = dial_error(error);
-            dial.map_or_else(|| connection_error(&chain(error), notes), |dial| (dial.fault, dial.message))
-        }
-        other => (Fault::Garbage, other.to_string()),
+        Error::TransportError(error) => dial_error(error).unwrap_or_else(|| connection_error(&chain(error), notes)),
+        other => DialError::new(Fault::Garbage, other.to_string()),
     }
 }
 
-fn status_meaning(status: &Status, notes: &SharedNotes) -> (Fault, String) {
+fn status_meaning(status: &Status, notes: &SharedNotes) -> DialError {
     if let Some(dial) = status.source().and_then(dial_error) {
-        return (dial.fault, dial.message);
+        return dial;
     }
     let text = status.message();
     // In the middle of a stream tonic reports the details of its inner error as text.
     if status.source().is_some() || text.contains("hyper::Error") {
         return connection_error(&chain(status), notes);
     }
+    if let Some((_, why)) = NOT_ETCD.iter().find(|(part, _)| text.contains(part)) {
+        return not_etcd(&format!("{text} ({why})"));
+    }
     let row = TABLE
         .iter()
         .find(|KnownError(code, part, ..)| code.is_none_or(|code| code == status.code()) && text.contains(part));
     match row {
-        Some(KnownError(_, _, fault, "")) => (*fault, message_of(status)),
-        Some(KnownError(_, _, fault, why)) => (*fault, format!("{} ({why})", message_of(status))),
-        None => (Fault::Refused, message_of(status)),
+        Some(KnownError(_, _, fault, "")) => DialError::new(*fault, message_of(status)),
+        Some(KnownError(_, _, fault, why)) => DialError::new(*fault, format!("{} ({why})", message_of(status))),
+        None => DialError::new(Fault::Refused, message_of(status)),
     }
+}
+
+fn not_etcd(message: &str) -> DialError {
+    DialError::new(Fault::Garbage, message).with_symptom(Symptom::NotEtcd)
 }
 
 /// etcd's message, or the description of the code if there is none.
@@ -179,43 +182,43 @@ fn chain(error: &(dyn std::error::Error + 'static)) -> String {
 }
 
 /// The error of a connection that was made and then broke, explained by its notes.
-fn connection_error(text: &str, notes: &SharedNotes) -> (Fault, String) {
+fn connection_error(text: &str, notes: &SharedNotes) -> DialError {
     let (stage, first, broke) =
         with_notes(notes, |notes| (notes.stage, notes.first_bytes.clone(), notes.broke.clone()));
     if let Some(broke) = broke {
-        return (broke.fault, broke.message);
+        return broke;
     }
     if text.contains("KeepAliveTimedOut") || text.contains("keep-alive timed out") {
-        return (Fault::Timeout, "connected, but it no longer answers".to_owned());
+        return DialError::new(Fault::Timeout, "connected, but it no longer answers");
     }
     if stage == Stage::Accepted {
         if first.is_empty() {
-            return (Fault::Lost, "it closed the connection without a word".to_owned());
+            return DialError::new(Fault::Lost, "it closed the connection without a word");
         }
         if let Some(found) = other_protocol(&first) {
             return found;
         }
     }
     if stage == Stage::Secured && text.contains("FRAME_SIZE") {
-        return (Fault::Garbage, "the TLS server that answers here is not etcd".to_owned());
+        return not_etcd("the TLS server that answers here is not etcd");
     }
     if text.contains("stream closed because of a broken pipe") {
-        return (Fault::Lost, "the connection broke in the middle, or nothing came over it any more".to_owned());
+        return DialError::new(Fault::Lost, "the connection broke in the middle, or nothing came over it any more");
     }
-    (Fault::Lost, format!("the connection broke: {text}"))
+    DialError::new(Fault::Lost, format!("the connection broke: {text}"))
 }
 
 /// The error if the first bytes of a plain connection are not HTTP/2.
-fn other_protocol(first: &[u8]) -> Option<(Fault, String)> {
+fn other_protocol(first: &[u8]) -> Option<DialError> {
     match first {
         // A TLS alert or handshake record.
-        [0x15 | 0x16, 0x03, ..] => Some((Fault::Tls, "this port speaks TLS: write https://".to_owned())),
+        [0x15 | 0x16, 0x03, ..] => Some(DialError::new(Fault::Tls, "this port speaks TLS: write https://")),
         [b'H', b'T', b'T', b'P', b'/', b'1', ..] => {
-            Some((Fault::Garbage, "an HTTP/1 server answers here: no etcd, or etcd behind https://".to_owned()))
+            Some(not_etcd("an HTTP/1 server answers here: no etcd, or etcd behind https://"))
         }
         // HTTP/2 begins with an empty or small SETTINGS frame.
         [0, 0, _, 4, ..] => None,
-        _ => Some((Fault::Garbage, "the server that answers here is not etcd".to_owned())),
+        _ => Some(not_etcd("the server that answers here is not etcd")),
     }
 }
 
@@ -223,7 +226,7 @@ fn other_protocol(first: &[u8]) -> Option<(Fault, String)> {
 mod tests {
     use super::*;
 
-    fn of(code: Code, text: &str) -> (Fault, String) {
+    fn of(code: Code, text: &str) -> DialError {
         status_meaning(&Status::new(code, text), &SharedNotes::default())
     }
 
@@ -244,9 +247,9 @@ mod tests {
             (Code::Unimplemented, "unknown method AuthStatus", Fault::Missing),
             (Code::Unavailable, "etcdserver: leader changed", Fault::Lost),
         ] {
-            assert_eq!(of(code, text).0, fault, "{code:?} {text}");
+            assert_eq!(of(code, text).fault, fault, "{code:?} {text}");
         }
-        assert!(of(Code::Unknown, "").1.contains("nknown"));
+        assert!(of(Code::Unknown, "").message.contains("nknown"));
     }
 
     #[test]
@@ -257,8 +260,7 @@ mod tests {
             (Code::InvalidArgument, "etcdserver: revision of auth store is old", true),
             (Code::Unknown, "auth: permission denied", false),
         ] {
-            let (fault, message) = of(code, text);
-            let error = CallError::new(fault, "hash the keys", "http://etcd-1:2379", message);
+            let error = of(code, text).in_call("hash the keys", "http://etcd-1:2379");
             assert_eq!(token_expired(&error), expired, "{text}");
         }
     }
@@ -274,9 +276,9 @@ mod tests {
 
     #[test]
     fn the_first_bytes_show_which_server_answers() {
-        assert_eq!(other_protocol(&[0x15, 3, 1]).unwrap().0, Fault::Tls);
-        assert_eq!(other_protocol(b"HTTP/1.0").unwrap().0, Fault::Garbage);
-        assert_eq!(other_protocol(b"SSH-2.0-").unwrap().0, Fault::Garbage);
+        assert_eq!(other_protocol(&[0x15, 3, 1]).unwrap().fault, Fault::Tls);
+        assert_eq!(other_protocol(b"HTTP/1.0").unwrap().fault, Fault::Garbage);
+        assert_eq!(other_protocol(b"SSH-2.0-").unwrap().fault, Fault::Garbage);
         assert!(other_protocol(&[0, 0, 6, 4, 0]).is_none());
     }
 }

@@ -244,6 +244,7 @@ impl Connection {
         let arguments = self.target.arguments().into_iter().filter(|word| word != "--");
         let hint = hint.replace("{}", &quote::join(arguments));
         not_sent_error(fault, what, &self.place, format!("ssh: {}{hint}", shortened(said)))
+            .with_symptom(messages::symptom(fault, said))
     }
 }
 

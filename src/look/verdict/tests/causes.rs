@@ -10,7 +10,7 @@ use crate::snapshot::{Shelf, StoredBackup};
 fn hosts_that_are_off_are_switched_on_and_not_given_up() {
     let health = judge(&evidence(false, vec![leaderless(1), silent(2), silent(3)]));
     assert_eq!(health.problems.len(), 1, "one cause, one line: {}", hints(&health));
-    let hint = &health.problems[0].hint;
+    let hint = &health.problems[0].hint.to_string();
     assert!(hint.contains("if they are off, switch on 1 of e2, e3: that is enough"), "{hint}");
 }
 
@@ -26,12 +26,12 @@ fn members_that_look_for_each_other_at_old_addresses_have_lost_nothing() {
     let health = judge_in(&cluster, &moved);
     let text = &health.problems[0].text;
     assert_contains(text, "look for each other at http://10.0.0.1:2380, http://10.0.0.2:2380");
-    assert_eq!(health.problems[0].hint, "etcdops recover");
+    assert_eq!(health.problems[0].hint.to_string(), "etcdops recover");
     for number in 1..=3 {
         cluster.hosts[number - 1].peer_url = Some(format!("http://10.0.0.{number}:2380/"));
     }
     let met = judge_in(&cluster, &moved);
-    assert!(met.problems[0].hint.contains("etcdops logs"), "{}", hints(&met));
+    assert!(met.problems[0].hint.to_string().contains("etcdops logs"), "{}", hints(&met));
 }
 
 /// Without a quorum no start ends, so that systemd ends etcd every 90 s: the cause stays the same while no port is open.
@@ -63,7 +63,7 @@ fn ssh_that_leads_to_another_member_is_reported_with_the_line_to_correct() {
     let there = ServiceSeen { settings, ..service("active", &[]) };
     let problems = crate::look::next_start::problems(&cluster, &[("h2".to_owned(), there)], &evidence.observed);
     let found = problems.iter().find(|problem| problem.text.starts_with("ssh to h2"));
-    assert_contains(&found.unwrap().hint, "h2: {ssh: 10.0.0.2}");
+    assert_contains(&found.unwrap().hint.to_string(), "h2: {ssh: 10.0.0.2}");
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn one_trouble_of_several_members_is_reported_once() {
     };
     let health = judge(&evidence(true, vec![row(1), denied(2), denied(3)]));
     let reported: Vec<&str> = health.problems.iter().map(|problem| problem.text.as_str()).collect();
-    assert_eq!(reported, ["e2, e3: etcdserver: user name is empty"]);
+    assert_eq!(reported, ["each of e2, e3: etcdserver: user name is empty"]);
 }
 
 #[test]
@@ -126,20 +126,17 @@ fn a_version_whose_store_misleads_3_6_is_reported_with_a_remedy() {
 
 #[test]
 fn a_bad_certificate_of_a_member_is_not_sought_in_the_files_given_here() {
-    let hint = |why| hints(&judge(&evidence(true, vec![row(1), row(2), gone(3, CauseKind::Tls, why)])));
-    for (why, part) in [
-        ("its certificate has expired (2026-01-01T00:00:00Z)", "etcdops certs renew h3"),
-        ("its certificate is not valid yet; compare the clocks", "this machine and of h3"),
-        ("it refuses our client certificate, which has expired (2026-01-01T00:00:00Z)", "etcdops certs renew --client"),
-        (
-            "it refuses our client certificate, which is valid only from tomorrow on: is a clock wrong?",
-            "compare the clocks",
-        ),
-        ("its certificate is not valid for 10.0.0.3, only for e3", "the name in http://10.0.0.3:2379"),
-        ("its certificate is signed by an unknown authority", "`--cacert`"),
+    let hint = |seen| hints(&judge(&evidence(true, vec![row(1), row(2), seen])));
+    let failed = || gone(3, CauseKind::Tls, "the handshake failed");
+    for (symptom, part) in [
+        (Symptom::CertificateExpired, "etcdops certs renew h3"),
+        (Symptom::ClockSkew, "compare the clocks of this machine and of h3"),
+        (Symptom::ClientCertificateExpired, "etcdops certs renew --client"),
+        (Symptom::NameMismatch, "the name in http://10.0.0.3:2379"),
     ] {
-        assert!(hint(why).contains(part), "{why}: {}", hint(why));
+        assert_contains(&hint(showing(symptom, failed())), part);
     }
+    assert_contains(&hint(failed()), "`--cacert`");
 }
 
 #[test]
@@ -168,7 +165,7 @@ fn members_that_run_behind_a_firewall_may_have_a_quorum_and_are_not_recovered() 
 fn ended(line: &str) -> Evidence {
     let refused = |number| {
         let message = format!("connection refused (10.0.0.{number}:2379): nothing listens there");
-        gone(number, CauseKind::Connect, &message)
+        showing(Symptom::ConnectionRefused, gone(number, CauseKind::Connect, &message))
     };
     let mut evidence = evidence(false, vec![refused(1), refused(2), refused(3)]);
     for host in ["h1", "h2", "h3"] {
@@ -201,7 +198,7 @@ fn one_cause_that_hits_all_members_is_one_line_with_one_hint() {
         assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
         assert_eq!(health.problems.len(), 1, "{}", hints(&health));
         assert!(health.problems[0].text.contains(cause), "{}", hints(&health));
-        assert_eq!(health.problems[0].hint, hint);
+        assert_eq!(health.problems[0].hint.to_string(), hint);
     }
 }
 
@@ -214,7 +211,7 @@ fn one_cause_of_two_members_has_the_commands_for_both() {
     let health = judge(&two);
     assert_eq!(health.problems.len(), 2, "an even number of voters is the other one: {}", hints(&health));
     assert!(health.problems[0].text.starts_with("each of e2, e3: its disk was rolled back"));
-    assert_eq!(health.problems[0].hint, "etcdops replace-member e2\netcdops replace-member e3");
+    assert_eq!(health.problems[0].hint.to_string(), "etcdops replace-member e2\netcdops replace-member e3");
 }
 
 #[test]
@@ -224,7 +221,7 @@ fn a_damaged_member_waits_until_the_stopped_ones_are_a_quorum_again() {
         one.services.insert(host.to_owned(), Ok(service("inactive", &[])));
     }
     let health = judge(&one);
-    assert_eq!(health.problems[0].hint, "etcdops start h1 h2", "{}", hints(&health));
+    assert_eq!(health.problems[0].hint.to_string(), "etcdops start h1 h2", "{}", hints(&health));
     assert_contains(&hints(&health), "once the others have a quorum: etcdops replace-member e3");
 }
 
@@ -235,7 +232,7 @@ fn data_is_salvaged_only_if_no_copy_and_no_backup_is_whole() {
     let hint_with = |evidence: &Evidence, shelf: &Shelf| {
         let mut health = judge(evidence);
         health.with_library(evidence, shelf, now);
-        health.problems[0].hint.clone()
+        health.problems[0].hint.to_string()
     };
     let hint = |evidence: &Evidence| hint_with(evidence, &Shelf::default());
     let kept = Shelf { backups: vec![sample("kept", now)], broken: Vec::new() };
@@ -250,13 +247,13 @@ fn data_is_salvaged_only_if_no_copy_and_no_backup_is_whole() {
 fn certificates_that_have_all_expired_are_one_line() {
     let expired = |number| {
         let message = format!("its certificate has expired (2026-01-01T00:00:0{number}Z)");
-        gone(number, CauseKind::Tls, &message)
+        showing(Symptom::CertificateExpired, gone(number, CauseKind::Tls, &message))
     };
     let all = judge(&evidence(false, vec![expired(1), expired(2), expired(3)]));
     assert_eq!(all.problems.len(), 1, "{}", hints(&all));
     let some = judge(&evidence(true, vec![row(1), row(2), row(3), expired(4), expired(5)]));
     assert_eq!(some.problems.len(), 1, "{}", hints(&some));
-    assert!(some.problems[0].hint == "etcdops certs renew h4 h5", "{}", hints(&some));
+    assert!(some.problems[0].hint.to_string() == "etcdops certs renew h4 h5", "{}", hints(&some));
 }
 
 #[test]
@@ -278,7 +275,7 @@ fn a_learner_that_was_not_promoted_is_a_notice() {
     assert_eq!(health.verdict, ClusterVerdict::Healthy);
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
     assert_eq!(health.problems[0].severity, Severity::Notice);
-    assert_eq!(health.problems[0].hint, "etcdops promote-member e4");
+    assert_eq!(health.problems[0].hint.to_string(), "etcdops promote-member e4");
 }
 
 #[test]
@@ -299,7 +296,7 @@ fn of_lost_data_the_backup_from_before_is_named() {
         let mut health = judge(&emptied);
         let shelf = Shelf { backups, broken: Vec::new() };
         health.with_library(&emptied, &shelf, at("2026-11-20T12:00:00Z"));
-        health.problems[0].hint.clone()
+        health.problems[0].hint.to_string()
     };
     let after = sample("after", at("2026-11-20T11:30:00Z"));
     let before = sample("before", at("2026-11-20T10:30:00Z"));

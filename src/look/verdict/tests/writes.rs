@@ -31,7 +31,7 @@ fn a_full_database_is_said_first_and_its_hint_can_be_pasted() {
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
     assert_eq!(health.problems[0].severity, Severity::Critical);
     assert!(health.problems[0].text.contains("raised by e2"), "{}", hints(&health));
-    assert_eq!(health.problems[0].hint, "etcdops defrag --compact");
+    assert_eq!(health.problems[0].hint.to_string(), "etcdops defrag --compact");
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn an_alarm_that_is_left_over_is_only_taken_back() {
     let health = judge(&left);
     assert_contains(&health.problems[0].text, "only the alarm is left");
     assert_eq!(health.problems[0].hint.lines().count(), 1, "{}", hints(&health));
-    assert!(health.problems[0].hint.ends_with("etcdops alarms disarm"), "{}", hints(&health));
+    assert!(health.problems[0].hint.to_string().ends_with("etcdops alarms disarm"), "{}", hints(&health));
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_version_that_reports_no_alarms_leaves_it_open() {
     assert_eq!(health.verdict, ClusterVerdict::Healthy);
     assert_eq!(health.writes.accepted, None);
     assert_eq!(health.problems[0].severity, Severity::Notice, "{}", hints(&health));
-    let hint = &health.problems[0].hint;
+    let hint = &health.problems[0].hint.to_string();
     assert!(hint.starts_with("ETCDCTL_API=3 etcdctl ") && hint.ends_with(" alarm list"), "{hint}");
 }
 

@@ -1,5 +1,6 @@
 //! The messages of ssh: what they say, and what they mean.
 
+use crate::cluster::observed::Symptom;
 use crate::op::Fault;
 use crate::transport::causes;
 
@@ -53,5 +54,14 @@ pub(super) fn classify(said: &str) -> (Fault, &'static str) {
         (Fault::Timeout, "")
     } else {
         (Fault::Connect, "")
+    }
+}
+
+/// The symptom behind a message of ssh with this fault.
+pub(super) fn symptom(fault: Fault, said: &str) -> Option<Symptom> {
+    match fault {
+        Fault::Auth => Some(Symptom::SshDenied),
+        Fault::Connect if said.contains("Connection refused") => Some(Symptom::ConnectionRefused),
+        _ => None,
     }
 }

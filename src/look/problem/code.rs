@@ -1,0 +1,108 @@
+//! The stable codes of problems.
+
+use serde::Serialize;
+
+/// Defines the enum together with the list of its variants, so that the list is always complete.
+macro_rules! codes {
+    ($($variant:ident,)*) => {
+        /// Identifies a kind of problem in JSON output, in kebab case. Monitoring depends on these names, so a released
+        /// code is never renamed. `docs/health.md` has the meaning of each code.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+        #[serde(rename_all = "kebab-case")]
+        pub enum Code {
+            $($variant,)*
+        }
+
+        impl Code {
+            pub const ALL: &[Self] = &[$(Self::$variant,)*];
+        }
+    };
+}
+
+codes! {
+    // Quorum
+    QuorumLost,
+    MajorityUnreachable,
+    PeerAddressesChanged,
+    QuorumReadFailed,
+    QuorumUnverified,
+    ClusterUnreachable,
+    NoEndpoints,
+    // Connections
+    NameNotResolved,
+    AuthenticationFailed,
+    TlsFailed,
+    NotEtcd,
+    StrayEndpoint,
+    HostUnreachable,
+    PeerLinkDown,
+    PeerUrlWrong,
+    ClientUrlWrong,
+    // Members
+    MemberUnreachable,
+    MemberUnhealthy,
+    MemberStopped,
+    MemberFenced,
+    MemberCannotStart,
+    MemberCrashLoop,
+    MemberDatabaseCorrupt,
+    MemberDataLost,
+    MemberRemoved,
+    MemberUnstarted,
+    MemberBehind,
+    MemberNotInInventory,
+    MemberListsDiffer,
+    EvenVoterCount,
+    LearnerNotPromoted,
+    SplitBrain,
+    ForeignCluster,
+    UnconfiguredEtcd,
+    // Data
+    DatabaseFull,
+    DatabaseNearlyFull,
+    AlarmCorrupt,
+    AlarmStale,
+    AlarmOther,
+    AlarmsUnknown,
+    DataDiffers,
+    RevisionDecreased,
+    RevisionRecovered,
+    KeysLost,
+    ClusterIdChanged,
+    MembersRemoved,
+    MembersLost,
+    // Versions
+    VersionsDiffer,
+    DowngradeInProgress,
+    StaleMemberStore,
+    V2Data,
+    V2RequestsInWal,
+    // Hosts
+    NextStartUnsafe,
+    InventoryMismatch,
+    DiskNearlyFull,
+    DefragLeftover,
+    OldData,
+    CertificateExpiring,
+    CertificateExpired,
+    CertificateNotYetValid,
+    // Runs
+    RunUnfinished,
+    RunMarkerStale,
+    HostFenced,
+    HostFrozen,
+    OverrideActive,
+    OverrideRevertFailed,
+    DeadHostUnfenced,
+    DeadHostServing,
+    // Backups
+    BackupMissing,
+    BackupOld,
+    BackupInFuture,
+    BackupStoreUnavailable,
+    OffSiteSyncFailed,
+    OffSiteCopyMissing,
+    OffSiteCopyOld,
+    RehearsalFailed,
+    RehearsalOld,
+}
