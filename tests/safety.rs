@@ -1,6 +1,7 @@
 //! The sweep: every embedded runbook on the simulated world, undisturbed; killed at every record and resumed; with every
 //! misfortune at every change, healed and resumed. Same end, no promise broken, the plan's models equal to the world.
 
+mod agreement;
 mod by_hand;
 mod cases;
 mod cold;

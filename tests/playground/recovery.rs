@@ -80,6 +80,18 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
     assert_ne!(before, play.run(&["members"]).code(0).stdout, "it is a new cluster");
 }
 
+/// etcd reports revision 1 for an empty database, which stores revision 0.
+#[test]
+fn a_cluster_that_never_had_a_key_is_started_again() {
+    let play = Play::new();
+    let _ = play.up("3.5.35").code(0);
+    let _ = play.run(&["stop", "etcd-1", "etcd-2", "etcd-3", "--accept", "quorum", "--yes"]).code(0);
+    let menu: Value = serde_json::from_str(&play.run(&["recover", "-o", "json"]).stdout).unwrap();
+    assert_eq!((&menu["recommended"], &menu["choices"][0]["loses"]), (&"start".into(), &"nothing".into()), "{menu:#}");
+    let _ = play.run(&["recover", "--start", "--yes"]).code(0);
+    wait_for("all members are healthy", || play.run(&["health"]).stdout.contains("3 of 3 voters healthy"));
+}
+
 /// etcd writes what is committed to its log with the next entry only: after a SIGKILL the database has more than the log says, and a start
 /// with force-new-cluster cuts the log there. Who then joins by the log lacks entries that the survivor has, and etcd says nothing.
 #[test]

@@ -152,6 +152,11 @@ fn ways(name: &str) -> Vec<Way> {
 
 /// All scenarios.
 pub fn of(catalogue: &Catalogue) -> Vec<Scenario> {
+    of_runbooks(catalogue, "")
+}
+
+/// The scenarios of the runbooks whose names start with `prefix`.
+pub fn of_runbooks(catalogue: &Catalogue, prefix: &str) -> Vec<Scenario> {
     let names: Vec<String> = catalogue.names().map(str::to_owned).collect();
     let books: BTreeMap<String, Runbook> = names
         .iter()
@@ -161,7 +166,8 @@ pub fn of(catalogue: &Catalogue) -> Vec<Scenario> {
         .collect();
     let books = Arc::new(books);
     std::thread::scope(|scope| {
-        let of_each = names.iter().map(|name| scope.spawn(|| of_runbook(name, &books)));
+        let wanted = names.iter().filter(|name| name.starts_with(prefix));
+        let of_each = wanted.map(|name| scope.spawn(|| of_runbook(name, &books)));
         let of_each: Vec<_> = of_each.collect();
         of_each.into_iter().flat_map(|made| made.join().unwrap()).collect()
     })

@@ -1,0 +1,205 @@
+//! The menu of `recover`, the plan and its guards agree on the survivor, on the loss, and on what is refused.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use etcdops::base::duration::Span;
+use etcdops::base::id::RunId;
+use etcdops::cluster::host::ClusterConfig;
+use etcdops::cluster::observed::Remembered;
+use etcdops::look::record::LastKnown;
+use etcdops::look::recovery::{self, BackupFound, Choice, Findings, Way};
+use etcdops::plan::build::{Refusal, Request};
+use etcdops::plan::types::Plan;
+use etcdops::run::prepare::prepare;
+use etcdops::runbook::catalogue::Catalogue;
+use etcdops::snapshot::Shelf;
+use serde_json::{Value, json};
+
+use super::scenarios;
+use crate::world::World;
+
+fn catalogue() -> Catalogue {
+    Catalogue::open(Path::new("/nonexistent/etcdops/runbooks")).unwrap()
+}
+
+/// A cluster, and the record of the last look at it.
+struct Case<'a> {
+    name: String,
+    catalogue: &'a Catalogue,
+    world: &'a World,
+    cluster: &'a ClusterConfig,
+    record: Option<LastKnown>,
+}
+
+impl Case<'_> {
+    fn find(&self) -> Findings {
+        let world = self.world.fork();
+        world.drive(recovery::find(self.cluster, &world, Span::seconds(10))).unwrap()
+    }
+
+    fn remembered(&self) -> Remembered {
+        self.record.as_ref().map(LastKnown::remembered).unwrap_or_default()
+    }
+
+    fn menu(&self, found: &Findings) -> Vec<Choice> {
+        let mut store = Shelf::default();
+        self.world.change_backups(|all| store.backups = all.clone());
+        let known = found.evidence.observed.or_remembered(&self.remembered());
+        let backups = BackupFound::of(&store, self.cluster, &known, jiff::Timestamp::UNIX_EPOCH);
+        found.choices(self.cluster, &backups, self.record.as_ref()).all
+    }
+
+    /// Plans an option with the flags that the menu shows for it.
+    fn plan(&self, choice: &Choice, runbook: &str, parameters: Value) -> Result<Plan, Vec<Refusal>> {
+        let load = |name: &str| {
+            self.catalogue.load(name).map(|found| found.runbook.clone()).map_err(|error| error.to_string())
+        };
+        let parameters: BTreeMap<String, Value> = serde_json::from_value(parameters).unwrap();
+        let request = Request {
+            name: runbook,
+            runbook: &load(runbook).unwrap(),
+            includes: &load,
+            cluster: self.cluster,
+            parameters: &parameters,
+            run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
+            dead: &choice.dead,
+            remembered: &self.remembered(),
+            accept: &choice.accept,
+        };
+        let world = self.world.fork();
+        world.drive(prepare(&request, &world)).unwrap().map(|plan| *plan)
+    }
+
+    /// Compares each option of the menu with its plan. Returns the options that were planned.
+    fn compare(&self) -> Vec<Choice> {
+        let found = self.find();
+        let mut planned = Vec::new();
+        for choice in self.menu(&found) {
+            let from = choice.from.clone().unwrap_or_default();
+            let (runbook, parameters, guard) = match choice.way {
+                Way::Start => ("recover-start", json!({}), "startable"),
+                // Without a name the plan chooses the survivor itself.
+                Way::FromSurvivor => ("recover-from-survivor", json!({}), "newest"),
+                Way::PutBack => ("recover-put-back", json!({ "hosts": from }), "old_copies"),
+                Way::FromBackup if choice.v2 => ("recover-from-v2-backup", json!({ "backup": from }), "strangers"),
+                Way::FromBackup => ("recover-from-backup", json!({ "backup": from }), "strangers"),
+                // These take a backup first, and then continue as `FromBackup`.
+                Way::FromCopy | Way::Salvage => continue,
+            };
+            let plan = self.plan(&choice, runbook, parameters);
+            let refusals = plan.as_ref().err().map(Vec::as_slice).unwrap_or_default();
+            let context = format!("{}\n{choice:#?}\n{refusals:#?}", self.name);
+            // The menu does not offer a start that would do nothing, but the guard allows it.
+            let does_nothing = choice.way == Way::Start && from.is_empty() && plan.is_ok();
+            let guard_refuses = refusals.iter().any(|refusal| refusal.at.ends_with(&format!("requires {guard}")));
+            if choice.way == Way::FromBackup && choice.refused.is_some() {
+                assert!(plan.is_err(), "{context}");
+            } else if !does_nothing {
+                assert_eq!(guard_refuses, choice.refused.is_some(), "{context}");
+            }
+            if let Ok(plan) = plan {
+                assert_same_result(&choice, &plan, &found, &context);
+                planned.push(choice);
+            }
+        }
+        planned
+    }
+}
+
+fn assert_same_result(choice: &Choice, plan: &Plan, found: &Findings, context: &str) {
+    let from = choice.from.as_deref().unwrap_or_default();
+    match choice.way {
+        Way::Start => {
+            let runs = |host: &&str| {
+                found.copies.iter().any(|(name, copy)| name == host && copy.as_ref().is_ok_and(|copy| copy.running))
+            };
+            let started: BTreeSet<&str> = hosts_of(plan, "service.start").filter(|host| !runs(host)).collect();
+            assert_eq!(started, from.split_terminator(',').collect(), "{context}");
+        }
+        Way::FromSurvivor => {
+            assert_eq!(hosts_of(plan, "etcd.force_new_cluster").collect::<Vec<_>>(), [from], "{context}");
+            assert_eq!(revisions_lost(plan), choice.loss.revisions, "{context}");
+        }
+        Way::FromBackup if !choice.v2 => assert_eq!(revisions_lost(plan), choice.loss.revisions, "{context}"),
+        _ => {}
+    }
+}
+
+fn hosts_of<'a>(plan: &'a Plan, action: &'a str) -> impl Iterator<Item = &'a str> {
+    plan.calls().filter(move |(_, call)| call.action.name == action).filter_map(|(_, call)| call.host.as_deref())
+}
+
+/// The number in the closing note of the plan.
+fn revisions_lost(plan: &Plan) -> u64 {
+    let note = plan.steps.last().unwrap().calls[0].action.with["text"].as_str().unwrap();
+    let Some((_, rest)) = note.split_once("Revisions lost: ") else { return 0 };
+    rest.trim_start_matches("at least ").split([',', ';']).next().unwrap().parse().unwrap()
+}
+
+/// Compares without a record, with an exact record, and with a record that is ahead of all data. Returns the options that were planned.
+fn compare_with_each_record(name: &str, catalogue: &Catalogue, world: &World, cluster: &ClusterConfig) -> Vec<Choice> {
+    let case =
+        |record: Option<LastKnown>| Case { name: format!("{name}; {record:?}"), catalogue, world, cluster, record };
+    let found = case(None).find();
+    let copies = found.copies.iter().filter_map(|(_, copy)| copy.as_ref().ok());
+    let newest = copies.max_by_key(|copy| copy.revision).cloned().unwrap_or_default();
+    let record = |ahead: u64| LastKnown {
+        cluster_id: newest.cluster,
+        revision: Some(newest.revision + ahead),
+        members: newest.members.clone(),
+        ..LastKnown::default()
+    };
+    [None, Some(record(0)), Some(record(7))].into_iter().flat_map(|record| case(record).compare()).collect()
+}
+
+#[test]
+fn menu_plan_and_guards_agree_in_every_recovery_scenario() {
+    let catalogue = catalogue();
+    let all = scenarios::of_runbooks(&catalogue, "recover-");
+    let mut compared = BTreeSet::new();
+    let mut planned = Vec::new();
+    for scenario in all.iter().rev() {
+        // The assessment does not depend on the version of etcd, so a sample takes only the newest one.
+        if compared.insert((&scenario.name, &scenario.label, scenario.size)) || crate::support::soak() {
+            let name = scenario.to_string();
+            planned.extend(compare_with_each_record(&name, &catalogue, &scenario.world, &scenario.cluster));
+        }
+    }
+    for way in [Way::Start, Way::FromSurvivor, Way::FromBackup, Way::PutBack] {
+        assert!(planned.iter().any(|choice| choice.way == way), "{way:?} was never planned");
+    }
+    assert!(planned.iter().any(|choice| choice.loss.revisions > 0));
+}
+
+fn stop_all(world: &World, cluster: &ClusterConfig) {
+    world.allow_quorum_loss();
+    for host in &cluster.hosts {
+        world.stop_etcd(&host.name);
+    }
+}
+
+#[test]
+fn menu_and_plan_choose_the_same_of_two_equal_survivors() {
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 5).build();
+    assert!(world.write());
+    stop_all(&world, &cluster);
+    for host in ["etcd-3", "etcd-4", "etcd-5"] {
+        world.wipe_data(host);
+    }
+    let planned = compare_with_each_record("two equal survivors", &catalogue(), &world, &cluster);
+    let survivors: Vec<_> = planned.iter().map(|choice| (choice.way, choice.from.as_deref())).collect();
+    assert_eq!(survivors, [(Way::FromSurvivor, Some("etcd-1")); 3]);
+}
+
+#[test]
+fn menu_and_guard_refuse_to_start_data_that_is_older_than_the_backup() {
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
+    assert!(world.write());
+    world.take_backup("later");
+    world.change_backups(|all| all[0].manifest.content.revision += 20);
+    stop_all(&world, &cluster);
+    let planned = compare_with_each_record("rolled back", &catalogue(), &world, &cluster);
+    // A start is refused only for the cluster that was seen last, so it is planned in the case without a record.
+    assert_eq!(planned.iter().filter(|choice| choice.way == Way::Start).count(), 1);
+}
