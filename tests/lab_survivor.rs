@@ -1,12 +1,15 @@
 //! Recovery from a survivor on real hosts: which copy is chosen, what is refused, and that no old member joins or splits the cluster.
+//!
+//! Scenarios are functions that follow each other on one lab, to save boots.
 
 use serde_json::Value;
 
 use crate::support::lab::{Finished, Lab};
 use crate::support::runs::{begun, killed_at, run_id};
-use crate::support::{soak, wait_until};
+use crate::support::wait_until;
 
 const DATA: &str = "/var/lib/etcd/default";
+const THREE: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
 fn put(lab: &Lab, name: &str, count: usize) {
     for number in 0..count {
@@ -57,8 +60,22 @@ fn members(lab: &Lab, through: &str) -> Vec<String> {
     names
 }
 
-/// Two of three hosts are gone for good.
-const WITHOUT_TWO: [&str; 7] = ["recover", "--from-survivor", "--dead", "etcd-2", "--dead", "etcd-3", "--yes"];
+/// Recovers from the newest copy, without these hosts.
+#[track_caller]
+fn recover_without(lab: &Lab, dead: &[&str]) -> String {
+    let mut arguments = vec!["recover", "--from-survivor", "--yes"];
+    arguments.extend(dead.iter().flat_map(|host| ["--dead", host]));
+    done(&lab.etcdops(&arguments))
+}
+
+/// Switches on a host that was declared dead, and adds it as a new member.
+#[track_caller]
+fn rejoin(lab: &Lab, host: &str) {
+    lab.start(host);
+    lab.exec(host, "systemctl stop etcd");
+    done(&lab.etcdops(&["add-member", host, "--yes"]));
+    assert_ne!(old_data(lab, host), "", "the old data of {host} is kept");
+}
 
 #[track_caller]
 fn healthy(lab: &Lab, hosts: &[&str]) {
@@ -133,23 +150,17 @@ fn done(ended: &Finished) -> String {
 
 /// Two of five are left: one is behind, and was isolated for so long that its term is the highest. The other one is chosen, and old members
 /// that are switched on during and after it neither join nor split the cluster.
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn of_two_survivors_the_newer_one_is_taken_and_old_members_stay_out() {
-    // 3.4: without pre-vote an isolated member raises its term.
-    let Some(lab) = Lab::up(&["--members", "5", "--etcd", "3.4"]) else {
-        return;
-    };
-    put(&lab, "early", 5);
+fn the_newer_of_two_survivors_is_taken_and_old_members_stay_out(lab: &Lab) {
+    put(lab, "early", 5);
     lab.exec("etcd-1", "systemctl stop etcd");
-    put(&lab, "late", 5);
+    put(lab, "late", 5);
     for host in ["etcd-3", "etcd-4", "etcd-5"] {
         lab.kill(host);
     }
     lab.exec("etcd-2", "systemctl stop etcd");
     lab.exec("etcd-1", "systemctl start --no-block etcd");
     wait_until("etcd-1 stood alone for a while", || {
-        copy(&lab, "etcd-1")["term"].as_u64() > copy(&lab, "etcd-2")["term"].as_u64().map(|term| term + 2)
+        copy(lab, "etcd-1")["term"].as_u64() > copy(lab, "etcd-2")["term"].as_u64().map(|term| term + 2)
     });
 
     let gone = ["--dead", "etcd-3", "--dead", "etcd-4", "--dead", "etcd-5"];
@@ -173,88 +184,25 @@ fn of_two_survivors_the_newer_one_is_taken_and_old_members_stay_out() {
     let ended = run.wait().unwrap();
     let shown = lab.etcdops(&["runs", "show", &run_id(lab.bastion())]);
     assert_eq!(ended.code(), Some(0), "{}{}", shown.stdout, shown.stderr);
-    healthy(&lab, &["etcd-1", "etcd-2"]);
-    assert_eq!((keys(&lab, &["etcd-1"], "early"), keys(&lab, &["etcd-2"], "late")), (5, 5));
-    cannot_join(&lab, "etcd-4", &["etcd-1", "etcd-2"]);
-    assert_ne!(old_data(&lab, "etcd-1"), "", "the old data of etcd-1 is kept");
+    healthy(lab, &["etcd-1", "etcd-2"]);
+    assert_eq!((keys(lab, &["etcd-1"], "early"), keys(lab, &["etcd-2"], "late")), (5, 5));
+    cannot_join(lab, "etcd-4", &["etcd-1", "etcd-2"]);
+    assert_ne!(old_data(lab, "etcd-1"), "", "the old data of etcd-1 is kept");
 
     // One comes back as a new member, with its old data next to the new.
     lab.start("etcd-3");
-    cannot_join(&lab, "etcd-3", &["etcd-1", "etcd-2"]);
+    cannot_join(lab, "etcd-3", &["etcd-1", "etcd-2"]);
     lab.exec("etcd-3", "systemctl stop etcd");
     done(&lab.etcdops(&["add-member", "etcd-3", "--yes"]));
-    healthy(&lab, &["etcd-1", "etcd-2", "etcd-3"]);
-    assert_ne!(old_data(&lab, "etcd-3"), "", "the old data of etcd-3 is kept");
-    assert_eq!(keys(&lab, &["etcd-3"], "late"), 5);
+    healthy(lab, &["etcd-1", "etcd-2", "etcd-3"]);
+    assert_ne!(old_data(lab, "etcd-3"), "", "the old data of etcd-3 is kept");
+    assert_eq!(keys(lab, &["etcd-3"], "late"), 5);
 }
 
-/// Two of three hosts are permanently lost; later both come back empty or with old data, and join again.
-fn of_three_one_is_left(options: &[&str]) {
-    let Some(lab) = Lab::up(&[&["--members", "3"], options].concat()) else {
-        return;
-    };
-    put(&lab, "entry", 10);
-    // Since 3.5 an override, next to which the one of the forced start is needed.
-    done(&lab.etcdops(&["debug-log", "on", "etcd-1", "--yes"]));
-    cut_power(&lab, &["etcd-2", "etcd-3"]);
-    let said = done(&lab.etcdops(&WITHOUT_TWO));
-    for words in ["NOT fenced", "etcd-2", "etcd-3"] {
-        assert!(said.contains(words), "{options:?}: {words}\n{said}");
-    }
-    healthy(&lab, &["etcd-1"]);
-    assert_eq!(keys(&lab, &["etcd-1"], "entry"), 10, "{options:?}");
-    for (host, cluster) in [("etcd-2", &["etcd-1", "etcd-2"][..]), ("etcd-3", &["etcd-1", "etcd-2", "etcd-3"])] {
-        lab.start(host);
-        lab.exec(host, "systemctl stop etcd");
-        done(&lab.etcdops(&["add-member", host, "--yes"]));
-        healthy(&lab, cluster);
-        assert_ne!(old_data(&lab, host), "", "{options:?}: the old data of {host} is kept");
-    }
-    assert_eq!(keys(&lab, &["etcd-3"], "entry"), 10, "{options:?}");
-}
-
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn a_survivor_of_every_version_becomes_three_again() {
-    let all: [&[&str]; 6] = [
-        &["--etcd", "3.5", "--tls", "--client-cert-auth", "--auth"],
-        &["--etcd", "3.3"],
-        &["--etcd", "3.4", "--tls"],
-        &["--etcd", "3.6", "--unit-in-etc", "--data-mount"],
-        &["--etcd", "3.7", "--tls", "--auth", "--config", "file"],
-        &["--etcd", "3.6", "--auth", "--config", "dropin"],
-    ];
-    for options in all {
-        of_three_one_is_left(options);
-    }
-}
-
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn two_of_five_of_every_version_become_two_again() {
-    let all: [&[&str]; 3] = [&["--etcd", "3.7", "--tls", "--auth"], &["--etcd", "3.6"], &["--etcd", "3.5"]];
-    for options in all {
-        let Some(lab) = Lab::up(&[&["--members", "5"], options].concat()) else {
-            continue;
-        };
-        put(&lab, "entry", 10);
-        cut_power(&lab, &["etcd-1", "etcd-2", "etcd-3"]);
-        let dead = ["--dead", "etcd-1", "--dead", "etcd-2", "--dead", "etcd-3"];
-        done(&lab.etcdops(&[&["recover", "--from-survivor", "--yes"][..], &dead].concat()));
-        healthy(&lab, &["etcd-4", "etcd-5"]);
-        assert_eq!(keys(&lab, &["etcd-5"], "entry"), 10, "{options:?}");
-    }
-}
-
-/// A peer URL that only its own host can reach, and a learner that was never started: the remains of an old manual recovery.
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn a_peer_url_of_localhost_is_corrected_and_learners_are_put_out() {
-    // Before 3.5.25 a forced start keeps learners.
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.4"]) else {
-        return;
-    };
-    put(&lab, "entry", 10);
+/// A peer URL that only its own host can reach, and a learner that was never started: the remains of an old manual recovery. It needs the
+/// members etcd-1 to etcd-3, and etcd-4 as a spare host.
+fn a_peer_url_of_localhost_is_corrected_and_learners_are_removed(lab: &Lab) {
+    put(lab, "entry", 10);
     let add = ["member", "add", "etcd-4", "--learner", "--peer-urls", "http://etcd-4:2380"];
     // etcd wants its members connected for five seconds first.
     wait_until("a learner is added", || lab.try_etcdctl(&add).code == Some(0));
@@ -262,29 +210,51 @@ fn a_peer_url_of_localhost_is_corrected_and_learners_are_put_out() {
     let id = listed.lines().find(|line| line.contains(", etcd-1, ")).unwrap().split(',').next().unwrap();
     lab.etcdctl(&["member", "update", id, "--peer-urls", "http://localhost:2380"]);
     wait_until("etcd-1 knows it", || {
-        let told = lab.etcdctl(&["--endpoints", &urls(&lab, &["etcd-1"]), "member", "list"]);
+        let told = lab.etcdctl(&["--endpoints", &urls(lab, &["etcd-1"]), "member", "list"]);
         told.contains("localhost")
     });
-    cut_power(&lab, &["etcd-2", "etcd-3"]);
-    done(&lab.etcdops(&WITHOUT_TWO));
-    let listed = lab.etcdctl(&["--endpoints", &urls(&lab, &["etcd-1"]), "member", "list", "-w", "simple"]);
+    cut_power(lab, &["etcd-2", "etcd-3"]);
+    recover_without(lab, &["etcd-2", "etcd-3"]);
+    let listed = lab.etcdctl(&["--endpoints", &urls(lab, &["etcd-1"]), "member", "list", "-w", "simple"]);
     assert!(!listed.contains("localhost") && !listed.contains(", true"), "{listed}");
-    lab.start("etcd-2");
-    lab.exec("etcd-2", "systemctl stop etcd");
-    done(&lab.etcdops(&["add-member", "etcd-2", "--yes"]));
-    let health = lab.etcdops(&["health"]);
-    assert_eq!(health.code, Some(0), "{}{}", health.stdout, health.stderr);
-    assert_eq!(keys(&lab, &["etcd-2"], "entry"), 10);
+    rejoin(lab, "etcd-2");
+    done(&lab.etcdops(&["health"]));
+    assert_eq!(keys(lab, &["etcd-2"], "entry"), 10);
 }
 
-/// All data but one copy is lost; the run is killed on the way, continues, and reaches three members.
-#[test]
-fn a_recovery_from_a_survivor_that_is_killed_is_resumed_to_the_same_end() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls"]) else {
-        return;
-    };
-    put(&lab, "entry", 10);
-    let points: &[usize] = if soak() { &[6, 14, 21, 29, 36, 44, 53, 67] } else { &[29] };
+/// The first three of five hosts are permanently lost. The other two become the cluster, and etcd-1 joins them later.
+fn two_of_five_become_three(lab: &Lab) {
+    put(lab, "five", 10);
+    cut_power(lab, &THREE);
+    recover_without(lab, &THREE);
+    healthy(lab, &["etcd-4", "etcd-5"]);
+    assert_eq!(keys(lab, &["etcd-5"], "five"), 10);
+    rejoin(lab, "etcd-1");
+}
+
+/// The last two of these three members are permanently lost. Later both come back with old data, and join again.
+fn one_of_three_becomes_three(lab: &Lab, members: [&str; 3]) {
+    let (survivor, lost) = (members[0], &members[1..]);
+    put(lab, "three", 10);
+    // Since 3.5 an override, next to which the one of the forced start is needed.
+    done(&lab.etcdops(&["debug-log", "on", survivor, "--yes"]));
+    cut_power(lab, lost);
+    let said = recover_without(lab, lost);
+    for words in ["NOT fenced", lost[0], lost[1]] {
+        assert!(said.contains(words), "{words}\n{said}");
+    }
+    healthy(lab, &[survivor]);
+    assert_eq!(keys(lab, &[survivor], "three"), 10);
+    for size in 2..=3 {
+        rejoin(lab, members[size - 1]);
+        healthy(lab, &members[..size]);
+    }
+    assert_eq!(keys(lab, &members[2..], "three"), 10);
+}
+
+/// All data but the copy on etcd-1 is lost. The run is killed at each of these records, is resumed, and reaches three members.
+fn a_killed_recovery_is_resumed_to_the_same_end(lab: &Lab, points: &[usize]) {
+    put(lab, "killed", 10);
     for (round, at) in points.iter().enumerate() {
         for host in ["etcd-2", "etcd-3"] {
             lab.exec(host, &format!("systemctl stop etcd && mv {DATA} {DATA}.lost{round}"));
@@ -297,9 +267,55 @@ fn a_recovery_from_a_survivor_that_is_killed_is_resumed_to_the_same_end() {
         killed_at(lab.bastion(), &["recover", "--from-survivor", "--yes"], *at);
         let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
         assert_eq!(resumed.code, Some(0), "killed at {at}\n{}{}", resumed.stdout, resumed.stderr);
-        healthy(&lab, &["etcd-1", "etcd-2", "etcd-3"]);
-        assert_eq!(keys(&lab, &["etcd-3"], "entry"), 10, "killed at {at}");
+        healthy(lab, &THREE);
+        assert_eq!(keys(lab, &["etcd-3"], "killed"), 10, "killed at {at}");
         let left = lab.exec("etcd-1", "ls /var/lib/etcdops/*.run /var/lib/etcdops/*.fenced 2>/dev/null; true");
         assert_eq!(left, "", "neither a marker nor a fence stays");
     }
+}
+
+/// Boots a lab of this size, and prints its options for the report of a failure.
+fn lab_of(members: &str, options: &[&str]) -> Option<Lab> {
+    println!("{members} members, {options:?}");
+    Lab::up(&[&["--members", members], options].concat())
+}
+
+/// In etcd 3.4 an isolated member raises its term, because pre-vote is off, and a forced start keeps learners.
+#[test]
+fn stale_members_and_learners_stay_out_on_3_4() {
+    let Some(lab) = lab_of("5", &["--etcd", "3.4"]) else { return };
+    the_newer_of_two_survivors_is_taken_and_old_members_stay_out(&lab);
+    lab.exec("etcd-4", &format!("systemctl stop etcd && rm -r {DATA}"));
+    a_peer_url_of_localhost_is_corrected_and_learners_are_removed(&lab);
+}
+
+#[test]
+fn a_survivor_of_the_oldest_version_recovers_also_if_the_run_is_killed() {
+    let Some(lab) = lab_of("3", &["--etcd", "3.3"]) else { return };
+    a_killed_recovery_is_resumed_to_the_same_end(&lab, &[29]);
+    one_of_three_becomes_three(&lab, THREE);
+}
+
+fn five_members_recover_twice(options: &[&str]) {
+    let Some(lab) = lab_of("5", options) else { return };
+    two_of_five_become_three(&lab);
+    one_of_three_becomes_three(&lab, ["etcd-1", "etcd-4", "etcd-5"]);
+}
+
+#[test]
+fn survivors_of_the_newest_version_recover_twice() {
+    five_members_recover_twice(&["--etcd", "3.7", "--tls", "--auth", "--config", "file"]);
+}
+
+#[test]
+#[ignore = "takes minutes: make soak"]
+fn survivors_of_every_other_version_recover() {
+    five_members_recover_twice(&["--etcd", "3.5", "--tls", "--client-cert-auth", "--auth"]);
+    five_members_recover_twice(&["--etcd", "3.6", "--unit-in-etc", "--data-mount"]);
+    for options in [&["--etcd", "3.4", "--tls"][..], &["--etcd", "3.6", "--auth", "--config", "dropin"]] {
+        let Some(lab) = lab_of("3", options) else { continue };
+        one_of_three_becomes_three(&lab, THREE);
+    }
+    let Some(lab) = lab_of("3", &["--etcd", "3.5", "--tls"]) else { return };
+    a_killed_recovery_is_resumed_to_the_same_end(&lab, &[6, 14, 21, 29, 36, 44, 53, 67]);
 }
