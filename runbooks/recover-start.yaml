@@ -12,9 +12,9 @@ parameters:
     help: The hosts to look at.
 facts:
   dead: {do: {recovery.dead: {copies_on: "${{ hosts }}", known: "${{ cluster.known }}"}}}
-  hosts: {do: {recovery.start: {among: "${{ hosts }}"}}}
+  hosts: {do: {recovery.start: {among: "${{ hosts }}", known: "${{ cluster.known }}"}}}
 requires:
-  - startable: {hosts: "${{ hosts }}", seen: "${{ cluster.revision }}", of_cluster: "${{ cluster.known_id }}"}
+  - startable: {hosts: "${{ hosts }}", seen: "${{ facts.hosts.seen }}", of_cluster: "${{ cluster.known_id }}"}
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
 steps:
   - id: start

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// Lowest first.
-const ORDER: [&str; 17] = [
+const ORDER: [&str; 18] = [
     "base",
     "cluster",
     "config",
     "snapshot",
     "service",
     "op",
+    "assess",
     "action",
     "condition",
     "runbook",

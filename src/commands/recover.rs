@@ -19,10 +19,12 @@ use self::guided::guided;
 use super::act::{ActOptions, Parameters, act, act_on, given};
 use super::backups::shelf_of;
 use super::calls::library;
-use super::remembered::known_id;
+use super::remembered::{known_id, last_record};
 use super::{Context, Exit, Failure};
+use crate::assess::{Assessment, History};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
+use crate::look::recovery::Findings;
 use crate::op::LibraryOp;
 use crate::snapshot::Shelf;
 use crate::transport::Transport;
@@ -162,6 +164,13 @@ async fn from_backup(context: &Context, args: &RecoverArgs, backup: &str) -> Res
     };
     act_on(context, &args.act, &settings, transport, (runbook, &parameters)).await?;
     Ok(Exit::Done)
+}
+
+/// Assesses what was found on the hosts, together with the last look and the backup store. An unreadable store counts as empty.
+fn assess<'a>(context: &Context, cluster: &'a ClusterConfig, found: &'a Findings) -> Assessment<'a> {
+    let known = found.known(last_record(&cluster.name).as_ref());
+    let store = shelf_of(cluster).unwrap_or_default();
+    found.assess(cluster, History::with_store(cluster, &known, &store, context.now()))
 }
 
 /// Makes a backup that a restore can use from another one in the library. `doing`: shown meanwhile.

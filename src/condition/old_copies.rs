@@ -2,13 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::newest::CopiesRead;
 use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
+use crate::assess::{Assessment, History, OldData};
 use crate::base::quote::quote;
 use crate::cluster::member::Id;
 use crate::op::Observations;
-use crate::op::copy::SetAsideData;
 
 /// Data directories that were put aside on these hosts are intact, and make a quorum once they are back in their places.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -42,12 +41,10 @@ impl Condition for OldCopiesUsable {
         "data directories that were put aside make a quorum".to_owned()
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let id = |text: Option<&str>| text.and_then(|text| text.parse::<Id>().ok());
-        let read = CopiesRead::ask(seen, self.all());
-        let last = read.copies().last_with_keys(id(self.last_cluster.as_deref()));
-        let counted = read.without_blank(0);
-        let copies = counted.copies();
+        let history = History::summarized(id(self.last_cluster.as_deref()), 0);
+        let assessment = Assessment::ask(site.cluster, seen, self.all(), history);
         let named = id(self.of_cluster.as_deref());
         if let Some(text) = self.of_cluster.as_ref().filter(|_| named.is_none()) {
             return refuse(
@@ -55,10 +52,7 @@ impl Condition for OldCopiesUsable {
                 "`etcdops recover` shows every copy and its cluster",
             );
         }
-        let clusters = named.map_or_else(|| copies.clusters_put_aside(), |named| vec![named]);
-        let may_return = |host: &str| self.on.iter().any(|on| on == host);
-        let whole = clusters.into_iter().filter_map(|of| Some((of, copies.put_aside(of, may_return)?)));
-        let whole: Vec<(Id, OldDataByHost<'_>)> = whole.collect();
+        let whole = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
         if whole.is_empty() {
             return refuse(
                 "there are not enough of them, or the data in use is intact",
@@ -66,33 +60,30 @@ impl Condition for OldCopiesUsable {
                  old data directory to this machine, then: etcdops backups add DIRECTORY",
             );
         }
-        let rival = |of: Id| copies.rival(of, last).filter(|_| named.is_none());
-        let Some((_, found)) = whole.iter().find(|(of, _)| rival(*of).is_none()) else {
-            return ask_which(&whole, rival);
+        let Some(found) = whole.iter().find(|old| named.is_some() || old.rival.is_none()) else {
+            return ask_which(&whole);
         };
-        if found.len() < self.on.len() {
-            let fitting: Vec<&str> = found.iter().map(|(host, _)| *host).collect();
+        let fitting = found.hosts();
+        if fitting.len() < self.on.len() {
             return refuse(
                 format!("only those on {} belong together", fitting.join(", ")),
                 put_back_command(named, &fitting),
             );
         }
-        let places: Vec<String> = found.iter().map(|(host, old)| format!("{} on {host}", old.path)).collect();
+        let places: Vec<String> =
+            found.directories.iter().map(|(host, old)| format!("{} on {host}", old.path)).collect();
         Ok(places.join(", "))
     }
 }
 
-/// Old data of one cluster, each with its host.
-type OldDataByHost<'a> = Vec<(&'a str, &'a SetAsideData)>;
-
-/// The refusal if other data may be newer; `rival`: the cluster that may have it.
-fn ask_which(whole: &[(Id, OldDataByHost<'_>)], rival: impl Fn(Id) -> Option<Id>) -> Verdict {
+/// The refusal if another cluster may have newer data.
+fn ask_which(whole: &[OldData<'_>]) -> Verdict {
     let (mut saw, mut commands) = (Vec::new(), Vec::new());
-    for (of, found) in whole {
-        let hosts: Vec<&str> = found.iter().map(|(host, _)| *host).collect();
-        if let (Some((_, old)), Some(other)) = (found.first(), rival(*of)) {
+    for found in whole {
+        let hosts = found.hosts();
+        if let (Some((_, old)), Some(other)) = (found.directories.first(), found.rival) {
             saw.push(format!("{} on {}, but cluster {other} may have newer data", old.origin(), hosts.join(", ")));
-            commands.push(put_back_command(Some(*of), &hosts));
+            commands.push(put_back_command(Some(found.cluster), &hosts));
         }
     }
     refuse(

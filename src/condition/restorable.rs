@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::newest::UNIT_HINT;
 use super::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::action::etcd_restore::{fitting, tool};
+use crate::assess::text::UNIT_HINT;
 use crate::cluster::version::Version;
 use crate::op::library::LocalTool;
 use crate::op::{self, CallError, Observations};

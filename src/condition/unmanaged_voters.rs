@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::newest::{Copies, CopiesRead, GONE_HINT, UNIT_HINT};
 use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
+use crate::assess::text::{GONE_HINT, UNIT_HINT};
+use crate::assess::{Assessment, Copies, History};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
@@ -37,7 +38,7 @@ pub struct Strangers {
 pub const KIND: ConditionKind = ConditionKind::of::<Strangers>("strangers").acceptable();
 
 /// The voters that can be neither stopped nor fenced.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UnmanagedVoters {
     /// Without a host in the inventory, each with its peer URLs.
     homeless: Vec<String>,
@@ -57,10 +58,8 @@ pub struct UnmanagedVoters {
 /// The members from the newest source. `None`: only the backup contains them.
 fn last_known<'a>(copies: &Copies<'a>, seen: &'a Remembered) -> Option<&'a [Member]> {
     let of_it = |copy: &CopySeen| seen.cluster_id.is_none() || copy.cluster == seen.cluster_id;
-    let telling = copies.read.iter().map(|(_, copy)| *copy);
-    let newest = telling.filter(|copy| !copy.members.is_empty() && of_it(copy)).max_by_key(|copy| copy.rank());
-    match newest {
-        Some(copy) if seen.members.is_empty() || copy.revision >= seen.revision => Some(&copy.members),
+    match copies.most_advanced(|_, copy| !copy.members.is_empty() && of_it(copy)) {
+        Some((_, copy)) if seen.members.is_empty() || copy.revision >= seen.revision => Some(&copy.members),
         _ => (!seen.members.is_empty()).then_some(seen.members.as_slice()),
     }
 }
@@ -117,6 +116,11 @@ impl UnmanagedVoters {
         all.map(String::as_str).collect()
     }
 
+    /// They could keep serving next to a restored cluster.
+    pub fn could_serve(&self) -> bool {
+        self.serve
+    }
+
     /// Why the backup must not be restored, and what to do.
     pub fn refusal(&self) -> Option<(String, String)> {
         if !self.serve {
@@ -152,8 +156,10 @@ const HOMELESS_HINT: &str =
 
 impl Strangers {
     fn loose(&self, site: &Site<'_>, seen: &Observations) -> Result<UnmanagedVoters, String> {
-        let (backup, counted) =
-            (seen.backup(&self.backup), CopiesRead::ask(seen, &self.on).without_blank(self.revision));
+        let (backup, counted) = (
+            seen.backup(&self.backup),
+            Assessment::ask(site.cluster, seen, &self.on, History::summarized(None, self.revision)),
+        );
         let (backup, copies) = (backup?.map(|kept| kept.manifest.content.members.as_slice()), counted.copies());
         let before = Remembered {
             cluster_id: self.of_cluster.as_ref().and_then(|id| id.parse().ok()),

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::newest::CopiesRead;
 use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
+use crate::assess::{Assessment, History};
 use crate::op::Observations;
 
 /// The hosts have no data of the v2 API that a backup lacks.
@@ -25,8 +25,9 @@ impl Condition for V2Data {
         format!("no data of the v2 API is lost by backup {}", self.backup)
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let (kept, read) = (seen.backup(&self.backup), CopiesRead::ask(seen, &self.on));
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (kept, read) =
+            (seen.backup(&self.backup), Assessment::ask(site.cluster, seen, &self.on, History::default()));
         let Some(kept) = kept? else {
             return Err(Unmet::Unknown(format!("there is no backup {}", self.backup)));
         };

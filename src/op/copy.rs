@@ -17,7 +17,7 @@ pub struct CopySeen {
     pub wal_dir: Option<String>,
     /// The data directory exists, and is not empty.
     pub there: bool,
-    /// It had only a database without any key, although the cluster has some: see [`discount_blank`].
+    /// It had only a database without any key, although the cluster has some: see [`Self::discounted`].
     pub began_again: bool,
     /// etcd is running with this data directory.
     pub running: bool,
@@ -189,6 +189,33 @@ impl CopySeen {
         self.revision + self.unapplied.min(behind)
     }
 
+    /// The revision of the database as etcd reports it. An empty database stores 0, and etcd starts it at 1. `None`: it is not known,
+    /// because the database could not be read.
+    pub fn store_revision(&self) -> Option<u64> {
+        (self.revision > 0 || self.sound_database).then(|| self.revision.max(1))
+    }
+
+    /// Like [`Self::reaches`], but as etcd reports it, and only if it is known.
+    pub fn revision_after_start(&self) -> Option<u64> {
+        Some(self.store_revision()? + (self.reaches() - self.revision))
+    }
+
+    /// A blank copy as it counts if the cluster had keys: as a host without data.
+    #[must_use]
+    pub fn discounted(self) -> Self {
+        Self {
+            began_again: true,
+            data_dir: self.data_dir,
+            wal_dir: self.wal_dir,
+            running: self.running,
+            unit: self.unit,
+            fenced: self.fenced,
+            version: self.version,
+            beside: self.beside,
+            ..Self::default()
+        }
+    }
+
     /// Neither a unit nor a data directory is known: the host may or may not have etcd.
     pub fn is_unknown(&self) -> bool {
         !self.unit && self.data_dir.is_none()
@@ -222,30 +249,6 @@ impl CopySeen {
     /// The peer URL that the other members use for this one.
     pub fn peer_url(&self) -> Option<&str> {
         self.own()?.peer_urls.first().map(String::as_str)
-    }
-}
-
-/// If a disk is not mounted, etcd founds its cluster again without any data. Copies without a key therefore count as no data if the cluster
-/// has keys: another copy has some, or `highest`, the highest known revision, shows it.
-pub fn discount_blank<'a>(copies: impl Iterator<Item = &'a mut CopySeen>, highest: u64) {
-    let copies: Vec<&mut CopySeen> = copies.collect();
-    let has_keys = |copy: &&mut CopySeen| copy.reaches() > 1 || copy.beside.iter().any(|old| old.revision > 1);
-    if highest <= 1 && !copies.iter().any(has_keys) {
-        return;
-    }
-    for copy in copies.into_iter().filter(|copy| copy.is_blank()) {
-        let seen = std::mem::take(copy);
-        *copy = CopySeen {
-            began_again: true,
-            data_dir: seen.data_dir,
-            wal_dir: seen.wal_dir,
-            running: seen.running,
-            unit: seen.unit,
-            fenced: seen.fenced,
-            version: seen.version,
-            beside: seen.beside,
-            ..CopySeen::default()
-        };
     }
 }
 

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::build::{Refusal, Request};
+use crate::assess::{Assessment, History};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::condition::peers::NO_URL;
-use crate::op::{Answer, CopySeen, Fault, Look, Observation, Observations};
+use crate::op::{self, CopySeen, Fault, Look, Observation, Observations};
 use crate::service::ServiceSeen;
 
 /// The cluster as a plan needs it, and the hosts that are left out.
@@ -17,9 +18,10 @@ pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observat
     let mut cluster = request.cluster.clone();
     let listed = observed.members.iter().filter_map(|seen| seen.member.as_ref());
     let mut members: Vec<&Member> = listed.collect();
-    if !observed.quorum_proved {
-        // Without a quorum the member list may be outdated.
-        members.extend(members_of_newest_copy(known));
+    // Without a quorum the member list may be outdated.
+    let assessment = (!observed.quorum_proved).then(|| assess_copies_read(request, observed, known));
+    if let Some(assessment) = &assessment {
+        members.extend(assessment.newest_members());
         members.extend(&request.remembered.members);
     }
     let gone = gone(request, observed, &members, known);
@@ -52,10 +54,11 @@ fn is_away(known: &Observations, host: &str) -> bool {
     })
 }
 
-/// The member list in the newest data directory that was read.
-fn members_of_newest_copy(known: &Observations) -> &[Member] {
-    let copies = known.all().filter_map(|(_, observation)| CopySeen::of(observation));
-    copies.max_by_key(|copy| copy.rank()).map_or(&[], |copy| &copy.members)
+/// Assesses the data directories that were read for the plan. It asks for no further ones.
+fn assess_copies_read<'a>(request: &Request<'a>, observed: &Observed, known: &'a Observations) -> Assessment<'a> {
+    let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
+    let read = hosts.filter_map(|host| Some((host, Ok(known.peek::<CopySeen>(&Look::on_host(host, op::ReadCopy))?))));
+    Assessment::of(request.cluster, read, History::of(&observed.or_remembered(request.remembered)))
 }
 
 /// An unknown peer URL causes many refusals: only this cause is reported, with the line to add to the inventory.

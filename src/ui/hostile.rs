@@ -15,6 +15,7 @@ use super::prompt::{DrawnQuestion, rows, shown};
 use super::runbook_view::RunbookRow;
 use super::screen::Screen;
 use super::{Captured, OutputOptions, Ui, backups_view, health_view, plan_view, recover_view, runs_view, sample};
+use crate::assess::{Loss, OtherLoss};
 use crate::base::hint::etcdops;
 use crate::base::printable::is_hidden;
 use crate::base::yaml::{SourceFile, render};
@@ -23,7 +24,7 @@ use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Observed};
 use crate::event::Renderer;
 use crate::look::alarms::Writes;
 use crate::look::problem::{Code, Problem, Severity};
-use crate::look::recovery::{Choice, Choices, Findings, Way};
+use crate::look::recovery::{Choice, Choices, Findings, Obstacle, Way};
 use crate::look::rehearsal::{self, Rehearsal};
 use crate::look::verdict::{ClusterVerdict, Health, Quorum};
 use crate::op::copy::CopySeen;
@@ -147,8 +148,8 @@ fn backups_and_recovery() {
     let found =
         Findings { copies: vec![(NAME.to_owned(), Ok(copy)), (NAME.to_owned(), Err(error))], ..Findings::default() };
     let choice = |refused: Option<&str>| Choice {
-        loses: NAME.to_owned(),
-        refused: refused.map(str::to_owned),
+        loss: Loss { other: vec![OtherLoss::OnlyOnVoters(vec![NAME.to_owned()])], ..Loss::default() },
+        refused: refused.map(|host| Obstacle::NothingStopped(vec![host.to_owned()])),
         anyway: refused.map(str::to_owned),
         ..Choice::new(Way::Start, format!("start {NAME}"), format!("etcdops start {NAME}"))
     };

@@ -175,8 +175,8 @@ fn way(number: usize, choice: &Choice, recommended: bool, width: usize) -> Strin
     let mark = if recommended { "   (recommended)" } else { "" };
     let mut lines = vec![text::wrap(&head, &format!("{}{mark}", choice.what), width)];
     lines.push(match &choice.refused {
-        Some(why) => text::wrap("     cannot be done: ", why, width),
-        None => text::wrap("     loses: ", &choice.loses, width),
+        Some(why) => text::wrap("     cannot be done: ", &why.to_string(), width),
+        None => text::wrap("     loses: ", &choice.loss.to_string(), width),
     });
     if let Some(failed) = choice.failed.as_ref().filter(|_| choice.refused.is_none()) {
         lines.push(text::wrap("     beware: ", failed, width));

@@ -77,7 +77,7 @@ impl Action for RecoveryFromBackup {
         }
         let remains = Remains::ask(site, seen)?;
         let backup = remains.backup(&self.backup)?;
-        let revisions = Revisions::of(&backup.manifest, &remains, &self.known, self.bump, self.raise);
+        let revisions = Revisions::of(self, site, &remains, backup);
         Ok(Restoration { wanted: self, site, remains, backup, revisions }.output())
     }
 }
@@ -223,8 +223,7 @@ impl Restoration<'_> {
     }
 
     fn later_revisions(&self, text: &mut Sentences) {
-        let Revisions { highest, in_logs, is_on_a_host, .. } = self.revisions;
-        let lost = self.revisions.lost();
+        let Revisions { lost, highest, in_logs, is_on_a_host, .. } = self.revisions;
         if lost == 0 && in_logs == 0 {
             text.say(if is_on_a_host {
                 "No host that was read has a later revision."
@@ -264,7 +263,7 @@ impl Restoration<'_> {
         let (leaving, others) = (self.leaving(), self.others());
         let mut text = Sentences::default();
         text.say(format!("Lost: everything written after {taken}, {age} before this run."));
-        if let lost @ 1.. = self.revisions.lost() {
+        if let lost @ 1.. = self.revisions.lost {
             text.say(format!("Revisions lost: at least {lost}; the highest known was {}.", self.revisions.highest));
         }
         text.say("The cluster has a new ID: take a backup of it now (etcdops backup).");

@@ -6,10 +6,10 @@ use serde_json::{Map, Value, json};
 use super::dead;
 use super::remains::{HostRemains, Remains};
 use super::sentences::Sentences;
-use super::start::without_blank;
 use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, backup_copy, conflict};
+use crate::assess::Assessment;
 use crate::cluster::observed::Remembered;
-use crate::op::{CopySeen, MemberRole, Observations};
+use crate::op::{CopySeen, Observations};
 
 /// The room for what a run notes on a host, in bytes.
 const NOTES: u64 = 1 << 20;
@@ -60,24 +60,19 @@ impl Action for RecoveryFromSurvivor {
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let remains = Remains::ask(site, seen)?;
+        let assessment = remains.assess(site, &self.known);
+        let newest = assessment.survivor().map(|(host, _)| host);
         // Without a usable copy any host will do: the condition `newest` gives the reason.
         let any = || remains.hosts.last().map(|host| host.name);
-        let Some(name) = self.survivor.as_deref().or_else(|| newest(&remains)).or_else(any) else {
+        let Some(name) = self.survivor.as_deref().or(newest).or_else(any) else {
             return conflict("there is no host that is not declared dead");
         };
         let Some(survivor) = remains.hosts.iter().find(|host| host.name == name) else {
             return conflict(dead::cannot_take_part(name));
         };
         let unread = CopySeen::default();
-        Ok(Rebuild::new(self, site, &remains, survivor, survivor.copy.unwrap_or(&unread)).output())
+        Ok(Rebuild::new(self, site, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread)).output())
     }
-}
-
-/// The host with the newest intact copy of a voter.
-fn newest<'a>(remains: &Remains<'a>) -> Option<&'a str> {
-    let read = remains.hosts.iter().filter_map(|host| Some((host.name, host.copy?)));
-    let voting = read.filter(|(_, copy)| copy.intact() && copy.part == MemberRole::Voter);
-    without_blank(voting.collect()).into_iter().max_by_key(|(_, copy)| copy.rank()).map(|(host, _)| host)
 }
 
 struct Rebuild<'a> {
@@ -89,10 +84,10 @@ struct Rebuild<'a> {
     stopped: Vec<&'a str>,
     /// The stopped hosts, besides the survivor, that carry a member according to its copy.
     members: Vec<&'a str>,
-    /// The highest revision of the copy's cluster: in copies, in the newest backup, and at the last look.
+    /// The highest known revision.
     highest: u64,
-    /// The highest one under any cluster ID: if there were keys, a copy without any does not count as data.
-    latest: u64,
+    /// The number of revisions that clients have seen and the copy lacks.
+    missing: u64,
 }
 
 impl<'a> Rebuild<'a> {
@@ -100,6 +95,7 @@ impl<'a> Rebuild<'a> {
         wanted: &'a RecoveryFromSurvivor,
         site: &'a Site<'a>,
         remains: &'a Remains<'a>,
+        assessment: &Assessment<'_>,
         survivor: &'a HostRemains<'a>,
         copy: &'a CopySeen,
     ) -> Self {
@@ -108,28 +104,17 @@ impl<'a> Rebuild<'a> {
         // On an empty host that carries no member there is nothing to keep from serving.
         let is_idle = |host: &HostRemains<'_>| {
             let carries = homes.contains(&host.name) || remains.model.on_host(host.name).is_some();
-            !carries && host.copy.is_some_and(|copy| copy.is_empty() && !copy.running)
+            !carries && host.copy.is_ok_and(|copy| copy.is_empty() && !copy.running)
         };
         let stopped = remains.names(|host| !host.lacks_unit() && !is_idle(host));
         let members = stopped.iter().copied().filter(|host| homes.contains(host) && *host != survivor.name).collect();
-
-        let known = &wanted.known;
-        let backup =
-            remains.library.and_then(|library| library.newest_verified(known.cluster_id, site.run.reference_time()));
-        let backup = backup.map(|kept| (kept.manifest.source.cluster_id, kept.manifest.content.store_revision()));
-        let all = remains.copies().map(|other| (other.cluster, other.revision)).chain(backup);
-        let own = all.filter(|(cluster, _)| *cluster == copy.cluster).map(|(_, revision)| revision);
-        let highest = own.fold(known.revision_of(copy.cluster), u64::max);
-        let latest = highest.max(known.revision).max(backup.map_or(0, |(_, revision)| revision));
-        Self { wanted, site, remains, survivor, copy, stopped, members, highest, latest }
+        let (highest, missing) =
+            (assessment.highest_revision_for(copy.cluster), assessment.survivor_loss(copy).revisions);
+        Self { wanted, site, remains, survivor, copy, stopped, members, highest, missing }
     }
 
     fn joiners(&self) -> &[&'a str] {
         if self.wanted.grow { &self.members } else { &[] }
-    }
-
-    fn missing(&self) -> u64 {
-        if self.copy.revision == 0 { 0 } else { self.highest.saturating_sub(self.copy.reaches()) }
     }
 
     fn output(&self) -> Value {
@@ -144,8 +129,8 @@ impl<'a> Rebuild<'a> {
             self.site.cluster.name,
             self.highest,
             self.survivor.name,
-            self.copy.reaches(),
-            self.missing()
+            self.copy.revision_after_start().unwrap_or_default(),
+            self.missing
         );
         json!({
             "survivor": self.survivor.name,
@@ -153,8 +138,8 @@ impl<'a> Rebuild<'a> {
             "joiners": joiners,
             "next": next.collect::<Map<_, _>>(),
             "empty": self.remains.names(HostRemains::is_empty),
-            "latest": self.latest,
-            "missing": self.missing(),
+            "latest": self.highest.max(self.wanted.known.revision),
+            "missing": self.missing,
             "size": self.copy.db_size,
             "copy_size": self.survivor.service.map_or(0, backup_copy::needed_space) + NOTES,
             // A member that runs may still be killed.
@@ -173,7 +158,7 @@ impl<'a> Rebuild<'a> {
         });
         text.about(&[&[self.survivor.name], self.joiners()].concat(), "Members: {}; the cluster ID is unchanged.");
         text.about(dead, "Lost: the newer data of {}, if any.");
-        if let missing @ 1.. = self.missing() {
+        if let missing @ 1.. = self.missing {
             text.say(format!("Revisions lost: {missing}, up to {}.", self.highest));
         }
         if let dropped @ 1.. = self.copy.uncommitted() {

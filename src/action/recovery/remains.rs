@@ -1,19 +1,29 @@
 //! What is left of a cluster: the units and copies on the hosts that are not declared dead, the members that answer, and the backups.
 
 use crate::action::{Site, Undone};
+use crate::assess::{Assessment, History};
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
-use crate::op::{self, CopySeen, Observations};
+use crate::cluster::observed::Remembered;
+use crate::op::{self, Answered, CopySeen, Observations};
 use crate::service::ServiceSeen;
 use crate::snapshot::{Shelf, StoredBackup};
+
+/// The last look at the cluster and its backups. `library`: `None` if it cannot be read.
+pub(super) fn history(site: &Site<'_>, known: &Remembered, library: Option<&Shelf>) -> History {
+    match library {
+        Some(library) => History::with_store(site.cluster, known, library, site.run.reference_time()),
+        None => History::of(known),
+    }
+}
 
 /// A host that is not declared dead.
 pub(super) struct HostRemains<'a> {
     pub(super) name: &'a str,
     /// `None`: the host did not answer.
     pub(super) service: Option<&'a ServiceSeen>,
-    /// `None`: the data directory could not be read.
-    pub(super) copy: Option<&'a CopySeen>,
+    /// Its data directory, or the reason why it could not be read.
+    pub(super) copy: Answered<'a, CopySeen>,
 }
 
 impl HostRemains<'_> {
@@ -28,7 +38,7 @@ impl HostRemains<'_> {
 
     /// It was searched, and has no data.
     pub(super) fn is_empty(&self) -> bool {
-        self.copy.is_some_and(CopySeen::is_empty)
+        self.copy.is_ok_and(CopySeen::is_empty)
     }
 }
 
@@ -47,9 +57,14 @@ impl<'a> Remains<'a> {
         let hosts = alive.map(|Host { name, .. }| HostRemains {
             name,
             service: seen.service(name).ok(),
-            copy: seen.ask(name, op::ReadCopy).ok(),
+            copy: seen.ask(name, op::ReadCopy),
         });
         Ok(Self { hosts: hosts.collect(), library: seen.library().ok(), model: seen.cluster()?.model() })
+    }
+
+    pub(super) fn assess(&self, site: &Site<'a>, known: &Remembered) -> Assessment<'a> {
+        let copies = self.hosts.iter().map(|host| (host.name, host.copy));
+        Assessment::of(site.cluster, copies, history(site, known, self.library))
     }
 
     /// The names of the wanted hosts.
@@ -59,7 +74,7 @@ impl<'a> Remains<'a> {
 
     /// The copies that could be read.
     pub(super) fn copies(&self) -> impl Iterator<Item = &'a CopySeen> + Clone {
-        self.hosts.iter().filter_map(|host| host.copy)
+        self.hosts.iter().filter_map(|host| host.copy.ok())
     }
 
     pub(super) fn backups(&self) -> &'a [StoredBackup] {
@@ -73,7 +88,7 @@ impl<'a> Remains<'a> {
 
     /// Whether etcd could serve old data there: the host has some, may have some, or carries a member.
     pub(super) fn may_serve(&self, host: &HostRemains<'_>) -> bool {
-        host.has_data() || host.copy.is_none() || self.model.on_host(host.name).is_some()
+        host.has_data() || host.copy.is_err() || self.model.on_host(host.name).is_some()
     }
 
     /// Whether one of these is the host's peer URL: that of the inventory, or else the one that etcd lists.

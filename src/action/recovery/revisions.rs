@@ -1,18 +1,20 @@
 //! The revisions that a restore loses, and the one at which the cluster begins again.
 
-use crate::cluster::observed::Remembered;
+use crate::action::Site;
+use crate::assess::{BackupCandidate, BackupRevision};
 use crate::op::CopySeen;
-use crate::snapshot::Manifest;
+use crate::snapshot::StoredBackup;
 
+use super::from_backup::RecoveryFromBackup;
 use super::remains::Remains;
 
 /// The least amount by which `--bump-revision` raises the revision if it is given no number.
 const LEAST_BUMP: u64 = 1_000_000_000;
 
 pub(super) struct Revisions {
-    /// That of the backup.
-    restored: u64,
-    /// The highest one of the backup's cluster: in backups, in data directories, and at the last look.
+    /// The least number of revisions that are lost.
+    pub(super) lost: u64,
+    /// The highest known one.
     pub(super) highest: u64,
     /// A host has exactly the revision of the backup.
     pub(super) is_on_a_host: bool,
@@ -27,37 +29,33 @@ pub(super) struct Revisions {
 }
 
 impl Revisions {
-    /// `bump`: as given, or 0. `raise`: choose one if none is given.
-    pub(super) fn of(backup: &Manifest, remains: &Remains<'_>, known: &Remembered, bump: u64, raise: bool) -> Self {
-        let restored = backup.content.store_revision();
-        let cluster = backup.source.cluster_id.or(known.cluster_id);
-        let copies = remains.copies().filter(|copy| cluster.is_none() || copy.cluster == cluster);
-        let backups = remains.backups().iter().map(|kept| &kept.manifest);
-        let in_backup = |manifest: &Manifest| manifest.content.store_revision();
-        let own_backups = backups.clone().filter(|manifest| manifest.source.cluster_id == cluster);
-        let on_hosts = copies.clone().map(|copy| copy.revision);
-        let highest = on_hosts.clone().chain(own_backups.map(in_backup)).fold(restored, u64::max);
-        let highest = highest.max(known.revision_of(cluster));
+    pub(super) fn of(wanted: &RecoveryFromBackup, site: &Site<'_>, remains: &Remains<'_>, kept: &StoredBackup) -> Self {
+        let (known, backup) = (&wanted.known, &kept.manifest);
+        let now = site.run.reference_time();
+        let candidates = remains.library.map(|all| BackupCandidate::all(all, site.cluster, known, now));
+        let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == kept);
+        let revision = candidate.map_or_else(|| BackupRevision::other(kept), BackupCandidate::revision);
+        let lost = remains.assess(site, known).revisions_lost_by(revision);
+
+        let restored = revision.revision;
+        let cluster = revision.cluster.or(known.cluster_id);
+        let mut copies = remains.copies().filter(|copy| cluster.is_none() || copy.cluster == cluster);
         // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
-        let reached = copies.map(CopySeen::reaches).fold(highest, u64::max);
-        let all = remains.copies().map(|copy| copy.revision).chain(backups.map(in_backup));
-        let ever = all.fold(restored.max(known.revision), u64::max);
-        let bump = if bump == 0 && raise { LEAST_BUMP.max(ever.saturating_mul(2)) } else { bump };
+        let reached = copies.clone().map(CopySeen::reaches).fold(lost.highest, u64::max);
+        let in_backups = remains.backups().iter().map(|other| other.manifest.content.store_revision());
+        let all = remains.copies().map(|copy| copy.revision).chain(in_backups);
+        let ever = all.fold(lost.highest.max(known.revision), u64::max);
+        let bump = if wanted.bump == 0 && wanted.raise { LEAST_BUMP.max(ever.saturating_mul(2)) } else { wanted.bump };
         Self {
-            restored,
-            highest,
-            is_on_a_host: on_hosts.clone().any(|revision| revision == restored),
-            in_logs: if remains.model.has_quorum() { 0 } else { reached - highest },
+            lost: lost.count,
+            highest: lost.highest,
+            is_on_a_host: copies.any(|copy| copy.revision == restored),
+            in_logs: if remains.model.has_quorum() { 0 } else { reached - lost.highest },
             ever,
             bump,
             // A restore raises the last entry, which a compaction may have passed.
             after: restored.max(backup.content.revision.saturating_add(bump)),
         }
-    }
-
-    /// The least number of revisions that are lost.
-    pub(super) fn lost(&self) -> u64 {
-        self.highest - self.restored
     }
 
     /// Watching clients start over automatically, because the cluster begins above all that they have seen.

@@ -3,8 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::remains::history;
 use crate::action::{Action, ActionKind, Output, Probe, Risk, Site};
-use crate::op::{self, CopySeen, MemberRole, Observations};
+use crate::assess::Assessment;
+use crate::cluster::observed::Remembered;
+use crate::op::Observations;
 
 /// Finds the hosts on which etcd can be started without a loss. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -13,6 +16,10 @@ pub struct RecoveryStart {
     /// The hosts to look at.
     #[schemars(extend("x-host" = true))]
     pub among: Vec<String>,
+    /// The last known state of the cluster: `cluster.known`.
+    #[serde(default)]
+    #[schemars(with = "Value")]
+    pub known: Remembered,
 }
 
 pub const KIND: ActionKind = ActionKind::of::<RecoveryStart>("recovery.start").gives(OUTPUT);
@@ -20,6 +27,7 @@ pub const KIND: ActionKind = ActionKind::of::<RecoveryStart>("recovery.start").g
 const OUTPUT: &[Output] = &[
     Output::list("started", "The hosts with intact data."),
     Output::list("unfenced", "Those of them whose fence is lifted."),
+    Output::number("seen", "The highest revision at the last look or in the newest backup."),
 ];
 
 impl Action for RecoveryStart {
@@ -31,27 +39,10 @@ impl Action for RecoveryStart {
         "find the hosts on which etcd can be started".to_owned()
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let copies = seen.ask_each(&self.among, &op::ReadCopy);
-        let read = copies.iter().filter_map(|(host, copy)| Some((*host, copy.ok()?)));
-        let intact = without_blank(read.filter(|(_, copy)| copy.intact()).collect());
-        let mut voting: Vec<_> = intact.iter().filter(|(_, copy)| copy.part == MemberRole::Voter).collect();
-        voting.sort_by_key(|(_, copy)| copy.rank());
-        // A copy that was not read may know that a fenced member was removed.
-        let newest = voting.last().filter(|_| copies.iter().all(|(_, copy)| copy.is_ok()));
-        let votes =
-            |copy: &CopySeen| newest.zip(copy.member).is_some_and(|((_, newest), id)| newest.voters.contains(&id));
-        let unfenced = voting.iter().filter(|(_, copy)| copy.fenced && votes(copy));
-        let unfenced: Vec<&str> = unfenced.map(|(host, _)| *host).collect();
-        let free = intact.iter().filter(|(_, copy)| !copy.fenced).map(|(host, _)| host);
-        Ok(json!({ "started": free.chain(&unfenced).collect::<Vec<_>>(), "unfenced": unfenced }))
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let history = history(site, &self.known, seen.library().ok());
+        let assessment = Assessment::ask(site.cluster, seen, &self.among, history);
+        let start = assessment.start();
+        Ok(json!({ "started": start.running, "unfenced": start.unfenced, "seen": assessment.remembered_revision() }))
     }
-}
-
-/// Leaves out copies that began again without any key, unless there are no others: such a member would vote and know nothing.
-pub(super) fn without_blank<'a>(mut copies: Vec<(&'a str, &'a CopySeen)>) -> Vec<(&'a str, &'a CopySeen)> {
-    if copies.iter().any(|(_, copy)| !copy.is_blank()) {
-        copies.retain(|(_, copy)| !copy.is_blank());
-    }
-    copies
 }

@@ -7,13 +7,12 @@ use serde_json::json;
 
 use super::super::act::given;
 use super::super::logs::select_hosts;
-use super::super::remembered::last_record;
 use super::super::{Context, Exit, Failure};
 use super::cold::extract_if_needed;
 use super::survivor_then_restore::{restore_hosts, take_backup};
-use super::{RecoverArgs, shelf_of};
+use super::{RecoverArgs, assess, shelf_of};
+use crate::assess::Copies;
 use crate::cluster::host::ClusterConfig;
-use crate::condition::newest::Copies;
 use crate::look::recovery;
 use crate::op::copy::CopySeen;
 
@@ -58,12 +57,11 @@ async fn begin(context: &Context, args: &RecoverArgs, host: &str) -> Result<Chos
     let named = if host.is_empty() { Vec::new() } else { select_hosts(&settings, &[host.to_owned()])? };
     context.ensure_key_for_new_backups(&settings).await?;
     let transport = context.connect(&settings).await?;
-    let record = last_record(&settings.cluster.name);
     let found = recovery::find(&settings.cluster, &transport, settings.look_timeout()).await;
-    let found = found.without_blank(record.as_ref());
-    let copies = found.copies();
+    let assessment = assess(context, &settings.cluster, &found);
+    let copies = assessment.copies();
     let chosen = match named.first() {
-        None => copies.newest_to_restore(),
+        None => assessment.copy_to_restore(),
         Some(host) => copies.read.iter().find(|(name, _)| *name == host.name).copied(),
     };
     let Some((host, copy)) = chosen.filter(|(_, copy)| copy.sound_database) else {
@@ -74,7 +72,7 @@ async fn begin(context: &Context, args: &RecoverArgs, host: &str) -> Result<Chos
         return Err(Failure::refused(format!("{place} a sound database that could be restored; nothing was changed"))
             .hint("`etcdops recover` shows every copy and what can be done"));
     };
-    let highest = found.highest_revision(record.as_ref());
+    let highest = assessment.highest_revision_for(copy.cluster);
     let raise = copy.kubernetes && (highest > copy.revision || copy.unapplied > 0);
     let members = members(&copies, copy, &settings.cluster, &args.act.dead);
     Ok(ChosenCopy { host: host.to_owned(), with_log: copy.is_restored_with_log(), members, raise })

@@ -89,8 +89,7 @@ async fn backups(
         Shelf::default()
     });
     let shelf = off_site::with_copies(context, settings, transport, shelf).await;
-    let before = last_record(&settings.cluster.name).map(|record| record.remembered());
-    let known = found.evidence.observed.or_remembered(&before.unwrap_or_default());
+    let known = found.known(last_record(&settings.cluster.name).as_ref());
     BackupFound::of(&shelf, &settings.cluster, &known, context.now())
 }
 
@@ -140,7 +139,7 @@ async fn choose<'a>(
             .hint(first));
     }
     let listed: Vec<(String, String)> =
-        open.iter().map(|choice| (choice.what.clone(), format!("loses: {}", choice.loses))).collect();
+        open.iter().map(|choice| (choice.what.clone(), format!("loses: {}", choice.loss))).collect();
     match Prompt::new(&context.ui).choose("Which way?", &listed).await {
         Err(_) => Err(Failure::refused("there is no terminal to ask on; nothing was changed").hint(first)),
         Ok(None) => Err(Failure::new(Exit::Declined, "declined; nothing was changed")),

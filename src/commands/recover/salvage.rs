@@ -6,11 +6,10 @@ use serde_json::json;
 
 use super::super::act::given;
 use super::super::logs::select_hosts;
-use super::super::remembered::last_record;
 use super::super::{Context, Exit, Failure};
 use super::from_copy::members;
 use super::survivor_then_restore::{restore_hosts, take_backup};
-use super::{RecoverArgs, shelf_of};
+use super::{RecoverArgs, assess, shelf_of};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
 use crate::look::recovery;
@@ -55,10 +54,9 @@ struct ChosenHosts {
 async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<ChosenHosts, Failure> {
     let (settings, transport) = context.connected().await?;
     let found = recovery::find(&settings.cluster, &transport, settings.look_timeout()).await;
-    let found = found.without_blank(last_record(&settings.cluster.name).as_ref());
-    let copies = found.copies();
-    let whole = copies.newest().or_else(|| copies.newest_intact_database());
-    if let Some((host, _)) = whole.filter(|_| from.is_empty()) {
+    let assessment = assess(context, &settings.cluster, &found);
+    let copies = assessment.copies();
+    if let Some(host) = assessment.host_with_intact_data().filter(|_| from.is_empty()) {
         return Err(Failure::refused(format!("the data on {host} is whole: nothing has to be salvaged"))
             .cause("nothing was changed")
             .hint("`etcdops recover` shows every copy and what can be done"));

@@ -4,9 +4,8 @@
 use serde_json::json;
 
 use super::super::act::{act, act_on};
-use super::super::remembered::last_record;
 use super::super::{Context, Exit, Failure};
-use super::{Parameters, RecoverArgs, bump_parameters, parameter, shelf_of};
+use super::{Parameters, RecoverArgs, assess, bump_parameters, parameter, shelf_of};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 use crate::condition::restorable::why_not_restorable;
@@ -166,9 +165,8 @@ fn stopped_between_runs(failure: Failure, done: &str, (then, after): (&str, Opti
 async fn surviving_hosts(context: &Context, args: &RecoverArgs, host: &str) -> Result<Vec<String>, Failure> {
     let (settings, transport) = context.connected().await?;
     let found = recovery::find(&settings.cluster, &transport, settings.look_timeout()).await;
-    let found = found.without_blank(last_record(&settings.cluster.name).as_ref());
-    let copies = found.copies();
-    let copy = if host.is_empty() { copies.newest().map(|(_, copy)| copy) } else { copies.on(host) };
+    let assessment = assess(context, &settings.cluster, &found);
+    let copy = if host.is_empty() { assessment.survivor().map(|(_, copy)| copy) } else { assessment.copies().on(host) };
     if copy.is_some_and(|copy| copy.v2_data) && !args.act.accept.iter().any(|guard| guard == "v2_data") {
         return Err(Failure::refused(
             "refused; nothing was changed",

@@ -1,8 +1,6 @@
 //! The condition `newest`.
 
 pub mod dead;
-mod ranking;
-mod set_aside;
 pub mod startable;
 #[cfg(test)]
 mod tests;
@@ -11,14 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
-use crate::base::quote::quote;
+use crate::assess::text::{self, Explanation, MENU_HINT};
+use crate::assess::{Absent, Assessment, Copies, History, SurvivorObstacle, SurvivorRequest, Unfit, Unread};
 use crate::cluster::member::Member;
 use crate::cluster::model;
-use crate::op::copy::{CopySeen, discount_blank};
-use crate::op::{self, CallError, Observations};
+use crate::op::Observations;
+use crate::op::copy::CopySeen;
 
 use dead::Dead;
-pub use ranking::{Absent, Copies, GONE_HINT, UNIT_HINT, could_elect, peer_urls_gone, several};
 
 /// No other copy of the data is newer than a survivor's, no quorum can come back without it, and nothing answers on the hosts that were
 /// declared dead.
@@ -70,103 +68,67 @@ impl Newest {
     }
 
     /// Compares the survivor's copy with all others.
-    fn compare(&self, site: &Site<'_>, copies: &Copies<'_>) -> Verdict {
-        let Some(chosen) = copies.on(&self.is) else {
-            let why = copies.blind.iter().find(|(host, _)| *host == self.is).map(|(_, error)| error.to_string());
-            return Err(Unmet::Unknown(why.unwrap_or_else(|| format!("the copy on {} was not read", self.is))));
+    fn compare(&self, site: &Site<'_>, assessment: &Assessment<'_>) -> Verdict {
+        let request = SurvivorRequest { host: &self.is, named: self.named, dead: &self.dead, empty: &self.empty };
+        let copies = assessment.copies();
+        let Some(obstacle) = assessment.survivor_obstacle(request) else {
+            return Ok(self.summary(site, assessment));
         };
-        if !chosen.eligible() {
-            return refuse(unfit(&self.is, chosen), "`etcdops recover` shows every copy and what can be done");
-        }
-        let clusters = copies.clusters();
-        if !self.named && clusters.len() > 1 {
-            let saw = format!("there are copies of several clusters: {}", several(&clusters));
-            return refuse(
-                saw,
+        let Explanation { saw, hint } = match obstacle {
+            SurvivorObstacle::NotRead(Some(error)) => return Err(Unmet::from(&error)),
+            SurvivorObstacle::NotRead(None) => return Err(format!("the copy on {} was not read", self.is).into()),
+            SurvivorObstacle::Unfit(unfit) => Explanation::new(unfit.describe(&self.is), MENU_HINT),
+            SurvivorObstacle::SeveralClusters(clusters) => Explanation::new(
+                text::several_clusters(&clusters),
                 "name a host that carries the one that you want back: etcdops recover --from-survivor HOST",
-            );
-        }
-        if let Some(urls) = copies.unreachable_peer_urls(chosen) {
-            let (saw, hint) = peer_urls_gone(&urls);
-            return refuse(saw, hint);
-        }
-        let had_no_data = |host: &&str| self.empty.iter().any(|empty| empty == host);
-        if let Some(hosts) = copies.quorum_without(chosen, had_no_data) {
-            let saw = format!(
-                "the copies on {} are intact and make a quorum ({} of {} voters): starting them loses nothing",
-                hosts.join(", "),
-                hosts.len(),
-                chosen.voters.len()
-            );
-            let dead: String = self.dead.iter().map(|host| format!(" --dead {}", quote(host))).collect();
-            return refuse(saw, format!("etcdops recover --start{dead}"));
-        }
-        if let Some((saw, hint)) = copies.without_unit(chosen, site.cluster, had_no_data) {
-            return refuse(saw, hint);
-        }
-        let beside = copies.beside(&self.is, chosen);
-        let newer = beside.iter().filter(|(_, copy)| copy.eligible() && copy.rank() > chosen.rank());
-        if let Some((host, copy)) = newer.max_by_key(|(_, copy)| copy.rank()) {
-            let saw = format!(
-                "the copy on {host} is newer: {}, its last entry {} of term {}; {}: {}, its last entry {} of term {}",
-                copy.position(),
-                copy.last_index,
-                copy.last_term,
-                self.is,
-                chosen.position(),
-                chosen.last_index,
-                chosen.last_term
-            );
-            return refuse(saw, format!("etcdops recover --from-survivor {host}"));
-        }
-        self.missing(site, copies, chosen).unwrap_or_else(|| Ok(self.summary(site, copies, chosen)))
+            ),
+            SurvivorObstacle::PeerUrlsGone(urls) => text::peer_urls_gone(&urls),
+            SurvivorObstacle::QuorumIntact { hosts, voters } => Explanation::new(
+                format!(
+                    "the copies on {} are intact and make a quorum ({} of {voters} voters): starting them loses nothing",
+                    hosts.join(", "),
+                    hosts.len()
+                ),
+                format!("etcdops recover --start{}", text::dead_flags(&self.dead)),
+            ),
+            SurvivorObstacle::UnitMissing(hosts) => text::unit_missing(&hosts),
+            SurvivorObstacle::NewerCopy(host) => Explanation::new(
+                format!(
+                    "the copy on {host} is newer: {}; {}: {}",
+                    log_end(&copies, &host),
+                    self.is,
+                    log_end(&copies, &self.is)
+                ),
+                format!("etcdops recover --from-survivor {host}"),
+            ),
+            SurvivorObstacle::VotersUnread { voters, unread } => unread_voters(&voters, &unread),
+            SurvivorObstacle::VotersUnknown(unread) => Explanation::new(
+                format!("{} does not show who votes, and {} cannot be read: {}", self.is, unread.host, unread.error),
+                text::how_to_read(&[unread], ""),
+            ),
+        };
+        refuse(saw, hint)
     }
 
-    /// The refusal because of a copy that may be newer: it was not read, and its host was not declared dead.
-    fn missing(&self, site: &Site<'_>, copies: &Copies<'_>, chosen: &CopySeen) -> Option<Verdict> {
-        let absent = copies.absent(chosen, site.cluster);
-        let open: Vec<&Absent> = absent.iter().filter(|voter| !self.given_up(voter)).collect();
-        let words: Vec<&str> = open.iter().map(|voter| voter.word()).collect();
-        if !words.is_empty() {
-            let why = open.iter().filter_map(|voter| {
-                let (host, error) = copies.blind.iter().find(|(host, _)| Some(*host) == voter.host.as_deref())?;
-                Some(format!("; {host}: {}", error.message))
-            });
-            let saw =
-                format!("the copy on {} cannot be read and may be newer{}", words.join(", "), why.collect::<String>());
-            return Some(refuse(saw, advice_for_unread(&open, copies)));
-        }
-        if chosen.voters.is_empty()
-            && let Some((host, error)) = copies.blind.first()
-        {
-            let saw = format!("{} does not show who votes, and {host} cannot be read: {error}", self.is);
-            return Some(refuse(saw, copies.how_to_read(&[host], "")));
-        }
-        None
-    }
-
-    fn given_up(&self, voter: &Absent) -> bool {
-        let words = [voter.host.as_deref(), Some(voter.name.as_str())];
-        self.dead.iter().any(|dead| words.contains(&Some(dead.as_str())) || dead.parse().ok() == Some(voter.id))
-    }
-
-    fn summary(&self, site: &Site<'_>, copies: &Copies<'_>, chosen: &CopySeen) -> String {
+    fn summary(&self, site: &Site<'_>, assessment: &Assessment<'_>) -> String {
+        let copies = assessment.copies();
+        let Some(chosen) = copies.on(&self.is) else { return String::new() };
         let mut text = format!("{}: {}", self.is, chosen.position());
         if chosen.revision > 0 {
             text.push_str(&format!(", revision {}", chosen.revision));
         }
         for (host, copy) in copies.beside(&self.is, chosen) {
-            let what = if copy.eligible() { copy.position() } else { unfit(host, copy) };
+            let what = Unfit::of(copy).map_or_else(|| copy.position(), |unfit| unfit.describe(host));
             text.push_str(&format!("; {host}: {what}"));
         }
         for (host, copy) in copies.read.iter().filter(|(_, copy)| copy.there && copy.cluster != chosen.cluster) {
             let id = copy.cluster.map_or_else(|| "an unknown".to_owned(), |id| id.to_string());
             text.push_str(&format!("; {host}: data of another cluster ({id}), not counted"));
         }
-        for (host, copy) in copies.hosts_without_data(chosen, site.cluster) {
-            text.push_str(&format!("; {}", unfit(host, copy)));
+        for host in copies.hosts_without_data(chosen, site.cluster) {
+            text.extend(copies.on(host).and_then(Unfit::of).map(|unfit| format!("; {}", unfit.describe(host))));
         }
-        let gone: Vec<Absent> = copies.absent(chosen, site.cluster);
+        let gone: Vec<Absent> = assessment.absent_voters(chosen);
         if !gone.is_empty() {
             let names: Vec<&str> = gone.iter().map(Absent::word).collect();
             text.push_str("; ");
@@ -187,39 +149,32 @@ fn given_up(names: &[&str], quorum: bool) -> String {
     text
 }
 
-/// The advice about voters whose copies were not read.
-fn advice_for_unread(open: &[&Absent], copies: &Copies<'_>) -> String {
-    let (homeless, known): (Vec<&Absent>, Vec<&Absent>) = open.iter().partition(|voter| voter.host.is_none());
-    let mut ways = Vec::new();
-    if !homeless.is_empty() {
-        let names: Vec<&str> = homeless.iter().map(|voter| voter.word()).collect();
-        ways.push(format!("add the host of {} under `hosts:` of the inventory", names.join(", ")));
-    }
-    if !known.is_empty() {
-        let hosts: Vec<&str> = known.iter().map(|voter| voter.word()).collect();
-        ways.push(copies.how_to_read(&hosts, ""));
-    }
-    ways.join("; ")
+/// Where the log on a host ends.
+fn log_end(copies: &Copies<'_>, host: &str) -> String {
+    let words =
+        |copy: &CopySeen| format!("{}, its last entry {} of term {}", copy.position(), copy.last_index, copy.last_term);
+    copies.on(host).map(words).unwrap_or_default()
 }
 
-/// Why a copy cannot be the survivor.
-fn unfit(host: &str, copy: &CopySeen) -> String {
-    use crate::op::copy::MemberRole;
-    if copy.began_again {
-        return format!("etcd on {host} began again without its data, and has no key (is its disk mounted?)");
+/// The refusal because of voters whose copies were not read. `unread`: their hosts.
+fn unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
+    let names: Vec<&str> = voters.iter().map(Absent::word).collect();
+    let causes: String = unread.iter().map(|Unread { host, error }| format!("; {host}: {}", error.message)).collect();
+    let homeless: Vec<&str> = voters.iter().filter(|voter| voter.host.is_none()).map(Absent::word).collect();
+    let mut advice = Vec::new();
+    if !homeless.is_empty() {
+        advice.push(format!("add the host of {} under `hosts:` of the inventory", homeless.join(", ")));
     }
-    if !copy.there {
-        let place = copy.data_dir.as_deref().unwrap_or("its data directory");
-        return format!("{host} has no data in {place} (is its disk mounted?)");
+    if !unread.is_empty() {
+        advice.push(text::how_to_read(unread, ""));
     }
-    if !copy.damage.is_empty() {
-        return format!("the copy on {host} is damaged: {}", copy.damage.join("; "));
+    if advice.is_empty() {
+        advice.push(MENU_HINT.to_owned());
     }
-    match copy.part {
-        MemberRole::Learner => format!("the member on {host} is a learner and may lack what was acknowledged"),
-        MemberRole::Removed => format!("the member on {host} was removed from the cluster"),
-        _ => format!("the copy on {host} does not show that its member votes"),
-    }
+    Explanation::new(
+        format!("the copy on {} cannot be read and may be newer{causes}", names.join(", ")),
+        advice.join("; "),
+    )
 }
 
 impl Condition for Newest {
@@ -233,9 +188,10 @@ impl Condition for Newest {
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let living = self.living();
-        let (observed, counted) = (seen.cluster(), CopiesRead::ask(seen, &living).without_blank(self.seen));
-        let (copies, dead) = (counted.copies(), self.dead().judge(site, seen, None));
-        if self.forced && copies.on(&self.is).is_some_and(CopySeen::votes_alone) {
+        let observed = seen.cluster();
+        let assessment = Assessment::ask(site.cluster, seen, &living, History::summarized(None, self.seen));
+        let dead = self.dead().judge(site, seen, None);
+        if self.forced && assessment.copies().on(&self.is).is_some_and(CopySeen::votes_alone) {
             return Ok(format!("{} was forced already: no other member votes", self.is));
         }
         if let Ok(observed) = observed {
@@ -255,33 +211,6 @@ impl Condition for Newest {
             let first = if self.forced { format!("etcdops runs abandon {}, then ", site.run) } else { String::new() };
             return refuse(saw, format!("{first}{}", dead::LEAVE_OUT));
         }
-        self.compare(site, &copies)
-    }
-}
-
-/// The copy on each of some hosts, or why it was not read.
-pub struct CopiesRead<'a>(Vec<(&'a str, Result<CopySeen, &'a CallError>)>);
-
-impl<'a> CopiesRead<'a> {
-    pub fn ask(seen: &'a Observations, hosts: &'a [String]) -> Self {
-        Self(seen.ask_each(hosts, &op::ReadCopy).into_iter().map(|(host, copy)| (host, copy.cloned())).collect())
-    }
-
-    /// The copies as they count for a recovery: see [`discount_blank`].
-    #[must_use]
-    pub fn without_blank(mut self, highest: u64) -> Self {
-        discount_blank(self.0.iter_mut().filter_map(|(_, copy)| copy.as_mut().ok()), highest);
-        self
-    }
-
-    pub fn copies(&self) -> Copies<'_> {
-        let mut found = Copies::default();
-        for (host, copy) in &self.0 {
-            match copy {
-                Ok(copy) => found.read.push((host, copy)),
-                Err(error) => found.blind.push((host, error)),
-            }
-        }
-        found
+        self.compare(site, &assessment)
     }
 }

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{CopiesRead, could_elect, peer_urls_gone, several, unfit};
 use crate::action::Site;
-use crate::cluster::model;
+use crate::assess::text::Explanation;
+use crate::assess::{Assessment, History, StartedQuorum};
 use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
 
@@ -31,55 +31,15 @@ impl Condition for Startable {
     }
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let counted = CopiesRead::ask(seen, &self.hosts).without_blank(self.seen);
-        let copies = counted.copies();
-        let clusters = copies.clusters();
-        if clusters.len() > 1 {
-            return refuse(
-                format!("there are copies of several clusters: {}", several(&clusters)),
-                "start those that you want back: etcdops run recover-start --set hosts=HOST,…",
-            );
-        }
-        let newest = copies.newest().map(|(_, copy)| copy);
-        if let Some(newest) = newest {
-            if let Some(urls) = copies.unreachable_peer_urls(newest) {
-                let (saw, hint) = peer_urls_gone(&urls);
-                return refuse(saw, hint);
+        let history = History::summarized(self.of_cluster.as_deref().and_then(|id| id.parse().ok()), self.seen);
+        match Assessment::ask(site.cluster, seen, &self.hosts, history).start().outcome {
+            Ok(StartedQuorum { hosts, voters }) => {
+                Ok(format!("{} of {voters} voters: {}", hosts.len(), hosts.join(", ")))
             }
-            if let Some(hosts) = copies.voters_lacking_commits(newest) {
-                let (saw, hint) = could_elect(&hosts);
-                return refuse(saw, hint);
-            }
-            let held = copies.held();
-            if let Some(hosts) = copies.quorum_without(newest, |host| held.contains(host)) {
-                let last = self.of_cluster.as_deref().and_then(|id| id.parse().ok());
-                return match copies.missing_revisions(self.seen, last) {
-                    Some((saw, hint)) => refuse(saw, hint),
-                    None => Ok(format!("{} of {} voters: {}", hosts.len(), newest.voters.len(), hosts.join(", "))),
-                };
-            }
-            let unnamed = || copies.without_unit(newest, site.cluster, |host| held.contains(host));
-            if let Some((saw, hint)) = copies.fence_stays().or_else(unnamed) {
-                return refuse(saw, hint);
+            Err(obstacle) => {
+                let Explanation { saw, hint } = obstacle.explain();
+                refuse(saw, hint)
             }
         }
-        let mut found: Vec<String> =
-            copies.read.iter().filter(|(_, copy)| !copy.eligible()).map(|(host, copy)| unfit(host, copy)).collect();
-        found.extend(copies.blind.iter().map(|(host, error)| format!("{host} cannot be read: {}", error.message)));
-        let counted = newest.map(|newest| {
-            let whole = copies.read.iter().filter(|(_, copy)| copy.eligible() && copy.cluster == newest.cluster);
-            format!(
-                "{} of {} voters, {} are needed",
-                whole.count(),
-                newest.voters.len(),
-                model::needed(newest.voters.len())
-            )
-        });
-        found.insert(0, counted.unwrap_or_else(|| "no copy is intact and votes".to_owned()));
-        let mut hint = "`etcdops recover` shows every copy and what can be done".to_owned();
-        if let Some(start) = copies.start_blank() {
-            hint.push_str(&format!("\n{start}"));
-        }
-        refuse(found.join("; "), hint)
     }
 }

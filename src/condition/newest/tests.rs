@@ -3,11 +3,12 @@
 mod blank;
 mod dead;
 
+use super::Newest;
 use super::dead::Dead;
 use super::startable::Startable;
-use super::{Copies, Newest};
 use crate::action::Site;
 use crate::action::membership::tests::{observed, site_of, three};
+use crate::assess::{Assessment, History};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::condition::tests::WithAnswers;
@@ -319,8 +320,9 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
         };
         let back = |copies: &[CopySeen]| {
             let hosts = names(&[1, 2, 3, 4, 5]);
-            let read = hosts.iter().map(String::as_str).zip(copies).collect();
-            Copies { read, ..Copies::default() }.put_aside(Id(0xc1), |_| true).map(|found| found.len())
+            let read = hosts.iter().map(String::as_str).zip(copies.iter().map(Ok));
+            let assessment = Assessment::of(site.cluster, read, History::default());
+            assessment.old_data(None, |_| true).first().map(|found| found.directories.len())
         };
         assert_eq!(back(&with_old(&[1, 2, 3, 4, 5])), Some(5));
         assert_eq!(back(&with_old(&[1, 2, 3])), None, "etcd-4 and etcd-5 would bring the new data");

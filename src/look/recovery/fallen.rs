@@ -1,8 +1,9 @@
 //! A cluster that serves without its former data: its members started again with empty disks, or it was restored. The old data may still exist.
 
 use super::copies::{put_back, restored};
-use super::ways::list;
-use super::{BackupFound, Choice, Choices, Findings, Way};
+use super::{BackupFound, Choice, Choices, Findings};
+use crate::assess::History;
+use crate::assess::text::list;
 use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Standing;
@@ -46,17 +47,16 @@ impl Findings {
 
     /// The ways to bring the old data back. Each replaces the data that the cluster serves now.
     pub fn ways_to_old_data(&self, fallen: RevisionDrop, cluster: &ClusterConfig, backups: &[BackupFound]) -> Choices {
-        let copies = self.copies();
+        let mut later = backups.to_vec();
+        later.retain(|backup| backup.revision.revision > fallen.now);
+        let history = History::summarized(self.evidence.observed.cluster_id, fallen.highest);
+        let assessment = self.assess(cluster, history.with_backups(later.iter().map(|backup| backup.revision)));
         let further = self.not_serving().filter(|(_, copy)| copy.sound_database && copy.revision > fallen.now);
-        let from_copies = further.map(|found| restored(&copies, found, cluster, fallen.highest, ""));
-        let later = backups.iter().filter(|backup| backup.revision > fallen.now);
-        let later: Vec<BackupFound> = later.cloned().collect();
-        let known = self.choices(cluster, &later, None).all.into_iter();
-        let from_backups = known.filter(|choice| choice.way == Way::FromBackup);
-        let old_data = put_back(&copies, self.evidence.observed.cluster_id, fallen.highest);
-        let mut all: Vec<Choice> = from_copies.chain(old_data).chain(from_backups).collect();
-        all.sort_by_key(|choice| (choice.refused.is_some(), choice.loss));
-        let mute: Vec<&str> = copies.blind.iter().map(|(host, _)| *host).collect();
+        let mut all: Vec<Choice> = further.map(|(host, copy)| restored(&assessment, host, copy, "")).collect();
+        all.extend(put_back(&assessment));
+        all.extend(self.backup_choices(&assessment, cluster, &later, &self.known(None)));
+        all.sort_by_key(Choice::order);
+        let mute = assessment.copies().unread_hosts();
         Choices {
             all,
             // The cluster's newer writes would be lost, so the operator must decide.

@@ -6,12 +6,24 @@ mod copies;
 use jiff::{SignedDuration, Timestamp};
 
 use super::*;
+use crate::assess::{BackupRevision, BackupStanding};
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, Member};
 use crate::look::sample::{assert_contains, member};
 use crate::op::Fault;
 use crate::op::copy::MemberRole;
+use crate::snapshot::Shelf;
 use crate::snapshot::manifest::tests::sample;
+
+impl Choice {
+    fn loses(&self) -> String {
+        self.loss.to_string()
+    }
+
+    fn refusal(&self) -> Option<String> {
+        self.refused.as_ref().map(ToString::to_string)
+    }
+}
 
 fn cluster() -> ClusterConfig {
     let mut cluster = crate::cluster::inventory::ClusterEntry::empty("sim").config;
@@ -60,14 +72,13 @@ fn backup(revision: u64) -> BackupFound {
         name: "b1".to_owned(),
         taken: "2026-11-20T03:00:00Z".parse().unwrap(),
         age: "41 minutes".to_owned(),
-        revision,
+        revision: BackupRevision { cluster: None, revision, standing: BackupStanding::Current },
         v2: false,
         doubt: None,
         fell: None,
         lacks: None,
         members: Vec::new(),
         kubernetes: false,
-        earlier: false,
     }
 }
 
@@ -77,9 +88,9 @@ fn what_is_stopped_is_started_first() {
     let choices = found.choices(&cluster(), &[], None);
     assert_eq!(choices.recommended, Some(0));
     assert_eq!(choices.all[0].what, "start what is stopped: etcd-1 and etcd-2");
-    assert_eq!(choices.all[0].loses, "nothing");
+    assert_eq!(choices.all[0].loses(), "nothing");
     let survivor = &choices.all[1];
-    assert_eq!(survivor.refused.as_deref(), Some("not needed: etcd-1 and etcd-2 make a quorum"));
+    assert_eq!(survivor.refusal().as_deref(), Some("not needed: etcd-1 and etcd-2 make a quorum"));
 }
 
 #[test]
@@ -87,7 +98,7 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
     let found = found(&[None, Some(copy(2, 2000, 2003)), None]);
     let backup = backup(796);
     let choices = found.choices(&cluster(), &[backup], None);
-    let reported: Vec<(Way, &str)> = choices.all.iter().map(|choice| (choice.way, choice.loses.as_str())).collect();
+    let reported: Vec<(Way, String)> = choices.all.iter().map(|choice| (choice.way, choice.loses())).collect();
     assert_eq!(
         reported,
         [
@@ -95,9 +106,10 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
             (Way::FromSurvivor, "3 entries, possibly acknowledged; whatever only etcd-1 and etcd-3 had"),
             (Way::FromBackup, "at least 1,204 revisions, 41 minutes"),
         ]
+        .map(|(way, loses)| (way, loses.to_owned()))
     );
     assert_eq!(
-        choices.all[0].refused.as_deref(),
+        choices.all[0].refusal().as_deref(),
         Some(
             "too few: 1 of 3 voters have intact data, 2 are needed; etcd-1 and etcd-3 cannot be reached: get that back first if you can, \
              for then nothing may be lost"
@@ -116,11 +128,11 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
 #[test]
 fn a_host_on_which_no_data_is_found_may_have_some_all_the_same() {
     let choices = found(&[Some(copy(1, 9, 9)), Some(empty()), Some(empty())]).choices(&cluster(), &[], None);
-    let start = choices.all[0].refused.as_deref().unwrap();
-    assert_contains(start, "none was found on etcd-2 and etcd-3: are the disks mounted?");
+    let start = choices.all[0].refusal().unwrap();
+    assert_contains(&start, "none was found on etcd-2 and etcd-3: are the disks mounted?");
     let survivor = &choices.all[1];
     assert_eq!((survivor.refused.as_ref(), survivor.dead.len()), (None, 0));
-    assert_contains(&survivor.loses, "whatever was on etcd-2 and etcd-3: no data was found there");
+    assert_contains(&survivor.loses(), "whatever was on etcd-2 and etcd-3: no data was found there");
 }
 
 #[test]
@@ -130,7 +142,7 @@ fn hosts_whose_unit_has_another_name_are_not_called_too_few() {
     let choices = found.choices(&cluster(), &[backup(1)], None);
     assert_eq!(choices.recommended, None);
     for choice in choices.all {
-        let refused = choice.refused.unwrap();
+        let refused = choice.refusal().unwrap();
         let words = "unit that the inventory names does not exist on etcd-2 and etcd-3";
         assert!(refused.contains(words) && refused.contains("service: {unit: …}"), "{refused}");
     }
@@ -153,7 +165,7 @@ fn a_store_that_was_never_written_to_loses_nothing_that_is_known() {
     let backups = BackupFound::of(&shelf, &cluster(), &Remembered::default(), now);
     let choices = found.choices(&cluster(), &backups, None);
     let backup = choices.all.iter().find(|choice| choice.way == Way::FromBackup);
-    assert_eq!(backup.unwrap().loses, "41 minutes; no later revision is known");
+    assert_eq!(backup.unwrap().loses(), "41 minutes; no later revision is known");
 }
 
 #[test]
@@ -163,7 +175,7 @@ fn members_that_all_run_are_to_be_looked_at_once_more_and_fenced_ones_are_not_ca
         let copies: Vec<Option<CopySeen>> = copies.collect();
         found(&copies).choices(&cluster(), &[backup(1)], None)
     };
-    let refused = |running, fenced| judged(running, fenced).all[0].refused.clone();
+    let refused = |running, fenced| judged(running, fenced).all[0].refusal();
     let all_run = refused(true, false).unwrap();
     assert!(all_run.contains("etcd-1, etcd-2 and etcd-3 run") && all_run.contains("etcdops health"), "{all_run}");
     let choices = judged(true, false);
@@ -187,7 +199,7 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
 
     // One that became a cluster of its own, on a host that cannot be checked now.
     let mute = found(&[None, Some(fenced(2)), Some(fenced(3))]);
-    let refused = mute.choices(&cluster(), &[], None).all[0].refused.clone().unwrap();
+    let refused = mute.choices(&cluster(), &[], None).all[0].refusal().unwrap();
     assert!(
         refused.contains("has fenced etcd on etcd-2, etcd-3")
             && refused.contains("etcdops recover --start --dead etcd-1"),
@@ -201,7 +213,7 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
     let mut masked = mute;
     let why = "its unit is masked: systemctl unmask etcd.service";
     masked.copies[0].1 = Err(CallError::new(Fault::Masked, "read", "etcd-1", why));
-    let refused = masked.choices(&cluster(), &[], None).all[0].refused.clone().unwrap();
+    let refused = masked.choices(&cluster(), &[], None).all[0].refusal().unwrap();
     assert!(refused.contains(why) && !refused.contains("--dead"), "{refused}");
     // It can be read: the others are none of its members any more, and stay fenced.
     let alone = CopySeen { voters: vec![Id(1)], ..copy(1, 40, 40) };
@@ -221,6 +233,28 @@ fn data_of_another_cluster_than_the_last_is_not_called_no_loss() {
         ..LastKnown::default()
     };
     let all = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), Some(copy(3, 9, 9))]);
-    let loses = all.choices(&cluster(), &[], Some(&record)).all[0].loses.clone();
+    let loses = all.choices(&cluster(), &[], Some(&record)).all[0].loses();
     assert_contains(&loses, "to cluster 9: the last one seen was cluster 8");
+}
+
+#[test]
+fn json_has_losses_and_obstacles_as_text() {
+    let choices = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), None]).choices(&cluster(), &[], None);
+    let expected = serde_json::json!([
+        {
+            "way": "start",
+            "what": "start what is stopped: etcd-1 and etcd-2",
+            "loses": "nothing",
+            "command": "etcdops recover --start",
+            "refused": null,
+        },
+        {
+            "way": "from-survivor",
+            "what": "survivor etcd-1 (committed up to 9)",
+            "loses": "whatever only etcd-3 had",
+            "command": "etcdops recover --from-survivor etcd-1 --dead etcd-3",
+            "refused": "not needed: etcd-1 and etcd-2 make a quorum",
+        },
+    ]);
+    assert_eq!(serde_json::to_value(&choices.all).unwrap(), expected);
 }

@@ -19,11 +19,11 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
     assert!(choice.what.ends_with("without etcd-2 and etcd-3, which cannot be reached"), "{}", choice.what);
 
     let nothing = from_backup(&found(&[None, None, None]), &[backup(1)]).remove(0);
-    assert_eq!(nothing.refused.as_deref(), Some("no host can be reached"));
+    assert_eq!(nothing.refusal().as_deref(), Some("no host can be reached"));
 
     let mut shut = found(&[Some(empty()), None, None]);
     shut.copies[2].1 = Err(CallError::new(Fault::Sudo, "read", "etcd-3", "a password is required"));
-    let refused = from_backup(&shut, &[backup(1)]).remove(0).refused.unwrap();
+    let refused = from_backup(&shut, &[backup(1)]).remove(0).refusal().unwrap();
     assert!(refused.starts_with("etcd-3 answers and cannot be worked on"), "{refused}");
 
     // A masked unit, or an unknown data directory, only matters if the member comes back on that host.
@@ -35,7 +35,7 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
         };
         let choice = from_backup(&shut, &[on(&[1, 2])]).remove(0);
         assert_eq!((choice.refused, choice.dead), (None, vec!["etcd-2".to_owned()]));
-        let refused = from_backup(&shut, &[on(&[1, 2, 3])]).remove(0).refused.unwrap();
+        let refused = from_backup(&shut, &[on(&[1, 2, 3])]).remove(0).refusal().unwrap();
         assert!(refused.ends_with("it is hidden"), "{refused}");
         // It joined after the backup was taken, or was removed because it was lost: the larger number of members counts.
         for (recorded, in_backup, hinders) in [(3, 2, true), (2, 3, true), (2, 2, false)] {
@@ -53,7 +53,7 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
     row.host = Some("etcd-2".to_owned());
     row.version = "3.5.35".parse().ok();
     serving.evidence.observed.members.push(row);
-    let refused = from_backup(&serving, &[backup(1)]).remove(0).refused.unwrap();
+    let refused = from_backup(&serving, &[backup(1)]).remove(0).refusal().unwrap();
     assert!(refused.starts_with("etcd-2 answers"), "{refused}");
 }
 
@@ -66,7 +66,7 @@ fn a_backup_is_not_recommended_next_to_unmanaged_members() {
     let choices = found.choices(&cluster, &[backup(1)], None);
     assert_eq!(choices.recommended, None);
     let choice = choices.all.into_iter().find(|choice| choice.way == Way::FromBackup).unwrap();
-    let refused = choice.refused.unwrap();
+    let refused = choice.refusal().unwrap();
     assert!(
         refused.contains("no host for etcd-2 (http://etcd-2:2380) and etcd-3") && refused.contains("`hosts:`"),
         "{refused}"
@@ -87,8 +87,8 @@ fn missing_data_and_doubts_about_a_snapshot_are_reported() {
     let held = found(&[Some(old(false)), Some(old(true)), Some(old(false))]);
     let v2 = BackupFound { name: "v2".to_owned(), v2: true, ..backup(1) };
     let choices = from_backup(&held, &[v2, backup(1)]);
-    assert!(choices[0].v2 && choices[0].accept.is_empty() && !choices[0].loses.contains("v2 API"));
-    assert!(choices[1].loses.ends_with("all data of the v2 API"), "{}", choices[1].loses);
+    assert!(choices[0].v2 && choices[0].accept.is_empty() && !choices[0].loses().contains("v2 API"));
+    assert!(choices[1].loses().ends_with("all data of the v2 API"), "{}", choices[1].loses());
     assert_eq!(choices[1].command, "etcdops recover --from-backup b1 --accept v2_data");
     let none = found(&[Some(old(false)), Some(old(false)), Some(old(false))]);
     let strange = BackupFound {
@@ -98,9 +98,9 @@ fn missing_data_and_doubts_about_a_snapshot_are_reported() {
         ..backup(1)
     };
     let choice = from_backup(&none, &[strange]).remove(0);
-    assert_eq!(choice.refused.as_deref(), Some("it is another's"));
+    assert_eq!(choice.refusal().as_deref(), Some("it is another's"));
     assert_eq!(choice.anyway.as_deref(), Some("etcdops recover --from-backup b1 --accept backup"));
-    assert!(choice.loses.ends_with("; beware: it holds 1 key; beware: 2 entries are missing"), "{}", choice.loses);
+    assert!(choice.loses().ends_with("; beware: it holds 1 key; beware: 2 entries are missing"), "{}", choice.loses());
     assert_eq!(choice.command, "etcdops recover --from-backup b1");
 }
 
@@ -109,9 +109,9 @@ fn missing_data_and_doubts_about_a_snapshot_are_reported() {
 fn if_no_host_has_data_the_disks_are_mentioned_before_a_backup_is_used() {
     let backup = BackupFound { members: copy(1, 1, 1).members, ..backup(1) };
     let choices = found(&[Some(empty()), Some(empty()), Some(empty())]).choices(&cluster(), &[backup], None);
-    let start = choices.all[0].refused.as_deref().unwrap();
+    let start = choices.all[0].refusal().unwrap();
     assert!(start.ends_with("has any data (are the disks mounted?)"), "{start}");
-    let loses = &choices.all[1].loses;
+    let loses = &choices.all[1].loses();
     assert!(
         loses.ends_with("whatever was on etcd-1, etcd-2 and etcd-3: no data was found there (are the disks mounted?)"),
         "{loses}"
@@ -128,7 +128,7 @@ fn backups_from_before_a_restore_are_offered_if_there_are_no_others() {
     let backups = BackupFound::of(&shelf, &cluster(), &known, Timestamp::UNIX_EPOCH);
     let empty = found(&[Some(CopySeen::default()), Some(CopySeen::default()), Some(CopySeen::default())]);
     let choice = from_backup(&empty, &backups).remove(0);
-    let refused = choice.refused.unwrap();
+    let refused = choice.refusal().unwrap();
     assert!(refused.contains("from before it was restored"), "{refused}");
     assert_eq!(choice.anyway.as_deref(), Some("etcdops recover --from-backup old --accept backup"));
 }

@@ -4,9 +4,9 @@ use super::*;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::copy::SetAsideData;
 
-fn recommended(choices: &Choices) -> Option<(Way, &str, &str)> {
+fn recommended(choices: &Choices) -> Option<(Way, &str, String)> {
     let choice = &choices.all[choices.recommended?];
-    Some((choice.way, choice.command.as_str(), choice.loses.as_str()))
+    Some((choice.way, choice.command.as_str(), choice.loses()))
 }
 
 /// The data of member `number` that was moved aside.
@@ -38,8 +38,8 @@ fn a_damaged_copy_is_not_started_and_a_sound_database_is_restored() {
         broken(3, "the database ends at entry 308, before the raft snapshot at 909", false),
     ]);
     let choices = all.choices(&cluster(), &[backup(400)], None);
-    assert!(choices.all[0].refused.as_ref().unwrap().contains("no copy is intact"));
-    let wanted = (Way::FromCopy, "etcdops recover --from-copy etcd-2", "nothing");
+    assert!(choices.all[0].refusal().unwrap().contains("no copy is intact"));
+    let wanted = (Way::FromCopy, "etcdops recover --from-copy etcd-2", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
     let none = [1, 2, 3].map(|number| broken(number, "database: page 45: calls itself page 7", false));
@@ -60,13 +60,13 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
         })
     };
     let choices = found(&[moved(1), moved(2), moved(3)]).choices(&cluster(), &[], None);
-    let start = choices.all[0].refused.as_ref().unwrap();
+    let start = choices.all[0].refusal().unwrap();
     assert_contains(
-        start,
+        &start,
         "http://10.77.0.111:2380, http://10.77.0.112:2380, http://10.77.0.113:2380, which no host has any more",
     );
-    let wanted = (Way::FromCopy, "etcdops recover --from-copy etcd-1", "nothing");
-    assert_eq!(recommended(&choices), Some(wanted));
+    let wanted = (Way::FromCopy, "etcdops recover --from-copy etcd-1", "nothing".to_owned());
+    assert_eq!(recommended(&choices), Some(wanted.clone()));
 
     // What only the logs have comes back as well, from the copy that has most of it.
     let behind = |number: u64, last: u64| {
@@ -74,7 +74,10 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
         moved(number).map(|moved| CopySeen { sound_database: true, lost_address: moved.lost_address, ..behind })
     };
     let choices = found(&[behind(1, 40), behind(2, 50), behind(3, 50)]).choices(&cluster(), &[], None);
-    assert_eq!(recommended(&choices), Some((Way::FromCopy, "etcdops recover --from-copy etcd-2", "nothing")));
+    assert_eq!(
+        recommended(&choices),
+        Some((Way::FromCopy, "etcdops recover --from-copy etcd-2", "nothing".to_owned()))
+    );
 
     // The same before the first key was written: etcd itself calls that revision 1.
     let unused = |number: u64| moved(number).map(|copy| CopySeen { revision: 0, ..copy });
@@ -101,7 +104,7 @@ fn old_data_that_fits_the_log_is_put_back() {
         })
     };
     let choices = found(&[restored(1), restored(2), restored(3)]).choices(&cluster(), &[backup(300)], None);
-    let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing");
+    let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
     let what = &choices.all[choices.recommended.unwrap()].what;
     assert_contains(what, "/var/lib/etcd/default.1 on etcd-1, which fits the log");
@@ -127,9 +130,9 @@ fn members_that_never_started_are_counted_and_not_waited_for() {
         Some(copy)
     };
     let choices = found(&[grown(1, 3), grown(2, 3), grown(3, 3)]).choices(&cluster(), &[], None);
-    let start = choices.all[0].refused.as_ref().unwrap();
+    let start = choices.all[0].refusal().unwrap();
     assert!(start.starts_with("too few: 3 of 6 voters have intact data, 4 are needed"), "{start}");
-    let wanted = (Way::FromSurvivor, "etcdops recover --from-survivor etcd-1", "nothing");
+    let wanted = (Way::FromSurvivor, "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
     let choices = found(&[grown(1, 2), grown(2, 2), grown(3, 2)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some(Way::Start), "3 of 5 are enough");
@@ -168,9 +171,9 @@ fn with_objects_of_kubernetes_the_revision_is_raised() {
 fn a_majority_that_has_forgotten_is_not_started() {
     let choices =
         found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), Some(copy(3, 6, 7))]).choices(&cluster(), &[], None);
-    let refused = choices.all[0].refused.as_deref().unwrap();
+    let refused = choices.all[0].refusal().unwrap();
     assert!(refused.starts_with("etcd-2 and etcd-3 lack entries"), "{refused}");
-    let wanted = (Way::FromSurvivor, "etcdops recover --from-survivor etcd-1", "nothing");
+    let wanted = (Way::FromSurvivor, "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
     // One that lags needs the vote of another one that has all.
@@ -209,8 +212,9 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
     let fallen = all.revision_drop(None).unwrap();
     assert_eq!((fallen.now, fallen.highest), (1, 101));
     let choices = all.ways_to_old_data(fallen, &cluster(), &[backup(50)]);
-    let reported: Vec<(Way, &str)> = choices.all.iter().map(|choice| (choice.way, choice.loses.as_str())).collect();
-    assert_eq!(reported[0], (Way::FromCopy, "nothing"));
+    let reported: Vec<(Way, String)> = choices.all.iter().map(|choice| (choice.way, choice.loses())).collect();
+    let unmounted = "whatever was on etcd-2 and etcd-3: no data was found there (are the disks mounted?)";
+    assert_eq!(reported[0], (Way::FromCopy, unmounted.to_owned()));
     assert_eq!(choices.all[1].way, Way::FromBackup);
     assert_eq!((choices.recommended, choices.better), (None, None), "a person decides");
 
@@ -231,7 +235,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     };
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(191), ..LastKnown::default() };
     let choices = found(&[restored(1), restored(2), restored(3)]).choices(&cluster(), &[backup(151)], Some(&record));
-    let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing");
+    let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
     // Without the old data only the restored data can be started, which is not done without a question.
@@ -247,12 +251,12 @@ fn less_than_was_seen_is_not_started_while_a_copy_is_out_of_reach() {
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(101), ..LastKnown::default() };
     let begun_again = |third| found(&[third, Some(copy(2, 7, 7)), Some(copy(3, 7, 7))]);
     let choices = begun_again(None).choices(&cluster(), &[], Some(&record));
-    let refused = choices.all[0].refused.as_deref().unwrap();
+    let refused = choices.all[0].refusal().unwrap();
     assert!(refused.contains("come to 7: etcd-1 may have the rest"), "{refused}");
     assert_eq!(choices.recommended, None);
     // It has nothing either: then the cluster has lost its data, and a start would hide that.
     let choices = begun_again(Some(empty())).choices(&cluster(), &[], Some(&record));
-    let refused = choices.all[0].refused.as_deref().unwrap();
+    let refused = choices.all[0].refusal().unwrap();
     assert!(refused.contains("its data comes to 7 on all hosts"), "{refused}");
     assert!(refused.ends_with("to start it as it is: etcdops start etcd-2 etcd-3"), "{refused}");
 }
@@ -284,7 +288,7 @@ fn a_copy_without_a_key_is_no_data_if_the_cluster_had_some() {
     let choices = on.choices(&cluster(), &[backup(3000)], Some(&record));
     let survivor = &choices.all[choices.recommended.unwrap()];
     assert_eq!((survivor.way, survivor.from.as_deref()), (Way::FromSurvivor, Some("etcd-2")));
-    assert_contains(&survivor.loses, "whatever was on etcd-1 and etcd-3");
+    assert_contains(&survivor.loses(), "whatever was on etcd-1 and etcd-3");
 
     let new = found(&[Some(sound(1, 4, 1)), Some(sound(2, 4, 1)), None]);
     assert_eq!(recommended(&new.choices(&cluster(), &[], None)).map(|(way, ..)| way), Some(Way::Start));
@@ -324,7 +328,7 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
     let both = found(&[1, 2, 3].map(|number| aside(vec![after(number), before(number)])));
     for record in [None, Some(record(8, 50)), Some(record(9, 41))] {
         let choices = both.choices(&cluster(), &[backup(40)], record.as_ref());
-        let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing");
+        let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
         assert_eq!(recommended(&choices), Some(wanted));
         assert_contains(&choices.all[choices.recommended.unwrap()].what, "/srv/after on etcd-1");
         assert_eq!(ways(&choices), [Way::PutBack, Way::FromBackup], "the older data is not offered");
@@ -334,7 +338,7 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
     let older = found(&[1, 2, 3].map(|number| aside(vec![before(number)])));
     let choices = older.choices(&cluster(), &[backup(40)], Some(&record(9, 41)));
     let put_back = choices.all.iter().find(|choice| choice.way == Way::PutBack).unwrap();
-    assert_eq!(put_back.loses, "whatever only cluster 9 has, which may be newer");
+    assert_eq!(put_back.loses(), "whatever only cluster 9 has, which may be newer");
     assert_contains(&put_back.what, "the old data of cluster 8 (revision 50, last written 1970-01-01 00:00 UTC)");
     assert_contains(&put_back.command, "etcdops run recover-put-back --set of_cluster=8 --set hosts=");
     assert_eq!(choices.recommended, None, "a person decides");

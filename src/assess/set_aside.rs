@@ -2,16 +2,68 @@
 
 use std::cmp::Reverse;
 
-use super::Copies;
+use super::loss::{Loss, OtherLoss};
+use super::{Assessment, Copies};
 use crate::cluster::member::Id;
 use crate::cluster::model;
 use crate::op::copy::{CopySeen, SetAsideData};
+
+/// Data directories of one cluster that restore its quorum if they are put back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OldData<'a> {
+    pub cluster: Id,
+    /// Each directory with its host.
+    pub directories: Vec<(&'a str, &'a SetAsideData)>,
+    /// Another cluster that may have newer data. Only the operator can then decide that this data returns.
+    pub rival: Option<Id>,
+    pub loss: Loss,
+}
+
+impl<'a> OldData<'a> {
+    pub fn hosts(&self) -> Vec<&'a str> {
+        self.directories.iter().map(|(host, _)| *host).collect()
+    }
+}
+
+impl Assessment<'_> {
+    /// The old data that can be put back: that of the newest cluster, or of each cluster if their order is not certain. `only`: the cluster
+    /// that the operator named. `may_return`: the hosts whose old data may be taken.
+    pub fn old_data(&self, only: Option<Id>, may_return: impl Fn(&str) -> bool) -> Vec<OldData<'_>> {
+        let copies = self.candidates();
+        let clusters = only.map_or_else(|| copies.clusters_put_aside(), |only| vec![only]);
+        let mut all: Vec<OldData<'_>> = Vec::new();
+        for cluster in clusters {
+            let Some(directories) = copies.put_aside(cluster, &may_return) else { continue };
+            let rival = copies.rival(cluster, self.last_with_keys);
+            let mut loss = self.put_back_loss(cluster, &directories);
+            loss.other.extend(rival.map(OtherLoss::OnlyInCluster));
+            let found = OldData { cluster, directories, rival, loss };
+            if rival.is_none() {
+                return vec![found];
+            }
+            all.push(found);
+        }
+        all
+    }
+
+    fn put_back_loss(&self, cluster: Id, directories: &[(&str, &SetAsideData)]) -> Loss {
+        let copies = self.copies();
+        // An empty database is at revision 1.
+        let kept = directories.iter().map(|(_, old)| old.revision).fold(1, u64::max);
+        let replaced = directories.iter().filter_map(|(host, _)| copies.on(host));
+        let written = replaced.filter(|copy| copy.intact() && copy.has_served()).map(CopySeen::reaches);
+        let revisions = written.fold(1, u64::max) - 1;
+        let mut loss = Loss::down_to(kept, self.highest_revision_for(Some(cluster)));
+        loss.other.extend((revisions > 0).then_some(OtherLoss::SinceBootstrap { revisions }));
+        loss
+    }
+}
 
 impl<'a> Copies<'a> {
     /// Data directories of this cluster that were moved aside, each with its host, if moving them back restores a quorum together with the
     /// intact copies. Also if the cluster began again without them, and every host has its own: new and old data must not meet. `may_return`:
     /// the hosts whose old data may be taken.
-    pub fn put_aside(&self, of: Id, may_return: impl Fn(&str) -> bool) -> Option<Vec<(&'a str, &'a SetAsideData)>> {
+    fn put_aside(&self, of: Id, may_return: impl Fn(&str) -> bool) -> Option<Vec<(&'a str, &'a SetAsideData)>> {
         let quorum = self.newest().is_some_and(|(_, chosen)| self.quorum(chosen).is_some());
         let usable = self.read.iter().filter(|(host, copy)| {
             let is_idle = !copy.running || copy.began_again;
@@ -35,7 +87,7 @@ impl<'a> Copies<'a> {
     }
 
     /// The clusters of data that was moved aside, the one that was written to last first.
-    pub fn clusters_put_aside(&self) -> Vec<Id> {
+    fn clusters_put_aside(&self) -> Vec<Id> {
         let mut all: Vec<&SetAsideData> = self.old_data().collect();
         all.sort_by_key(|old| Reverse(old.changed));
         let mut found = Vec::new();
@@ -49,7 +101,7 @@ impl<'a> Copies<'a> {
 
     /// Another cluster that may have newer data than what was moved aside of this one. Revisions and indexes cannot show that: after a restore they
     /// begin again with lower ones. `last`: the cluster that was seen last.
-    pub fn rival(&self, of: Id, last: Option<Id>) -> Option<Id> {
+    fn rival(&self, of: Id, last: Option<Id>) -> Option<Id> {
         let known = self.clusters_put_aside();
         let vanished = last.filter(|last| *last != of && !known.contains(last));
         let first_change = self.old_data().filter(|old| old.cluster == Some(of)).map(|old| old.changed).min();
@@ -60,7 +112,7 @@ impl<'a> Copies<'a> {
     }
 
     /// The cluster with the newest data, if some was moved aside and its order is certain. `last`: the cluster that was seen last.
-    pub fn newest_cluster(&self, last: Option<Id>) -> Option<Id> {
+    pub(super) fn newest_cluster(&self, last: Option<Id>) -> Option<Id> {
         let first = *self.clusters_put_aside().first()?;
         match self.other_in_use(first) {
             Some(other) => last.filter(|last| *last == other),
@@ -69,7 +121,7 @@ impl<'a> Copies<'a> {
     }
 
     /// The cluster that was seen last, unless etcd founded it without any key because it did not find its data.
-    pub fn last_with_keys(&self, last: Option<Id>) -> Option<Id> {
+    pub(super) fn last_with_keys(&self, last: Option<Id>) -> Option<Id> {
         let is_blank = |id: &Id| self.read.iter().any(|(_, copy)| copy.is_blank() && copy.cluster == Some(*id));
         last.filter(|last| !is_blank(last))
     }
@@ -81,7 +133,7 @@ impl<'a> Copies<'a> {
         in_use.find(|id| *id != of)
     }
 
-    fn old_data(&self) -> impl Iterator<Item = &'a SetAsideData> {
+    pub(super) fn old_data(&self) -> impl Iterator<Item = &'a SetAsideData> {
         self.read.iter().flat_map(|(_, copy)| &copy.beside)
     }
 }

@@ -1,0 +1,302 @@
+//! Compares the copies of a cluster's data: which is the newest, which could still form a quorum, and which are missing.
+
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Id;
+use crate::cluster::model;
+use crate::op::copy::{CopySeen, MemberRole};
+use crate::op::{Answered, CallError};
+
+/// The copy on each host, or the reason why it was not read.
+#[derive(Clone, Debug, Default)]
+pub struct Copies<'a> {
+    pub read: Vec<(&'a str, &'a CopySeen)>,
+    pub blind: Vec<(&'a str, &'a CallError)>,
+    /// The only cluster whose copies may be chosen, if known.
+    pub only: Option<Id>,
+}
+
+/// The hosts with intact copies of one cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterCopies {
+    pub id: Id,
+    pub hosts: Vec<String>,
+}
+
+/// A host whose copy was not read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unread {
+    pub host: String,
+    pub error: CallError,
+}
+
+impl Unread {
+    /// Nothing responds there, so the host may be permanently lost.
+    pub fn is_silent(&self) -> bool {
+        !self.error.is_removable_obstacle()
+    }
+}
+
+/// Why a copy cannot be the survivor, and does not count for a quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Unfit {
+    /// etcd bootstrapped it without any key, although the cluster had keys.
+    Blank,
+    NoData {
+        data_dir: Option<String>,
+    },
+    Damaged(Vec<String>),
+    Learner,
+    Removed,
+    RoleUnknown,
+}
+
+impl Unfit {
+    /// `None`: it is an intact copy of a voter.
+    pub fn of(copy: &CopySeen) -> Option<Self> {
+        Some(match copy.part {
+            _ if copy.eligible() => return None,
+            _ if copy.began_again => Self::Blank,
+            _ if !copy.there => Self::NoData { data_dir: copy.data_dir.clone() },
+            _ if !copy.damage.is_empty() => Self::Damaged(copy.damage.clone()),
+            MemberRole::Learner => Self::Learner,
+            MemberRole::Removed => Self::Removed,
+            MemberRole::Voter | MemberRole::Unknown => Self::RoleUnknown,
+        })
+    }
+}
+
+/// A voter whose copy was not read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Absent {
+    pub id: Id,
+    /// Its name, if known.
+    pub name: String,
+    /// The inventory's host, if known.
+    pub host: Option<String>,
+}
+
+impl Absent {
+    /// The host's name, or the member's.
+    pub fn word(&self) -> &str {
+        self.host.as_deref().unwrap_or(&self.name)
+    }
+
+    /// Whether this is its host, its name or its ID.
+    pub(super) fn is_called(&self, word: &str) -> bool {
+        self.host.as_deref() == Some(word) || self.name == word || word.parse().ok() == Some(self.id)
+    }
+}
+
+impl<'a> Copies<'a> {
+    pub(super) fn of(answers: impl Iterator<Item = (&'a str, Answered<'a, CopySeen>)>) -> Self {
+        let mut found = Self::default();
+        for (host, answer) in answers {
+            match answer {
+                Ok(copy) => found.read.push((host, copy)),
+                Err(error) => found.blind.push((host, error)),
+            }
+        }
+        found
+    }
+
+    /// The hosts of the wanted copies.
+    pub fn hosts(&self, wanted: impl Fn(&str, &CopySeen) -> bool) -> Vec<&'a str> {
+        self.read.iter().filter(|(host, copy)| wanted(host, copy)).map(|(host, _)| *host).collect()
+    }
+
+    /// The hosts whose copies were not read, with the reason.
+    pub fn unread(&self) -> Vec<Unread> {
+        self.blind.iter().map(|(host, error)| Unread { host: (*host).to_owned(), error: (*error).clone() }).collect()
+    }
+
+    /// The names of these hosts.
+    pub fn unread_hosts(&self) -> Vec<&'a str> {
+        self.blind.iter().map(|(host, _)| *host).collect()
+    }
+
+    /// The copy on a host.
+    pub fn on(&self, host: &str) -> Option<&'a CopySeen> {
+        let found = self.read.iter().find(|(name, _)| *name == host);
+        found.map(|(_, copy)| *copy)
+    }
+
+    /// Of the wanted copies the one whose log goes furthest; the first one if several are equally new.
+    pub fn most_advanced(&self, wanted: impl Fn(&str, &CopySeen) -> bool) -> Option<(&'a str, &'a CopySeen)> {
+        let wanted = self.read.iter().filter(|(host, copy)| self.may_choose(copy) && wanted(host, copy));
+        // `max_by_key` takes the last of equal ones.
+        wanted.rev().max_by_key(|(_, copy)| copy.rank()).copied()
+    }
+
+    /// The newest intact copy of a voter.
+    pub(super) fn newest(&self) -> Option<(&'a str, &'a CopySeen)> {
+        self.most_advanced(|_, copy| copy.eligible())
+    }
+
+    /// The clusters that have intact copies of voters. After an earlier recovery there may be two.
+    pub(super) fn clusters(&self) -> Vec<ClusterCopies> {
+        let mut found: Vec<ClusterCopies> = Vec::new();
+        for (host, copy) in self.read.iter().filter(|(_, copy)| copy.eligible()) {
+            let (Some(id), host) = (copy.cluster, (*host).to_owned()) else { continue };
+            match found.iter_mut().find(|known| known.id == id) {
+                Some(known) => known.hosts.push(host),
+                None => found.push(ClusterCopies { id, hosts: vec![host] }),
+            }
+        }
+        found
+    }
+
+    fn may_choose(&self, copy: &CopySeen) -> bool {
+        self.only.is_none() || copy.cluster == self.only
+    }
+
+    /// Other copies of the same cluster.
+    pub fn beside(&self, host: &str, chosen: &CopySeen) -> Vec<(&'a str, &'a CopySeen)> {
+        let same =
+            |(name, copy): &&(&'a str, &'a CopySeen)| *name != host && copy.cluster == chosen.cluster && copy.there;
+        self.read.iter().filter(same).copied().collect()
+    }
+
+    /// The hosts of intact voters, if these make a quorum by being started.
+    pub fn quorum(&self, chosen: &CopySeen) -> Option<Vec<&'a str>> {
+        self.quorum_without(chosen, |_| false)
+    }
+
+    /// The hosts of voters whose copies are intact.
+    pub fn voters_of(&self, chosen: &CopySeen) -> Vec<&'a str> {
+        let counted = self.read.iter().filter(|(_, copy)| counts(copy, chosen));
+        counted.map(|(host, _)| *host).collect()
+    }
+
+    /// As `quorum`, without some hosts.
+    pub(super) fn quorum_without(&self, chosen: &CopySeen, left_out: impl Fn(&&str) -> bool) -> Option<Vec<&'a str>> {
+        let hosts = self.voters_of(chosen).into_iter().filter(|host| !left_out(host));
+        enough(chosen, hosts.collect()).filter(|_| self.voters_lacking_commits(chosen).is_none())
+    }
+
+    /// Hosts whose voters lack committed entries, if they are enough to elect each other: then a start would lose what only the others have.
+    /// This happens if two of three have started again without data, or their disks were rolled back. Running members do not count, because
+    /// they have continued since their copy was read.
+    pub(super) fn voters_lacking_commits(&self, chosen: &CopySeen) -> Option<Vec<&'a str>> {
+        let lacks = |(_, copy): &&(&'a str, &'a CopySeen)| {
+            !copy.running && counts(copy, chosen) && copy.last_index < chosen.committed()
+        };
+        enough(chosen, self.read.iter().filter(lacks).map(|(host, _)| *host).collect())
+    }
+
+    /// The peer URLs that prevent an intact quorum from forming, because no host has them any more.
+    pub(super) fn unreachable_peer_urls(&self, chosen: &CopySeen) -> Option<Vec<&'a str>> {
+        let hosts = self.quorum(chosen)?;
+        let lost: Vec<&str> = hosts.iter().filter_map(|host| self.on(host)?.lost_address.as_deref()).collect();
+        let meet = hosts.len() - lost.len();
+        (meet < model::needed(chosen.voters.len())).then_some(lost)
+    }
+
+    /// The copy with the newest intact database, even if its log is damaged: it can be restored on all hosts.
+    pub(super) fn newest_intact_database(&self) -> Option<(&'a str, &'a CopySeen)> {
+        let is_sound = |copy: &CopySeen| copy.there && copy.sound_database && copy.revision > 0;
+        let sound = self.read.iter().rev().filter(|(_, copy)| is_sound(copy) && self.may_choose(copy));
+        sound.max_by_key(|(_, copy)| copy.consistent_index).copied()
+    }
+
+    /// Hosts of voters that lack the unit that the inventory names, if a quorum may exist with them: their data is intact, or its place is
+    /// unknown.
+    pub(super) fn without_unit(
+        &self,
+        chosen: &CopySeen,
+        cluster: &ClusterConfig,
+        left_out: impl Fn(&&str) -> bool,
+    ) -> Option<Vec<&'a str>> {
+        let mut obscure = self.hosts_without_data(chosen, cluster);
+        obscure.retain(|host| self.on(host).is_some_and(CopySeen::is_unknown));
+        let intact = self.read.iter().filter(|(_, copy)| votes(copy, chosen));
+        let intact: Vec<&str> = intact.map(|(host, _)| *host).filter(|host| !left_out(host)).collect();
+        if obscure.is_empty() {
+            enough(chosen, intact.clone())?;
+        }
+        let unnamed = intact.into_iter().filter(|host| self.on(host).is_some_and(|copy| !copy.unit));
+        let unnamed: Vec<&str> = unnamed.chain(obscure).collect();
+        (!unnamed.is_empty()).then_some(unnamed)
+    }
+
+    /// The fenced hosts whose start loses nothing, after an abandoned recovery: they vote in the newest copy. Empty if a copy was not read,
+    /// because it may have newer entries.
+    pub(super) fn freed(&self) -> Vec<&'a str> {
+        let Some((_, newest)) = self.newest() else {
+            return Vec::new();
+        };
+        if !self.blind.is_empty() || self.clusters().len() > 1 {
+            return Vec::new();
+        }
+        let freed = self.read.iter().filter(|(_, copy)| copy.fenced && counts(copy, newest));
+        freed.map(|(host, _)| *host).collect()
+    }
+
+    /// The hosts that must stay fenced.
+    pub(super) fn held(&self) -> Vec<&'a str> {
+        let freed = self.freed();
+        let fenced = self.read.iter().filter(|(_, copy)| copy.fenced);
+        fenced.map(|(host, _)| *host).filter(|host| !freed.contains(host)).collect()
+    }
+
+    /// Whether there is an intact quorum that must not be started, because it is fenced and some copies could not be read.
+    pub fn quorum_stays_fenced(&self) -> bool {
+        let Some((_, newest)) = self.newest() else { return false };
+        let held = self.held();
+        let is_short = self.quorum_without(newest, |host| held.contains(host)).is_none();
+        is_short && !self.blind.is_empty() && self.quorum(newest).is_some()
+    }
+
+    /// The voters of `chosen` that may have a copy which was not read.
+    pub(super) fn absent(&self, chosen: &CopySeen, cluster: &ClusterConfig) -> Vec<Absent> {
+        let mut found = Vec::new();
+        for id in &chosen.voters {
+            let read = |(_, copy): &(&str, &CopySeen)| copy.member == Some(*id) && copy.cluster == chosen.cluster;
+            if self.read.iter().any(read) {
+                continue;
+            }
+            let member = chosen.members.iter().find(|member| member.id == *id);
+            if member.is_some_and(|member| !member.started()) {
+                continue;
+            }
+            let host = member.and_then(|member| cluster.host_of_member(member));
+            // Its host has no copy of it any more.
+            if host.is_some_and(|host| self.on(&host.name).is_some()) {
+                continue;
+            }
+            found.push(Absent {
+                id: *id,
+                name: member
+                    .map(|member| member.name.clone())
+                    .filter(|name| !name.is_empty())
+                    .unwrap_or_else(|| id.to_string()),
+                host: host.map(|host| host.name.clone()),
+            });
+        }
+        found
+    }
+
+    /// The hosts of voters of `chosen` without any data: it is lost, or its disk is not mounted.
+    pub fn hosts_without_data(&self, chosen: &CopySeen, cluster: &ClusterConfig) -> Vec<&'a str> {
+        let voters = chosen.members.iter().filter(|member| chosen.voters.contains(&member.id) && member.started());
+        let hosts: Vec<&str> =
+            voters.filter_map(|member| cluster.host_of_member(member)).map(|host| host.name.as_str()).collect();
+        self.hosts(|host, copy| !copy.there && hosts.contains(&host))
+    }
+}
+
+/// These hosts, if their voters are a quorum.
+fn enough<'a>(chosen: &CopySeen, hosts: Vec<&'a str>) -> Option<Vec<&'a str>> {
+    let needed = model::needed(chosen.voters.len());
+    (!chosen.voters.is_empty() && hosts.len() >= needed).then_some(hosts)
+}
+
+/// A voter of `chosen`, with intact data.
+fn votes(copy: &CopySeen, chosen: &CopySeen) -> bool {
+    let votes = copy.member.is_some_and(|id| chosen.voters.contains(&id));
+    copy.eligible() && copy.cluster == chosen.cluster && votes
+}
+
+/// A voter of `chosen` that needs only a start.
+fn counts(copy: &CopySeen, chosen: &CopySeen) -> bool {
+    copy.unit && votes(copy, chosen)
+}

@@ -1,0 +1,59 @@
+//! What is known about a cluster apart from the data on its hosts.
+
+use jiff::Timestamp;
+
+use super::backups::{BackupCandidate, BackupRevision, BackupStanding};
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Id;
+use crate::cluster::observed::Remembered;
+use crate::snapshot::Shelf;
+
+/// The last look at a cluster, and its backups.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct History {
+    /// The ID of the cluster that was seen last.
+    pub(super) last_cluster: Option<Id>,
+    pub(super) last_revision: u64,
+    /// A revision that the present cluster is known to have reached.
+    reached: u64,
+    backups: Vec<BackupRevision>,
+}
+
+impl History {
+    /// The last look alone.
+    pub fn of(known: &Remembered) -> Self {
+        Self { last_cluster: known.cluster_id, last_revision: known.revision, ..Self::default() }
+    }
+
+    /// The last look and the backup store.
+    pub fn with_store(cluster: &ClusterConfig, known: &Remembered, store: &Shelf, now: Timestamp) -> Self {
+        let candidates = BackupCandidate::all(store, cluster, known, now);
+        let others = BackupRevision::newest_of_each_cluster(store, now);
+        Self::of(known).with_backups(candidates.iter().map(BackupCandidate::revision).chain(others))
+    }
+
+    /// The history as a plan passes it to a guard: a revision that an earlier assessment has already derived from all sources.
+    pub fn summarized(last_cluster: Option<Id>, reached: u64) -> Self {
+        Self { last_cluster, reached, ..Self::default() }
+    }
+
+    /// Adds what these backups show.
+    #[must_use]
+    pub fn with_backups(mut self, backups: impl IntoIterator<Item = BackupRevision>) -> Self {
+        self.backups.extend(backups);
+        self
+    }
+
+    /// The highest revision that certainly belongs to the present cluster.
+    pub(super) fn current_revision(&self) -> u64 {
+        let current = self.backups.iter().filter(|backup| backup.standing == BackupStanding::Current);
+        current.map(|backup| backup.revision).fold(self.reached, u64::max)
+    }
+
+    /// The revision of the newest backup with this cluster ID.
+    pub(super) fn backup_revision(&self, cluster: Id) -> u64 {
+        let counts =
+            |backup: &&BackupRevision| backup.cluster == Some(cluster) && backup.standing != BackupStanding::Earlier;
+        self.backups.iter().filter(counts).map(|backup| backup.revision).max().unwrap_or_default()
+    }
+}

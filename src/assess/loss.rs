@@ -1,0 +1,71 @@
+//! What a recovery loses.
+
+use crate::cluster::member::Id;
+
+/// Everything that a recovery loses or may lose. The default is no loss.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Loss {
+    /// Revisions that were seen somewhere and will be gone.
+    pub revisions: u64,
+    /// Log entries that may have been acknowledged.
+    pub entries: u64,
+    /// Losses that cannot be compared by a number.
+    pub other: Vec<OtherLoss>,
+}
+
+/// A loss of unknown size.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OtherLoss {
+    /// A damaged copy has committed entries that the survivor lacks.
+    InDamagedCopy { host: String, entries: u64 },
+    /// Writes that only these voters had. Their copies were not read.
+    OnlyOnVoters(Vec<String>),
+    /// No data was found on these hosts of voters. Their disks may not be mounted.
+    OnEmptyHosts(Vec<String>),
+    /// Part of the survivor's database was not read, and may be damaged.
+    UnverifiedPages,
+    /// Pages that no host can read.
+    UnreadablePages,
+    /// These hosts were not read, and may have intact data.
+    OnUnreachableHosts(Vec<String>),
+    /// Revisions written since the cluster was bootstrapped again without the data that returns.
+    SinceBootstrap { revisions: u64 },
+    /// Writes that only this other cluster has, which may be newer.
+    OnlyInCluster(Id),
+    /// The data belongs to another cluster than the one that was seen last.
+    NotLastCluster { found: Id, last: Id },
+    /// Writes since a backup, which are not recorded anywhere.
+    SinceBackup { age: String, gap: BackupGap },
+    /// Data of the v2 API, which snapshots do not contain.
+    V2Data,
+    /// The backup itself is incomplete, as its manifest describes.
+    IncompleteBackup(String),
+}
+
+/// What is known about the writes since a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackupGap {
+    /// No revision of the cluster is known.
+    Unknown,
+    /// [`Loss::revisions`] counts the known ones.
+    Counted,
+    /// The cluster was bootstrapped again after the backup, so all its present data is replaced.
+    AllData,
+}
+
+impl Loss {
+    /// The loss if only `revision` remains, and `highest` is the highest known one.
+    pub(super) fn down_to(revision: u64, highest: u64) -> Self {
+        Self { revisions: highest.saturating_sub(revision), ..Self::default() }
+    }
+
+    /// Nothing is lost, and nothing may be. Only such a recovery is chosen without the operator.
+    pub fn is_nothing(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The key that orders losses from the smallest. What is known to be lost counts before what may be lost.
+    pub fn size(&self) -> (u64, u64, bool) {
+        (self.revisions, self.entries, !self.other.is_empty())
+    }
+}

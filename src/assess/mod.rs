@@ -1,0 +1,146 @@
+//! The assessment of a lost cluster: which copy is the newest, how much each recovery loses, and what prevents it.
+//!
+//! The menu of `recover`, the facts of a plan and the guards of a run each build an [`Assessment`] from their own observations, so they apply
+//! the same rules. Everything here is pure. Decisions are values, and `text` turns them into sentences.
+
+mod backups;
+mod copies;
+mod history;
+mod loss;
+mod restore;
+mod set_aside;
+mod start;
+mod survivor;
+#[cfg(test)]
+mod tests;
+pub mod text;
+
+pub use self::backups::{BackupCandidate, BackupRevision, BackupStanding};
+pub use self::copies::{Absent, ClusterCopies, Copies, Unfit, Unread};
+pub use self::history::History;
+pub use self::loss::{BackupGap, Loss, OtherLoss};
+pub use self::restore::{RestoreReason, RevisionsLost};
+pub use self::set_aside::OldData;
+pub use self::start::{Shortfall, Start, StartObstacle, StartedQuorum};
+pub use self::survivor::{SurvivorObstacle, SurvivorRequest};
+
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::{Id, Member};
+use crate::op::copy::CopySeen;
+use crate::op::{self, Answered, CallError, Observations};
+
+/// What is left of a cluster, and what each recovery would make of it.
+#[derive(Debug)]
+pub struct Assessment<'a> {
+    cluster: &'a ClusterConfig,
+    /// In the order of the inventory. Blank copies are already discounted.
+    hosts: Vec<(&'a str, Result<CopySeen, &'a CallError>)>,
+    history: History,
+    /// The cluster that was seen last, unless etcd bootstrapped it without any key.
+    last_with_keys: Option<Id>,
+    /// The cluster with the newest data, if some data was moved aside and its order is certain.
+    newest_cluster: Option<Id>,
+}
+
+impl<'a> Assessment<'a> {
+    /// `copies`: the data directory of each host that is not declared dead, or the reason why it was not read.
+    pub fn of(
+        cluster: &'a ClusterConfig,
+        copies: impl IntoIterator<Item = (&'a str, Answered<'a, CopySeen>)>,
+        history: History,
+    ) -> Self {
+        let mut hosts: Vec<_> = copies.into_iter().map(|(host, copy)| (host, copy.cloned())).collect();
+        // Ties go to the first host, so the order in which a caller lists them must not matter.
+        hosts.sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
+        let mut assessment = Self { cluster, hosts, history, last_with_keys: None, newest_cluster: None };
+        let (found, last) = (assessment.copies(), assessment.history.last_cluster);
+        (assessment.last_with_keys, assessment.newest_cluster) =
+            (found.last_with_keys(last), found.newest_cluster(last));
+        assessment.discount_blank();
+        assessment
+    }
+
+    /// Reads the data directories of these hosts from the observations.
+    pub fn ask(cluster: &'a ClusterConfig, seen: &'a Observations, hosts: &'a [String], history: History) -> Self {
+        Self::of(cluster, seen.ask_each(hosts, &op::ReadCopy), history)
+    }
+
+    /// All copies, as they count for a recovery.
+    pub fn copies(&self) -> Copies<'_> {
+        Copies::of(self.hosts.iter().map(|(host, copy)| (*host, copy.as_ref().map_err(|error| *error))))
+    }
+
+    /// The copies that a recovery chooses from. If there are several clusters, only the one that was seen last is chosen.
+    fn candidates(&self) -> Copies<'_> {
+        let copies = self.copies();
+        let clusters = copies.clusters();
+        let is_one_of_several = |last: &Id| clusters.len() > 1 && clusters.iter().any(|found| found.id == *last);
+        Copies { only: self.history.last_cluster.filter(is_one_of_several), ..copies }
+    }
+
+    /// Whether the last look settles the choice between copies of several clusters.
+    pub fn last_look_chooses_cluster(&self) -> bool {
+        self.candidates().only.is_some()
+    }
+
+    /// The member list of the most advanced copy that has one, even if that copy is damaged.
+    pub fn newest_members(&self) -> &[Member] {
+        let found = self.candidates().most_advanced(|_, copy| !copy.members.is_empty());
+        found.map_or(&[], |(_, copy)| &copy.members)
+    }
+
+    /// The highest revision that is known without the hosts: from the last look, or from the newest backup.
+    pub fn remembered_revision(&self) -> u64 {
+        let history = &self.history;
+        let last_look = if self.is_superseded(history.last_cluster) { 0 } else { history.last_revision };
+        last_look.max(history.current_revision())
+    }
+
+    /// The highest revision that any source knows of the present cluster.
+    pub fn highest_revision(&self) -> u64 {
+        let copies = self.copies();
+        // A restore fences the hosts that it leaves out, and their data may have a higher revision than the restored cluster.
+        let is_left_out = |copy: &CopySeen| {
+            copy.fenced && copy.cluster.zip(self.last_with_keys).is_some_and(|(own, last)| own != last)
+        };
+        let in_place = copies.read.iter().filter(|(_, copy)| !is_left_out(copy)).map(|(_, copy)| copy.revision);
+        let set_aside = copies.old_data().filter(|old| !self.is_superseded(old.cluster)).map(|old| old.revision);
+        in_place.chain(set_aside).fold(self.remembered_revision(), u64::max)
+    }
+
+    /// The highest revision that a recovery from data of `cluster` is measured against: of the present cluster, or of that one.
+    pub fn highest_revision_for(&self, cluster: Option<Id>) -> u64 {
+        self.highest_revision().max(self.highest_revision_with_id(cluster))
+    }
+
+    /// The highest revision of data directories and backups with this cluster ID.
+    fn highest_revision_with_id(&self, cluster: Option<Id>) -> u64 {
+        let Some(id) = cluster else { return 0 };
+        let copies = self.copies();
+        let in_place = copies.read.iter().filter(|(_, copy)| copy.cluster == cluster).map(|(_, copy)| copy.revision);
+        let set_aside = copies.old_data().filter(|old| old.cluster == cluster).map(|old| old.revision);
+        in_place.chain(set_aside).fold(self.history.backup_revision(id), u64::max)
+    }
+
+    /// Whether another cluster certainly has newer data. Its revision may be lower, because it was restored.
+    fn is_superseded(&self, cluster: Option<Id>) -> bool {
+        self.newest_cluster.zip(cluster).is_some_and(|(newest, cluster)| newest != cluster)
+    }
+
+    /// If a disk is not mounted, etcd bootstraps its cluster again without any data. A copy without keys therefore counts as no data if any
+    /// source shows that the cluster had keys.
+    fn discount_blank(&mut self) {
+        let has_keys = |copy: &CopySeen| copy.reaches() > 1 || copy.beside.iter().any(|old| old.revision > 1);
+        if self.remembered_revision() <= 1 && !self.copies().read.iter().any(|(_, copy)| has_keys(copy)) {
+            return;
+        }
+        let read = self.hosts.iter_mut().filter_map(|(_, copy)| copy.as_mut().ok());
+        for copy in read.filter(|copy| copy.is_blank()) {
+            *copy = std::mem::take(copy).discounted();
+        }
+    }
+}
+
+fn owned(hosts: &[&str]) -> Vec<String> {
+    hosts.iter().map(|host| (*host).to_owned()).collect()
+}

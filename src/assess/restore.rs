@@ -1,0 +1,90 @@
+//! Restores of all members: from a backup, from the database of one copy, or from damaged data.
+
+use super::backups::{BackupRevision, BackupStanding};
+use super::loss::{BackupGap, Loss, OtherLoss};
+use super::{Assessment, owned};
+use crate::op::copy::CopySeen;
+
+/// Why restoring all members from one copy is better than starting etcd from a copy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RestoreReason {
+    /// The members dial these peer URLs, which no host has any more.
+    PeerUrlsGone(Vec<String>),
+    /// etcd cannot start from the copy, but its database has more than any intact copy.
+    DatabaseAhead,
+}
+
+/// The revisions that the restore of a backup loses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RevisionsLost {
+    /// At least this many.
+    pub count: u64,
+    /// The highest known revision.
+    pub highest: u64,
+    pub gap: BackupGap,
+}
+
+impl RevisionsLost {
+    /// The loss of a backup of this age.
+    pub fn loss(self, age: &str) -> Loss {
+        let since = OtherLoss::SinceBackup { age: age.to_owned(), gap: self.gap };
+        Loss { revisions: self.count, entries: 0, other: vec![since] }
+    }
+}
+
+impl Assessment<'_> {
+    /// The revisions that are lost if this backup is restored.
+    pub fn revisions_lost_by(&self, backup: BackupRevision) -> RevisionsLost {
+        let highest = self.highest_revision_for(backup.cluster);
+        if backup.standing == BackupStanding::Earlier && backup.revision > highest {
+            return RevisionsLost { count: highest, highest, gap: BackupGap::AllData };
+        }
+        let count = highest.saturating_sub(backup.revision);
+        let gap = if count == 0 && self.highest_revision() == 0 { BackupGap::Unknown } else { BackupGap::Counted };
+        RevisionsLost { count, highest: highest.max(backup.revision), gap }
+    }
+
+    /// The copy whose restore on all hosts loses least: the survivor, unless a copy with a damaged log has more in its database.
+    pub fn copy_to_restore(&self) -> Option<(&str, &CopySeen)> {
+        let database = self.candidates().newest_intact_database();
+        let survivor = self.survivor().filter(|(_, copy)| copy.sound_database);
+        let has_less = |copy: &CopySeen| database.is_some_and(|(_, other)| copy.committed() < other.consistent_index);
+        survivor.filter(|(_, copy)| !has_less(copy)).or(database)
+    }
+
+    /// Why this copy should be restored on all hosts. `None`: a start or a survivor keeps as much.
+    pub fn reason_to_restore(&self, copy: &CopySeen) -> Option<RestoreReason> {
+        let Some((_, survivor)) = self.survivor() else {
+            return Some(RestoreReason::DatabaseAhead);
+        };
+        let copies = self.copies();
+        if let Some(urls) = copies.unreachable_peer_urls(survivor) {
+            return Some(RestoreReason::PeerUrlsGone(owned(&urls)));
+        }
+        let is_ahead = survivor.committed() < copy.consistent_index;
+        (is_ahead && copies.quorum(survivor).is_none()).then_some(RestoreReason::DatabaseAhead)
+    }
+
+    /// What is lost if all members are restored from this copy.
+    pub fn restore_loss(&self, copy: &CopySeen) -> Loss {
+        let (applied, dropped) = if copy.is_restored_with_log() { (copy.unapplied, 0) } else { (0, copy.unapplied) };
+        let kept = copy.store_revision().unwrap_or_default() + applied;
+        let revisions = self.highest_revision_for(copy.cluster).saturating_sub(kept);
+        // Entries that are known to have become revisions are counted only once.
+        Loss { revisions, entries: dropped.saturating_sub(revisions), other: self.lost_with_other_voters(copy) }
+    }
+
+    /// The host of any data that is intact, so that nothing has to be salvaged.
+    pub fn host_with_intact_data(&self) -> Option<&str> {
+        let copies = self.candidates();
+        copies.newest().or_else(|| copies.newest_intact_database()).map(|(host, _)| host)
+    }
+
+    /// What is lost if only the readable parts of damaged data are restored.
+    pub fn salvage_loss(&self) -> Loss {
+        let unread = owned(&self.copies().unread_hosts());
+        let mut other = vec![OtherLoss::UnreadablePages];
+        other.extend((!unread.is_empty()).then_some(OtherLoss::OnUnreachableHosts(unread)));
+        Loss { other, ..Loss::default() }
+    }
+}

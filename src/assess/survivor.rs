@@ -1,0 +1,126 @@
+//! Which copy is the survivor, what forcing a new cluster from it loses, and what prevents that.
+
+use super::copies::{Absent, ClusterCopies, Copies, Unfit, Unread};
+use super::loss::{Loss, OtherLoss};
+use super::{Assessment, owned};
+use crate::op::CallError;
+use crate::op::copy::CopySeen;
+
+/// A recovery from one survivor, as the operator asks for it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SurvivorRequest<'a> {
+    pub host: &'a str,
+    /// The host was named, which settles the choice between several clusters.
+    pub named: bool,
+    /// The hosts or members that are declared dead.
+    pub dead: &'a [String],
+    /// Hosts that had no data when the plan was made. Any data there is new, and does not count for a quorum.
+    pub empty: &'a [String],
+}
+
+/// Why a new cluster must not be forced from a copy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SurvivorObstacle {
+    /// The survivor's own copy was not read. `None`: its host was not asked.
+    NotRead(Option<CallError>),
+    Unfit(Unfit),
+    SeveralClusters(Vec<ClusterCopies>),
+    /// A quorum is intact, but its members dial these peer URLs, which no host has any more.
+    PeerUrlsGone(Vec<String>),
+    /// These hosts restore quorum by being started.
+    QuorumIntact {
+        hosts: Vec<String>,
+        voters: usize,
+    },
+    /// These hosts lack the unit that the inventory names, and may complete a quorum.
+    UnitMissing(Vec<String>),
+    /// The copy on this host is newer.
+    NewerCopy(String),
+    /// The copies of these voters may be newer. They were neither read nor declared dead.
+    VotersUnread {
+        voters: Vec<Absent>,
+        unread: Vec<Unread>,
+    },
+    /// The survivor does not list its voters, so this host may be one.
+    VotersUnknown(Unread),
+}
+
+impl Assessment<'_> {
+    /// The newest intact copy of a voter, with its host. Of equally new ones it is the first in the inventory.
+    pub fn survivor(&self) -> Option<(&str, &CopySeen)> {
+        self.candidates().newest()
+    }
+
+    /// What is lost if a new cluster is forced from this copy.
+    pub fn survivor_loss(&self, chosen: &CopySeen) -> Loss {
+        let copies = self.copies();
+        let highest = self.highest_revision_for(chosen.cluster);
+        let mut loss = chosen.revision_after_start().map(|kept| Loss::down_to(kept, highest)).unwrap_or_default();
+        loss.entries = chosen.uncommitted();
+        let damaged = copies.most_advanced(|_, copy| copy.there && copy.cluster == chosen.cluster && !copy.eligible());
+        if let Some((host, copy)) = damaged.filter(|(_, copy)| copy.committed() > chosen.committed()) {
+            let entries = copy.committed() - chosen.committed();
+            loss.other.push(OtherLoss::InDamagedCopy { host: host.to_owned(), entries });
+        }
+        loss.other.extend(self.lost_with_other_voters(chosen));
+        loss.other.extend(chosen.unread.is_some().then_some(OtherLoss::UnverifiedPages));
+        loss
+    }
+
+    /// The first reason not to force a new cluster as requested.
+    pub fn survivor_obstacle(&self, request: SurvivorRequest<'_>) -> Option<SurvivorObstacle> {
+        let copies = self.copies();
+        let Some(chosen) = copies.on(request.host) else {
+            let error = copies.blind.iter().find(|(host, _)| *host == request.host);
+            return Some(SurvivorObstacle::NotRead(error.map(|(_, error)| (*error).clone())));
+        };
+        if let Some(unfit) = Unfit::of(chosen) {
+            return Some(SurvivorObstacle::Unfit(unfit));
+        }
+        let clusters = copies.clusters();
+        if !request.named && clusters.len() > 1 {
+            return Some(SurvivorObstacle::SeveralClusters(clusters));
+        }
+        if let Some(urls) = copies.unreachable_peer_urls(chosen) {
+            return Some(SurvivorObstacle::PeerUrlsGone(owned(&urls)));
+        }
+        let was_empty = |host: &&str| request.empty.iter().any(|empty| empty == host);
+        if let Some(hosts) = copies.quorum_without(chosen, was_empty) {
+            return Some(SurvivorObstacle::QuorumIntact { hosts: owned(&hosts), voters: chosen.voters.len() });
+        }
+        if let Some(hosts) = copies.without_unit(chosen, self.cluster, was_empty) {
+            return Some(SurvivorObstacle::UnitMissing(owned(&hosts)));
+        }
+        let newest = copies.most_advanced(|_, copy| copy.eligible() && copy.cluster == chosen.cluster);
+        if let Some((host, _)) = newest.filter(|(_, copy)| copy.rank() > chosen.rank()) {
+            return Some(SurvivorObstacle::NewerCopy(host.to_owned()));
+        }
+        self.unread_voters(&copies, chosen, request.dead)
+    }
+
+    /// The voters of this copy whose own copies were not read.
+    pub fn absent_voters(&self, chosen: &CopySeen) -> Vec<Absent> {
+        self.copies().absent(chosen, self.cluster)
+    }
+
+    /// What may be lost with voters whose copy was not read, and with hosts on which no data was found.
+    pub(super) fn lost_with_other_voters(&self, chosen: &CopySeen) -> Vec<OtherLoss> {
+        let absent: Vec<String> = self.absent_voters(chosen).iter().map(|voter| voter.word().to_owned()).collect();
+        let empty = owned(&self.copies().hosts_without_data(chosen, self.cluster));
+        let absent = (!absent.is_empty()).then_some(OtherLoss::OnlyOnVoters(absent));
+        let empty = (!empty.is_empty()).then_some(OtherLoss::OnEmptyHosts(empty));
+        absent.into_iter().chain(empty).collect()
+    }
+
+    fn unread_voters(&self, copies: &Copies<'_>, chosen: &CopySeen, dead: &[String]) -> Option<SurvivorObstacle> {
+        let mut unread = copies.unread();
+        unread.retain(|unread| !dead.contains(&unread.host));
+        let mut voters = self.absent_voters(chosen);
+        voters.retain(|voter| !dead.iter().any(|word| voter.is_called(word)));
+        if voters.is_empty() {
+            return unread.into_iter().next().filter(|_| chosen.voters.is_empty()).map(SurvivorObstacle::VotersUnknown);
+        }
+        unread.retain(|unread| voters.iter().any(|voter| voter.host.as_ref() == Some(&unread.host)));
+        Some(SurvivorObstacle::VotersUnread { voters, unread })
+    }
+}

@@ -1,0 +1,113 @@
+//! The rules that the menu, the plan and the guards share.
+
+use super::*;
+use crate::cluster::host::Host;
+use crate::cluster::inventory::ClusterEntry;
+use crate::cluster::observed::Remembered;
+use crate::op::copy::MemberRole;
+
+const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
+const OURS: Option<Id> = Some(Id(9));
+
+fn cluster() -> ClusterConfig {
+    ClusterConfig { hosts: HOSTS.map(Host::named).to_vec(), ..ClusterEntry::empty("c").config }
+}
+
+/// The intact copy of one of three voters, with this revision stored in its database.
+fn copy(number: u64, revision: u64) -> CopySeen {
+    CopySeen {
+        there: true,
+        unit: true,
+        sound_database: true,
+        member: Some(Id(number)),
+        cluster: OURS,
+        commit: 50,
+        consistent_index: 50,
+        last_index: 50,
+        last_term: 2,
+        revision,
+        part: MemberRole::Voter,
+        voters: (1..=3).map(Id).collect(),
+        ..CopySeen::default()
+    }
+}
+
+fn assess<'a>(cluster: &'a ClusterConfig, copies: &'a [CopySeen], history: History) -> Assessment<'a> {
+    Assessment::of(cluster, HOSTS.into_iter().zip(copies.iter().map(Ok)), history)
+}
+
+fn seen_at(revision: u64) -> History {
+    History::of(&Remembered { cluster_id: OURS, revision, members: Vec::new() })
+}
+
+#[test]
+fn equally_new_copies_are_ranked_by_the_order_of_the_inventory() {
+    let (cluster, first, second) = (cluster(), copy(1, 5), copy(2, 5));
+    let read = [("etcd-1", Ok(&first)), ("etcd-2", Ok(&second))];
+    for order in [[read[0], read[1]], [read[1], read[0]]] {
+        let assessment = Assessment::of(&cluster, order, History::default());
+        assert_eq!(assessment.survivor().map(|(host, _)| host), Some("etcd-1"));
+    }
+}
+
+/// etcd reports revision 1 for a database that stores revision 0.
+#[test]
+fn a_cluster_that_never_had_a_key_is_started_and_loses_nothing() {
+    let (cluster, copies) = (cluster(), [1, 2, 3].map(|number| copy(number, 0)));
+    let assessment = assess(&cluster, &copies, seen_at(1));
+    let start = assessment.start();
+    assert_eq!(start.outcome, Ok(StartedQuorum { hosts: owned(&HOSTS), voters: 3 }));
+    assert!(start.loss.is_nothing());
+    assert!(assessment.survivor_loss(&copies[0]).is_nothing());
+    assert!(assessment.restore_loss(&copies[0]).is_nothing());
+}
+
+#[test]
+fn a_first_key_that_is_only_in_the_log_counts() {
+    let killed = |number| CopySeen { consistent_index: 49, unapplied: 1, ..copy(number, 0) };
+    let (cluster, copies) = (cluster(), [1, 2, 3].map(killed));
+    let assessment = assess(&cluster, &copies, seen_at(2));
+    assert!(assessment.start().outcome.is_ok());
+    assert!(assessment.survivor_loss(&copies[0]).is_nothing());
+    let rolled_back = StartObstacle::RolledBack { seen: 3, reached: 2, voters: owned(&HOSTS) };
+    assert_eq!(assess(&cluster, &copies, seen_at(3)).start().outcome, Err(rolled_back));
+}
+
+#[test]
+fn blank_copies_are_not_started_if_any_source_shows_keys() {
+    let (cluster, copies) = (cluster(), [1, 2, 3].map(|number| copy(number, 0)));
+    let backup = |standing| seen_at(1).with_backups([BackupRevision { cluster: OURS, revision: 40, standing }]);
+    for history in [seen_at(40), backup(BackupStanding::Current), History::summarized(None, 40)] {
+        let start = assess(&cluster, &copies, history).start();
+        assert_eq!(start.running, [""; 0]);
+        let Err(StartObstacle::TooFew { shortfall, .. }) = start.outcome else { panic!("{start:?}") };
+        assert_eq!(shortfall, Shortfall::NoData { blank: owned(&HOSTS) });
+    }
+    let accepted = assess(&cluster, &copies, backup(BackupStanding::Earlier));
+    assert!(accepted.start().outcome.is_ok());
+}
+
+#[test]
+fn the_revision_of_a_host_that_a_restore_left_out_counts_only_for_its_own_cluster() {
+    let former = Some(Id(8));
+    let left_out = |fenced| [copy(1, 41), copy(2, 41), CopySeen { cluster: former, fenced, ..copy(7, 500) }];
+    let (cluster, copies) = (cluster(), left_out(true));
+    let assessment = assess(&cluster, &copies, seen_at(41));
+    assert_eq!(assessment.survivor().map(|(host, _)| host), Some("etcd-1"));
+    assert_eq!(assessment.survivor_loss(&copies[0]).revisions, 0);
+    let backup = BackupRevision { cluster: former, revision: 450, standing: BackupStanding::Other };
+    assert_eq!(assessment.revisions_lost_by(backup).count, 50);
+
+    // Without a fence the other cluster may be the newer one.
+    let copies = left_out(false);
+    assert_eq!(assess(&cluster, &copies, seen_at(41)).survivor_loss(&copies[0]).revisions, 459);
+}
+
+#[test]
+fn a_loss_of_unknown_size_is_not_nothing() {
+    let unverified = Loss { other: vec![OtherLoss::UnverifiedPages], ..Loss::default() };
+    assert!(!unverified.is_nothing());
+    assert_eq!([Loss::default().to_string(), unverified.to_string()], ["nothing", "unknown"]);
+    assert!(Loss::default().size() < unverified.size());
+    assert!(unverified.size() < Loss { entries: 1, ..Loss::default() }.size());
+}
