@@ -262,3 +262,15 @@ fn the_question_tells_of_passwords_and_of_keys_that_are_gone() {
     let words = "Users and passwords are again those of the backup; etcdops will log in as: root";
     assert!(told.contains(words), "{told}");
 }
+
+#[test]
+fn a_missing_peer_url_is_reported_once_with_the_line_to_add() {
+    let (world, mut cluster) = World::of(V35, 3).spare(1).build();
+    cluster.hosts[3].peer_url = None;
+    world.write_file("etcd-4", "/etc/default/etcd", "ETCD_DATA_DIR=/var/lib/etcd/default\n");
+    let asked = Asked { runbook: "add-member", parameters: json!({"host": "etcd-4"}), ..Asked::default() };
+    let refusals = asked.plan(&world, &cluster).map(|plan| plan.title).unwrap_err();
+    assert_eq!(refusals.len(), 1, "{refusals:#?}");
+    let hint = refusals[0].hint.as_deref().unwrap_or_default();
+    assert!(hint.ends_with("etcd-4: {peer_url: \"http://etcd-4:2380\"}"), "{refusals:#?}");
+}

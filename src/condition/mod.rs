@@ -111,6 +111,10 @@ pub trait Condition: Send + Sync {
     fn on_model(&self, _site: &Site<'_>, _model: &Model) -> Option<Verdict> {
         None
     }
+    /// A host whose peer URL it needs and that is not known. The plan then reports only this cause.
+    fn missing_peer_url(&self, _site: &Site<'_>) -> Option<String> {
+        None
+    }
     /// Whether `--accept` may override what was seen, if it may override this kind of condition at all. `seen`: empty before a look.
     fn may_accept(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
         true

@@ -38,8 +38,19 @@ pub struct Peers {
 
 pub const KIND: ConditionKind = ConditionKind::of::<Peers>("peers").acceptable();
 
-/// The beginning of the message about a host whose peer URL is unknown.
-pub const NO_URL: &str = "the inventory gives no peer URL for";
+/// Why the connections to test are not known.
+enum NoPaths {
+    /// The peer URL of this host is not known.
+    NoPeerUrl(String),
+    /// A host or URL is invalid, as the message says.
+    Invalid(String),
+}
+
+impl From<String> for NoPaths {
+    fn from(message: String) -> Self {
+        Self::Invalid(message)
+    }
+}
 
 /// A connection from one host to the peer port of another.
 struct PeerPath<'a> {
@@ -53,11 +64,11 @@ struct PeerPath<'a> {
 }
 
 impl Peers {
-    fn paths<'a>(&'a self, site: &Site<'_>) -> Result<Vec<PeerPath<'a>>, String> {
+    fn paths<'a>(&'a self, site: &Site<'_>) -> Result<Vec<PeerPath<'a>>, NoPaths> {
         let inventory = |name: &str| {
             let host = site.cluster.host(name).ok_or_else(|| format!("the inventory knows no host {name}"))?;
             let found = host.peer_url.clone();
-            found.ok_or_else(|| format!("{NO_URL} {name}: add `peer_url` to the host"))
+            found.ok_or_else(|| NoPaths::NoPeerUrl(name.to_owned()))
         };
         let path = |from: &'a str, to: &str, url: &str, to_new: bool| {
             let place = parse_url(url).ok_or_else(|| format!("`{url}`, the peer URL of {to}, is not a URL"))?;
@@ -146,10 +157,21 @@ impl Condition for Peers {
         format!("{others} and {}{at} reach each other's peer ports{how}", self.and)
     }
 
+    fn missing_peer_url(&self, site: &Site<'_>) -> Option<String> {
+        match self.paths(site) {
+            Err(NoPaths::NoPeerUrl(host)) => Some(host),
+            _ => None,
+        }
+    }
+
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let paths = match self.paths(site) {
             Ok(paths) => paths,
-            Err(saw) => return refuse(saw, "etcdops config check"),
+            Err(NoPaths::NoPeerUrl(host)) => {
+                let saw = format!("the inventory gives no peer URL for {host}: add `peer_url` to the host");
+                return refuse(saw, "etcdops config check");
+            }
+            Err(NoPaths::Invalid(saw)) => return refuse(saw, "etcdops config check"),
         };
         if paths.is_empty() {
             return Ok("there are no other members to reach".to_owned());

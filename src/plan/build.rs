@@ -124,8 +124,11 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     if !misplaced.is_empty() {
         return Built::Refused(misplaced);
     }
+    if let Some(host) = &builder.without_peer_url {
+        return Built::Refused(vec![hosts::missing_peer_url(request.cluster, host)]);
+    }
     if !builder.refusals.is_empty() {
-        return Built::Refused(hosts::first_cause(request.cluster, builder.refusals));
+        return Built::Refused(builder.refusals);
     }
     Built::Plan(Box::new(builder.finish().with_lasting_losses()))
 }
@@ -151,6 +154,8 @@ struct Builder<'a> {
     notes: Vec<String>,
     accepted: BTreeSet<String>,
     refusals: Vec<Refusal>,
+    /// The first host that caused a refusal because its peer URL is not known.
+    without_peer_url: Option<String>,
     /// A step was refused, so the model no longer matches a real cluster, and refusals that follow from it are not reported.
     impossible: bool,
     /// The member that leadership was last moved away from.
@@ -184,6 +189,7 @@ impl<'a> Builder<'a> {
             notes: Vec::new(),
             accepted: BTreeSet::new(),
             refusals: Vec::new(),
+            without_peer_url: None,
             impossible: false,
             moved_from: None,
             including: vec![request.name.to_owned()],

@@ -9,7 +9,6 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::condition::peers::NO_URL;
 use crate::op::{self, CopySeen, Fault, Look, Observation, Observations};
 use crate::service::ServiceSeen;
 
@@ -61,19 +60,11 @@ fn assess_copies_read<'a>(request: &Request<'a>, observed: &Observed, known: &'a
     Assessment::of(request.cluster, read, History::of(&observed.or_remembered(request.remembered)))
 }
 
-/// An unknown peer URL causes many refusals: only this cause is reported, with the line to add to the inventory.
-pub(super) fn first_cause(cluster: &ClusterConfig, refusals: Vec<Refusal>) -> Vec<Refusal> {
-    let unknown = |refusal: &Refusal| {
-        let (_, rest) = refusal.why.split_once(NO_URL)?;
-        let name = rest.trim_start().split_once(": add")?.0;
-        cluster.host(name)
-    };
-    let Some(host) = refusals.iter().find_map(unknown) else {
-        return refusals;
-    };
+/// The refusal for a host whose peer URL is not known, with the line to add to the inventory. It replaces the many refusals that follow from it.
+pub(super) fn missing_peer_url(cluster: &ClusterConfig, name: &str) -> Refusal {
     let scheme = if cluster.endpoints.iter().any(|url| url.starts_with("https:")) { "https" } else { "http" };
-    let (name, cluster) = (&host.name, &cluster.name);
-    vec![Refusal {
+    let cluster = &cluster.name;
+    Refusal {
         hint: Some(format!(
             "write below `hosts:` of {cluster}, with the address at which the other members reach it: {name}: {{peer_url: \"{scheme}://{name}:2380\"}}"
         )),
@@ -81,7 +72,7 @@ pub(super) fn first_cause(cluster: &ClusterConfig, refusals: Vec<Refusal>) -> Ve
             "",
             format!("the peer URL of {name} is not known, neither from the inventory nor from its own settings"),
         )
-    }]
+    }
 }
 
 /// The host of a member, as its answers show it, or else its URLs.
@@ -133,17 +124,16 @@ mod tests {
 
     use serde_json::{Value, json};
 
-    use super::{first_cause, known as hosts};
+    use super::known as hosts;
     use crate::base::id::RunId;
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::{Id, Member};
     use crate::cluster::observed::{MemberSeen, Observed, Remembered};
-    use crate::condition::peers::NO_URL;
     use crate::config::{Setting, SettingFrom};
     use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault, Look, Observation, Observations};
-    use crate::plan::build::{Refusal, Request};
+    use crate::plan::build::Request;
     use crate::runbook::types::Runbook;
     use crate::service::ServiceSeen;
 
@@ -219,17 +209,6 @@ mod tests {
             set(&mut known, "etcd-4", useless);
             assert_eq!(peers(&observed, &known)[3], None, "{useless}");
         }
-    }
-
-    #[test]
-    fn a_missing_peer_url_is_reported_once_with_the_line_to_add() {
-        let (cluster, _) = of(&Observed::default(), Vec::new(), &Observations::default(), "");
-        let refusals = |whys: [&str; 2]| first_cause(&cluster, whys.map(|why| Refusal::at("x", why)).into());
-        let url = format!("needed: a way; found: {NO_URL} etcd-4: add `peer_url` to the host");
-        let told = refusals(["something that follows from it", &url]);
-        assert_eq!(told.len(), 1);
-        assert!(told[0].hint.as_ref().unwrap().ends_with("etcd-4: {peer_url: \"http://etcd-4:2380\"}"), "{told:?}");
-        assert_eq!(refusals(["one", "two"]).len(), 2);
     }
 
     #[test]

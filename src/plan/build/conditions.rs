@@ -134,7 +134,11 @@ impl Builder<'_> {
             Err(Unmet::Unknown(why)) => (format!("could not be found out: {why}"), blind),
         };
         let found = Checked { condition: named, text, saw, accepted: false };
+        let (missing_peer_url, refused_before) = (condition.missing_peer_url(&site), self.refusals.len());
         self.unmet(at, found, hint, may_accept);
+        if self.refusals.len() > refused_before && self.without_peer_url.is_none() {
+            self.without_peer_url = missing_peer_url;
+        }
         Ok(())
     }
 
