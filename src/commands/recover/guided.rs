@@ -138,8 +138,11 @@ async fn choose<'a>(
         return Err(Failure::refused("every way loses something, and --yes does not choose one; nothing was changed")
             .hint(first));
     }
-    let listed: Vec<(String, String)> =
-        open.iter().map(|choice| (choice.what.clone(), format!("loses: {}", choice.loss))).collect();
+    // The numbers are those of the list above the question.
+    let row = |(number, choice): (usize, &&Choice)| {
+        (format!("{number}. {}", choice.what), format!("loses: {}", choice.loss))
+    };
+    let listed: Vec<(String, String)> = (1..).zip(&open).map(row).collect();
     match Prompt::new(&context.ui).choose("Which way?", &listed).await {
         Err(_) => Err(Failure::refused("there is no terminal to ask on; nothing was changed").hint(first)),
         Ok(None) => Err(Failure::new(Exit::Declined, "declined; nothing was changed")),
