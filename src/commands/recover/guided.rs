@@ -139,9 +139,8 @@ async fn choose<'a>(
             .hint(first));
     }
     // The numbers are those of the list above the question.
-    let row = |(number, choice): (usize, &&Choice)| {
-        (format!("{number}. {}", choice.what), format!("loses: {}", choice.loss))
-    };
+    let row =
+        |(number, choice): (usize, &&Choice)| (format!("{number}. {}", choice.what), format!("loses: {}", choice.loss));
     let listed: Vec<(String, String)> = (1..).zip(&open).map(row).collect();
     match Prompt::new(&context.ui).choose("Which way?", &listed).await {
         Err(_) => Err(Failure::refused("there is no terminal to ask on; nothing was changed").hint(first)),
