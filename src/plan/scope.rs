@@ -11,6 +11,7 @@ use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Remembered};
+use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::op::CallError;
 use crate::runbook::scope::entity;
@@ -208,12 +209,12 @@ impl ExpressionCache<'_> {
 
     fn host_value(&self, host: &Host) -> Value {
         let member = self.model.on_host(&host.name);
-        let first = |urls: Option<&Vec<String>>| urls.and_then(|urls| urls.first().cloned());
+        let advertised = member.and_then(|member| UrlPolicy::of(self.sources.config).pick(&member.client_urls));
         let version = member.and_then(|member| member.version);
         let fields = json!({
             "name": host.name,
             "peer_url": self.peer_url(host),
-            "client_url": host.client_url.clone().or_else(|| first(member.map(|member| &member.client_urls))),
+            "client_url": host.client_url.as_deref().or(advertised),
             "as_member": format!("{}={}", host.name, self.peer_url(host).unwrap_or_default()),
             "data_dir": host.data_dir,
             "wal_dir": host.wal_dir,

@@ -13,13 +13,11 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 
-mod clear_text;
 mod client;
 mod host_settings;
 mod server_certificate;
 pub mod silent;
 
-use self::clear_text::ClearText;
 use self::host_settings::HostSettings;
 use self::silent::Silent;
 use super::host::Hosts;
@@ -135,14 +133,13 @@ pub struct Dialer {
     hosts: Option<Arc<Hosts>>,
     /// By `name:port`: settings of single hosts that differ from their cluster's.
     host_settings: HashMap<String, HostSettings>,
-    clear_text: ClearText,
     silent: Arc<Silent>,
 }
 
 impl Dialer {
     pub fn new(tls: Tls, route: Route, hosts: Option<Arc<Hosts>>) -> Self {
         let silent = hosts.as_ref().map(|hosts| hosts.silent_ports.clone()).unwrap_or_default();
-        Self { tls, route, hosts, host_settings: HashMap::new(), clear_text: ClearText::Everywhere, silent }
+        Self { tls, route, hosts, host_settings: HashMap::new(), silent }
     }
 
     /// How long this URL's port has not answered. Zero if ssh could be used instead: then a firewall may be the reason.
@@ -150,11 +147,6 @@ impl Dialer {
         let target = target_of(url).ok();
         let target = target.filter(|target| self.route_to(target) == Route::Direct);
         target.map_or(Duration::ZERO, |target| self.silent.silent_for(&target.host_and_port()))
-    }
-
-    /// Whether a password or a token may be sent there: over TLS, or if the operator configured this URL without TLS.
-    pub fn may_log_in(&self, target: &Address) -> bool {
-        target.is_https || self.clear_text.is_chosen(&target.host_and_port())
     }
 
     /// Connects, with TLS if the URL requires it.

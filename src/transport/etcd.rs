@@ -18,6 +18,7 @@ use self::stream_timeout::StallDetector;
 use super::dial::{Dialer, timeout_error};
 use super::lock;
 pub use crate::cluster::host::Credentials;
+use crate::cluster::url_policy::Guarded;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 
 type Links = Mutex<HashMap<String, Arc<Link>>>;
@@ -25,7 +26,7 @@ type Links = Mutex<HashMap<String, Arc<Link>>>;
 /// The etcd API of one cluster's endpoints.
 pub struct Etcd {
     dialer: Arc<Dialer>,
-    credentials: Option<Credentials>,
+    credentials: Option<Guarded<Credentials>>,
     /// By endpoint.
     links: Links,
     /// A stream has stalled if nothing comes for this long.
@@ -33,7 +34,7 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    pub fn new(dialer: Arc<Dialer>, credentials: Option<Credentials>) -> Self {
+    pub fn new(dialer: Arc<Dialer>, credentials: Option<Guarded<Credentials>>) -> Self {
         Self { dialer, credentials, links: Mutex::default(), stall: Duration::from_secs(30) }
     }
 
@@ -87,11 +88,11 @@ impl Etcd {
     async fn as_user(
         &self,
         link: &Link,
-        credentials: &Credentials,
+        credentials: &Guarded<Credentials>,
         op: &EtcdOp,
         watch: &dyn Watch,
     ) -> Result<EtcdAnswer, CallError> {
-        if !self.dialer.may_log_in(&link.target) {
+        if credentials.for_url(&link.endpoint).is_none() {
             return carry_out(link, op, watch).await.map_err(errors::not_logged_in);
         }
         // A login goes through raft, so it fails without a quorum: requests that older versions answer without a login are sent without
@@ -120,17 +121,16 @@ impl Etcd {
     async fn log_in_elsewhere(
         &self,
         link: &Link,
-        credentials: &Credentials,
+        credentials: &Guarded<Credentials>,
         op: &EtcdOp,
         mut error: CallError,
     ) -> Result<u64, CallError> {
         let others: Vec<Arc<Link>> =
             lock(&self.links).values().filter(|other| other.endpoint != link.endpoint).cloned().collect();
         for other in others {
-            if !other.logged_in().await {
+            if !link.log_in_at(&other).await {
                 continue;
             }
-            link.log_in_at(&other);
             match link.log_in(credentials, op.what()).await {
                 Err(again) => error = again,
                 ended => return ended,

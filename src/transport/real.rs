@@ -16,6 +16,7 @@ use super::{FutureReply, Transport, process, scrub};
 use crate::base::clock;
 use crate::base::secret::{Secret, in_command, keep};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
+use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::op::host::RunOutput;
 use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, Tag, To, Watch};
 
@@ -64,6 +65,7 @@ impl RealTransport {
         if let Some(credentials) = &credentials {
             keep(None, &credentials.password);
         }
+        let credentials = credentials.map(|credentials| Guarded::new(credentials, UrlPolicy::of(cluster)));
         Ok(Self {
             etcd: Etcd::new(dialer.clone(), credentials),
             http: Http::new(dialer.clone(), world),

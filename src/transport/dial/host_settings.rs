@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::clear_text::ClearText;
 use super::{Dialer, target_of};
 use crate::cluster::host::{ClusterConfig, Route};
 use crate::cluster::inventory::address::Address;
@@ -19,7 +18,6 @@ impl Dialer {
     /// A dialer for a cluster and the hosts in its inventory. Reads the certificate files.
     pub fn of_cluster(cluster: &ClusterConfig, hosts: Option<Arc<Hosts>>) -> Result<Self, TlsError> {
         let mut dialer = Self::new(Tls::load(&cluster.tls)?, cluster.route, hosts);
-        dialer.clear_text = ClearText::of(cluster);
         for host in &cluster.hosts {
             let tls = host.tls.as_ref().map(Tls::load).transpose()?.map(Arc::new);
             if tls.is_none() && host.route.is_none() {

@@ -17,6 +17,7 @@ use tower_service::Service;
 use super::Credentials;
 use super::errors;
 use crate::cluster::inventory::address::Address;
+use crate::cluster::url_policy::Guarded;
 use crate::op::{CallError, Fault};
 use crate::transport::dial::{DialError, Dialer, SharedNotes, target_of};
 use crate::transport::lock;
@@ -83,7 +84,12 @@ impl Link {
     }
 
     /// Logs in if necessary, and returns the number of the login. A cluster without authentication needs none.
-    pub(super) async fn log_in(&self, credentials: &Credentials, what: &str) -> Result<u64, CallError> {
+    ///
+    /// This is the only code that sends the password. A token exists only on a link that has logged in.
+    pub(super) async fn log_in(&self, credentials: &Guarded<Credentials>, what: &str) -> Result<u64, CallError> {
+        let Some(credentials) = credentials.for_url(&self.endpoint) else {
+            return Err(errors::not_logged_in(CallError::new(Fault::Auth, what, &self.endpoint, "cannot log in")));
+        };
         let mut login = self.login.lock().await;
         if !login.valid {
             let user = (credentials.user.clone(), credentials.password.expose().clone());
@@ -100,10 +106,13 @@ impl Link {
         Ok(login.count)
     }
 
-    /// Sends logins to this other endpoint from now on.
-    pub(super) fn log_in_at(&self, other: &Self) {
-        let mut elsewhere = lock(&self.elsewhere);
-        *elsewhere = Some(other.channel.clone());
+    /// Sends logins to this other endpoint from now on. `false`: it has no login itself, so it may not be allowed the password.
+    pub(super) async fn log_in_at(&self, other: &Self) -> bool {
+        let has_login = other.logged_in().await;
+        if has_login {
+            *lock(&self.elsewhere) = Some(other.channel.clone());
+        }
+        has_login
     }
 
     /// The token of this login is no longer accepted.
