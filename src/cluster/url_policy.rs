@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use super::host::ClusterConfig;
+use super::host::{ClusterConfig, OffSite};
 use super::inventory::address::{Address, parse_url};
 
-/// The rules for the client URLs of one cluster.
+/// The rules for the client URLs of one cluster, or for the endpoint of one bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UrlPolicy {
     /// The `http://` URLs that the operator configured, as `host:port`.
@@ -35,6 +35,13 @@ impl UrlPolicy {
             expects_tls,
             user: cluster.auth.user.clone(),
         }
+    }
+
+    /// The policy of a bucket. Its endpoint may come from the AWS settings, which cannot turn TLS off if the inventory names a CA.
+    pub fn of_bucket(place: &OffSite) -> Self {
+        let endpoint = place.endpoint.as_deref().and_then(parse_url);
+        let expects_tls = endpoint.map_or(place.ca.is_some(), |address| address.is_https);
+        Self { configured_plain: BTreeSet::new(), is_all_plain: !expects_tls, expects_tls, user: None }
     }
 
     /// Whether any configured URL uses TLS.

@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use crate::base::secret::{Secret, keep};
 use crate::cluster::host::OffSite;
+use crate::cluster::url_policy::UrlPolicy;
 use crate::transport::process;
 
 /// The longest time that a `credential_process` may take.
@@ -118,6 +119,11 @@ pub(super) async fn access(place: &OffSite, environment: &AwsEnvironment<'_>) ->
         checksums: !checksums.is_some_and(|when| when.eq_ignore_ascii_case("when_required")),
         ..Access::default()
     };
+    if let Some(endpoint) = access.endpoint.as_ref().filter(|url| !UrlPolicy::of_bucket(place).accepts(url)) {
+        return Err(format!(
+            "the inventory names a `ca`, but the endpoint {endpoint} of the AWS settings does not use TLS; set `endpoint` in the inventory"
+        ));
+    }
     if value("s3.addressing_style").is_some_and(|style| style == "virtual") {
         access.use_virtual_host(place.bucket());
     }
@@ -329,5 +335,14 @@ mod tests {
         assert!(checksums("", &[]).await);
         assert!(!checksums("[default]\nrequest_checksum_calculation = when_required\n", &[]).await);
         assert!(!checksums("", &[("AWS_REQUEST_CHECKSUM_CALCULATION", "WHEN_REQUIRED")]).await);
+    }
+
+    #[tokio::test]
+    async fn the_aws_settings_cannot_turn_off_the_tls_of_the_inventory() {
+        let plain = [("AWS_ENDPOINT_URL", "http://127.0.0.1:9000")];
+        let with_ca = OffSite { ca: Some("ca.crt".into()), ..OffSite::default() };
+        assert!(found(with_ca.clone(), &plain).await.unwrap_err().contains("does not use TLS"));
+        assert!(found(OffSite::default(), &plain).await.is_ok());
+        assert!(found(OffSite { endpoint: Some(plain[0].1.to_owned()), ..with_ca }, &[]).await.is_ok());
     }
 }
