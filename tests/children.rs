@@ -24,6 +24,7 @@ fn with_ssh() -> (Cli, PathBuf) {
     for (name, value) in SECRETS {
         cli.set(name, value);
     }
+    cli.set("AWS_SECRET_ACCESS_KEY", "for-the-proxy-command");
     (cli, seen)
 }
 
@@ -44,4 +45,28 @@ fn ssh_does_not_inherit_passwords_and_is_started_only_if_allowed() {
     let seen = std::fs::read_to_string(seen).unwrap();
     assert!(seen.contains("StrictHostKeyChecking=yes") && seen.contains("\nPATH="), "{seen}");
     assert!(!seen.contains("hunter2"), "{seen}");
+    assert!(seen.contains("AWS_SECRET_ACCESS_KEY=for-the-proxy-command"), "a ProxyCommand may need it");
+}
+
+#[test]
+fn no_command_starts_ssh_with_no_ssh() {
+    let (cli, seen) = with_ssh();
+    let port = Port::take();
+    let cluster = format!("{{endpoints: ['http://127.0.0.1:{}'], api: ssh}}", port.number);
+    cli.write("etcdops.yaml", &format!("clusters:\n  c: {cluster}\n"));
+    let run = |command: &str, flags: &[&str]| {
+        cli.run(command.split_whitespace().chain(["--timeout", "3s"]).chain(flags.iter().copied()))
+    };
+    let reading = [("", 12), ("health --all", 12), ("members", 12), ("alarms", 12), ("top", 3), ("config check", 2)];
+    for (command, code) in reading {
+        let ran = run(command, &["--no-ssh"]).code(code);
+        assert!(!seen.exists() && !ran.stderr.contains("cannot use --no-ssh"), "`{command}`: {ran:?}");
+        let _ = run(command, &[]);
+        assert!(std::fs::remove_file(&seen).is_ok(), "`{command}` starts ssh without the flag");
+    }
+    let _ = run("runs list", &["--no-ssh"]).code(0);
+    for command in ["logs", "certs", "backup --yes", "alarms disarm --yes", "restart --plan", "resume"] {
+        let _ = run(command, &["--no-ssh"]).code(2).says(&["cannot use --no-ssh"]);
+    }
+    assert!(!seen.exists());
 }

@@ -8,6 +8,7 @@ mod examples;
 mod missing;
 mod mistakes;
 mod nagios;
+mod no_ssh;
 
 use std::ffi::OsString;
 use std::sync::Once;
@@ -54,7 +55,7 @@ enum ProgramCommand {
     Health(commands::health::HealthArgs),
     /// List the members, even without a quorum
     #[command(after_help = examples::MEMBERS)]
-    Members(commands::members::MembersArgs),
+    Members,
     /// Find a cluster and its hosts, and write the inventory
     #[command(after_help = examples::INIT)]
     Init(commands::init::InitArgs),
@@ -157,7 +158,7 @@ fn hide(argument: clap::Arg) -> clap::Arg {
 async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, Failure> {
     match command {
         ProgramCommand::Health(args) => commands::health::run(context, args).await,
-        ProgramCommand::Members(args) => commands::members::run(context, args).await,
+        ProgramCommand::Members => commands::members::run(context).await,
         ProgramCommand::Init(args) => commands::init::run(context, args).await,
         ProgramCommand::Logs(args) => commands::logs::run(context, args).await,
         ProgramCommand::Plain(typed) => commands::plain::run(context, typed).await,
@@ -263,6 +264,9 @@ fn subcommands() -> Vec<String> {
 
 /// Runs the command; without one, shows how the cluster is.
 fn execute(context: &Context, command: Option<&ProgramCommand>) -> Result<FollowUp, Failure> {
+    if context.global.no_ssh {
+        no_ssh::check(command)?;
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()

@@ -5,7 +5,6 @@ use std::time::Instant;
 use serde_json::json;
 
 use super::act::{ActOptions, act, given};
-use super::connect::WayToLook;
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Standing};
@@ -22,8 +21,6 @@ const SCHEMA: &str = "etcdops/alarms/v1";
 pub struct AlarmsArgs {
     #[command(subcommand)]
     pub what: Option<AlarmsCommand>,
-    #[command(flatten)]
-    pub way: WayToLook,
 }
 
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -43,15 +40,15 @@ pub struct DisarmArgs {
 
 pub async fn run(context: &Context, args: &AlarmsArgs) -> Result<Exit, Failure> {
     match &args.what {
-        None => list(context, &args.way).await,
+        None => list(context).await,
         Some(AlarmsCommand::Disarm(disarm)) => {
             act(context, &disarm.act, "disarm-alarms", given([("alarms", json!(disarm.alarms))])).await
         }
     }
 }
 
-async fn list(context: &Context, way: &WayToLook) -> Result<Exit, Failure> {
-    let (settings, transport, bound) = context.connected_to_look(way).await?;
+async fn list(context: &Context) -> Result<Exit, Failure> {
+    let (settings, transport, bound) = context.connected_to_look().await?;
     let started = Instant::now();
     let remaining = || Span(bound.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;

@@ -11,14 +11,6 @@ use crate::transport::real::RealTransport;
 use crate::transport::tls::TlsError;
 use crate::ui::prompt::Prompt;
 
-/// The connection of a read-only command to the cluster.
-#[derive(Clone, Debug, Default, clap::Args)]
-pub struct WayToLook {
-    /// Without it, ssh asks the hosts of unhealthy members, also of those that only `--endpoints` names.
-    #[arg(long, help = "Ask etcd's own ports only: start no ssh to find out why a member is unhealthy")]
-    pub no_ssh: bool,
-}
-
 /// The passwords of etcd and of sudo, as far as they are needed.
 pub(super) struct Secrets {
     pub(super) credentials: Option<Credentials>,
@@ -38,17 +30,12 @@ impl Context {
     }
 
     /// The same for a command that only reads, and the time that it has left: finding the endpoints is part of its limit.
-    pub(super) async fn connected_to_look(&self, way: &WayToLook) -> Result<(Settings, RealTransport, Span), Failure> {
+    pub(super) async fn connected_to_look(&self) -> Result<(Settings, RealTransport, Span), Failure> {
         let started = Instant::now();
         let settings = self.settings().await?;
         // Before passwords are asked for: the members must not lose the time that it takes to type them.
         let left = Span(settings.look_timeout().0.saturating_sub(started.elapsed()));
-        let transport = if way.no_ssh {
-            let credentials = self.credentials(&settings).await?;
-            RealTransport::new(&settings.cluster, credentials, None).map_err(|error| unusable(&error))?
-        } else {
-            self.connect(&settings).await?
-        };
+        let transport = self.connect(&settings).await?;
         Ok((settings, transport, left))
     }
 
@@ -57,7 +44,8 @@ impl Context {
         let credentials = settings.credentials(async |_| None).await?;
         let cluster = &settings.cluster;
         let mut routes = cluster.hosts.iter().map(|host| host.route.unwrap_or(cluster.route));
-        let transport = if cluster.route == Route::Direct && routes.all(|route| route == Route::Direct) {
+        let is_direct = cluster.route == Route::Direct && routes.all(|route| route == Route::Direct);
+        let transport = if is_direct || self.global.no_ssh {
             RealTransport::new(cluster, credentials, None)
         } else {
             RealTransport::of_cluster(cluster, credentials, None)
@@ -67,6 +55,10 @@ impl Context {
 
     /// Makes the transport of a command; asks for the passwords that are needed and not given. Connects nothing yet.
     pub async fn connect(&self, settings: &Settings) -> Result<RealTransport, Failure> {
+        if self.global.no_ssh {
+            let credentials = self.credentials(settings).await?;
+            return RealTransport::new(&settings.cluster, credentials, None).map_err(|error| unusable(&error));
+        }
         let Secrets { credentials, sudo_password } = self.secrets(settings).await?;
         RealTransport::of_cluster(&settings.cluster, credentials, sudo_password).map_err(|error| unusable(&error))
     }

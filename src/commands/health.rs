@@ -6,7 +6,6 @@ mod fleet;
 use std::time::{Duration, Instant};
 
 use self::backups::LibraryReading;
-use super::connect::WayToLook;
 use super::remembered::last_record;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, folders, signals};
@@ -63,9 +62,6 @@ pub struct HealthArgs {
     /// Ask every cluster of the inventory at once, etcd's own ports only: one line each, the worst first
     #[arg(long, conflicts_with_all = ["watch", "deep", "accept_state"])]
     pub all: bool,
-
-    #[command(flatten)]
-    pub way: WayToLook,
 }
 
 pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> {
@@ -75,7 +71,7 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
     if args.all {
         return fleet::run(context).await;
     }
-    let (settings, transport, left) = context.connected_to_look(&args.way).await?;
+    let (settings, transport, left) = context.connected_to_look().await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, left);
     let mut rounds = Rounds::default();
     let Some(interval) = args.watch else {

@@ -1,23 +1,16 @@
 //! `etcdops members`: the member list, even without a quorum.
 
-use super::connect::WayToLook;
 use super::remembered::remember;
 use super::{Context, Exit, Failure};
 use crate::look::{Depth, observe};
 use crate::ui::{Format, health_view};
 
-#[derive(Clone, Debug, clap::Args)]
-pub struct MembersArgs {
-    #[command(flatten)]
-    pub way: WayToLook,
-}
-
-pub async fn run(context: &Context, args: &MembersArgs) -> Result<Exit, Failure> {
+pub async fn run(context: &Context) -> Result<Exit, Failure> {
     let ui = &context.ui;
     if ui.manner.format == Format::Nagios {
         return Err(Failure::usage("`members` has no nagios output").hint("etcdops health -o nagios"));
     }
-    let (settings, transport, bound) = context.connected_to_look(&args.way).await?;
+    let (settings, transport, bound) = context.connected_to_look().await?;
     let observed = observe(&settings.cluster, &transport, bound, Depth::Thorough).await;
     if ui.is_json() {
         health_view::members_json(ui, &settings.cluster, &observed);

@@ -77,6 +77,10 @@ pub struct GlobalOptions {
     #[arg(short = 'K', long, global = true)]
     pub ask_sudo_password: bool,
 
+    /// Never start ssh (read-only commands only)
+    #[arg(long, global = true)]
+    pub no_ssh: bool,
+
     /// The time limit.
     #[arg(
         help = "Time limit (500ms, 30s, 2m): the whole command if it only reads (default: 10s), each etcd call otherwise (default: 5s)",

@@ -109,6 +109,9 @@ fn ssh_config(host: &Host) -> Option<&Path> {
 /// Checks all hosts in parallel, and every endpoint.
 async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Vec<Finding> {
     let hosts = join_all(cluster.hosts.iter().map(async |host| {
+        if !transport.reaches_hosts() {
+            return Err(finding(&host.name, "shell", CheckVerdict::Warning, "not checked because of --no-ssh"));
+        }
         let seen = look::see(&Look::service(&host.name), cluster, transport, bound).await;
         seen.read::<ServiceSeen>().cloned().map(Box::new).map_err(|error| no_shell(host, error))
     }));

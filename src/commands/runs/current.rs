@@ -33,6 +33,9 @@ pub(super) fn is_open(row: &RunRow) -> bool {
 impl Connections {
     /// Connects to the clusters of runs about which hosts may know more. Never asks for a password.
     pub(super) async fn of(context: &Context, runs: impl Iterator<Item = &Stored>) -> Self {
+        if context.global.no_ssh {
+            return Self::default();
+        }
         let mut ways = BTreeMap::new();
         for stored in runs.filter(|stored| is_open(&runs_view::row(stored))) {
             let cluster = &stored.plan.cluster;
