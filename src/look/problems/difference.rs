@@ -51,7 +51,7 @@ pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Pr
         return None;
     }
     let before = alarm.map_or_else(String::new, |alarm| format!("{alarm}. "));
-    let (text, mut hint) = difference(&found);
+    let (text, mut hint) = difference(&found, raised_by.is_some());
     if raised_by.is_some() {
         hint = hint.line(disarm());
     }
@@ -77,7 +77,7 @@ fn with_names(evidence: &Evidence, found: &Comparison) -> Comparison {
     named
 }
 
-fn difference(found: &Comparison) -> (String, Hint) {
+fn difference(found: &Comparison, has_alarm: bool) -> (String, Hint) {
     let cold_backup = etcdops("backup").arg("--offline");
     let restore = etcdops("recover").arg("--from-backup");
     let at =
@@ -109,6 +109,8 @@ fn difference(found: &Comparison) -> (String, Hint) {
     if more.is_empty() {
         return (text, replace);
     }
+    // A copy of the minority is suspect during an alarm, so a recovery does not select it by default.
+    let restore = if has_alarm { restore.placeholder("NAME") } else { restore };
     (
         format!("{text}, and lack keys that it has"),
         Hint::text("its copy first, for it may be the only one with older data:")
