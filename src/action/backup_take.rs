@@ -106,7 +106,7 @@ impl Action for BackupTake {
     /// After most failures of one member, another one may succeed. But all share this machine's disk, and the users and passwords of the
     /// cluster.
     fn is_temporary(&self, error: &CallError) -> bool {
-        !matches!(error.fault, Fault::DiskFull | Fault::Auth) && error.place != "this machine"
+        !matches!(error.fault, Fault::DiskFull | Fault::Auth) && !error.is_local()
     }
 
     /// A cold copy needs no quorum.
@@ -155,7 +155,7 @@ mod tests {
         let again = |fault, place: &str| BackupTake {}.is_temporary(&CallError::new(fault, "x", place, "y"));
         assert!(again(Fault::Silent, "http://a:1") && again(Fault::Refused, "http://a:1"));
         assert!(!again(Fault::Auth, "http://a:1"));
-        assert!(!again(Fault::DiskFull, "this machine") && !again(Fault::Refused, "this machine"));
+        assert!(!again(Fault::DiskFull, crate::op::THIS_MACHINE) && !again(Fault::Refused, crate::op::THIS_MACHINE));
     }
 
     #[test]

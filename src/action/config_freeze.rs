@@ -10,6 +10,10 @@ use crate::cluster::host::FreezeCommands;
 use crate::op::host::Command;
 use crate::op::{self, Call, Observations};
 
+/// The note of a plan for hosts without `freeze` commands.
+pub const NOT_CONFIGURED: &str =
+    "configuration management is left alone: the inventory has no `freeze` commands for it";
+
 /// Stops configuration management from touching the host, with the inventory's command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -104,9 +108,7 @@ impl Action for ConfigFreeze {
     }
 
     fn nothing_to_do(&self, site: &Site<'_>) -> Option<&'static str> {
-        commands(site)
-            .is_none()
-            .then_some("configuration management is left alone: the inventory has no `freeze` commands for it")
+        commands(site).is_none().then_some(NOT_CONFIGURED)
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

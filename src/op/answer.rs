@@ -16,6 +16,7 @@ use super::library::{LibraryAnswer, LocalTool};
 use super::look::{Observation, StoresSeen};
 use crate::cluster::observed::Observed;
 use crate::config::ConfigSeen;
+use crate::op::THIS_MACHINE;
 use crate::service::{DiskSeen, ServiceSeen};
 use crate::snapshot::off_site::{OffSiteCopies, Sent};
 use crate::snapshot::{Shelf, StoredBackup};
@@ -28,7 +29,7 @@ pub trait Answer {
 
 /// The error for an answer of another type than expected, which only a bug can cause.
 static WRONG_TYPE: LazyLock<CallError> = LazyLock::new(|| {
-    CallError::new(Fault::Garbage, "read the answer", "this machine", "nothing of this kind was looked at")
+    CallError::new(Fault::Garbage, "read the answer", THIS_MACHINE, "nothing of this kind was looked at")
 });
 
 impl Observation {

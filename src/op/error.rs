@@ -48,6 +48,9 @@ impl Fault {
     }
 }
 
+/// The place of a failure on the machine that runs etcdops.
+pub const THIS_MACHINE: &str = "this machine";
+
 /// The advice if the other side cannot be reached, or does not answer.
 pub const FIND_OUT: &str = "find out why: etcdops config check";
 
@@ -89,6 +92,11 @@ impl CallError {
     /// The host is up, but an obstacle that the operator can remove prevents the look. Such a host cannot be declared dead.
     pub fn is_removable_obstacle(&self) -> bool {
         matches!(self.fault, Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Missing | Fault::Masked)
+    }
+
+    /// Whether the failure is on the machine that runs etcdops, so that another host would not help.
+    pub fn is_local(&self) -> bool {
+        self.place == THIS_MACHINE
     }
 
     /// The connection could not be made, or was lost: the same call may succeed later.

@@ -10,7 +10,7 @@ use super::host::{RunOutput, StatSeen};
 use super::library::LocalTool;
 use super::{
     Answer, CallError, Fault, HttpAnswer, HttpRequest, InspectService, LibraryOp, Look, Observation, Query, Stat,
-    StoresSeen,
+    StoresSeen, THIS_MACHINE,
 };
 use crate::cluster::observed::Observed;
 use crate::service::ServiceSeen;
@@ -20,7 +20,7 @@ use crate::snapshot::{Shelf, StoredBackup};
 pub type Answered<'a, T> = Result<&'a T, &'a CallError>;
 
 static NOT_SEEN_YET: LazyLock<CallError> =
-    LazyLock::new(|| CallError::new(Fault::Missing, "read the answer", "this machine", "not seen yet"));
+    LazyLock::new(|| CallError::new(Fault::Missing, "read the answer", THIS_MACHINE, "not seen yet"));
 
 /// The looks that were made, each with its result.
 #[derive(Debug, Default)]

@@ -154,6 +154,8 @@ struct Builder<'a> {
     notes: Vec<String>,
     accepted: BTreeSet<String>,
     refusals: Vec<Refusal>,
+    /// By reason: the index of its refusal, and the hosts on which it prevents a step.
+    unsupported: BTreeMap<String, (usize, Vec<String>)>,
     /// The first host that caused a refusal because its peer URL is not known.
     without_peer_url: Option<String>,
     /// A step was refused, so the model no longer matches a real cluster, and refusals that follow from it are not reported.
@@ -189,6 +191,7 @@ impl<'a> Builder<'a> {
             notes: Vec::new(),
             accepted: BTreeSet::new(),
             refusals: Vec::new(),
+            unsupported: BTreeMap::new(),
             without_peer_url: None,
             impossible: false,
             moved_from: None,

@@ -18,6 +18,8 @@ use crate::runbook::types::Allow;
 /// Format of plan files and of the plan inside journals. 2: without the commands of the inventory, and with secrets by their source.
 pub const FORMAT: u32 = 2;
 pub const SCHEMA: &str = "etcdops/plan/v2";
+/// The end of the note of a plan for a step without hosts.
+pub const NO_HOST: &str = "is left out: it has no host";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {

@@ -41,7 +41,7 @@ use crate::base::draft::{self, FolderDraft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
-use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp, Watch};
+use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp, THIS_MACHINE, Watch};
 use crate::snapshot::manifest::SCHEMA;
 use crate::snapshot::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
 
@@ -199,16 +199,16 @@ fn place(folder: &Path) -> String {
 
 fn on_disk(what: &str, error: &FileError) -> CallError {
     let fault = if error.is_disk_full() { Fault::DiskFull } else { Fault::Refused };
-    CallError::new(fault, what, "this machine", error.to_string())
+    CallError::new(fault, what, THIS_MACHINE, error.to_string())
 }
 
 fn disk_error(what: &str, path: &Path, error: &std::io::Error) -> CallError {
     let message = format!("{}: {error}", path.display());
-    CallError::new(Fault::of_disk(error), what, "this machine", message)
+    CallError::new(Fault::of_disk(error), what, THIS_MACHINE, message)
 }
 
 fn refused(what: &str, why: impl std::fmt::Display) -> CallError {
-    CallError::new(Fault::Refused, what, "this machine", why.to_string())
+    CallError::new(Fault::Refused, what, THIS_MACHINE, why.to_string())
 }
 
 /// The error of an operation on hosts, without a transport to them.

@@ -18,7 +18,7 @@ use crate::base::secret::{Secret, in_command, keep};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::op::host::RunOutput;
-use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, Tag, To, Watch};
+use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, THIS_MACHINE, Tag, To, Watch};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
 const BACKSTOP: Duration = Duration::from_secs(2);
@@ -110,7 +110,7 @@ impl RealTransport {
                 }
                 None => {
                     let why = "the cluster has no backup library: name one with `backups: {store: …}`";
-                    Err(CallError::new(Fault::Missing, op.what(), "this machine", why))
+                    Err(CallError::new(Fault::Missing, op.what(), THIS_MACHINE, why))
                 }
             },
             To::Bastion { command, .. } => Box::pin(run_locally(command, bound)).await.map(Reply::Ran),
@@ -155,7 +155,7 @@ async fn run_locally(command: &str, bound: Duration) -> Result<RunOutput, CallEr
             std::io::ErrorKind::TimedOut => Fault::Timeout,
             _ => Fault::Unsupported,
         };
-        CallError::new(fault, "run a command of the inventory", "this machine", error.to_string())
+        CallError::new(fault, "run a command of the inventory", THIS_MACHINE, error.to_string())
     };
     let own = process::of_etcdctl();
     let own: Vec<(&str, &str)> = own.iter().map(|(name, value)| (*name, value.as_str())).collect();

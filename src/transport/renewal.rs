@@ -15,7 +15,7 @@ use crate::op::host::{
     AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issuer, Renewed, ShownSeen, StatSeen,
     certificate_mismatch,
 };
-use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Query, Tag, Watch};
+use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Query, THIS_MACHINE, Tag, Watch};
 use crate::service::ServiceSeen;
 
 /// New connections must get the new certificates within this time.
@@ -129,7 +129,7 @@ impl HostAccess<'_> {
         let Some((host, path)) = on_host else {
             let read = std::fs::read(place);
             return read
-                .map_err(|error| CallError::new(Fault::Missing, what, "this machine", format!("{place}: {error}")));
+                .map_err(|error| CallError::new(Fault::Missing, what, THIS_MACHINE, format!("{place}: {error}")));
         };
         let part = self.hosts.read_part(host, (path, 0, LONGEST_KEY), self.bound, self.watch);
         part.await.map(|(bytes, _)| bytes)

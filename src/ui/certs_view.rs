@@ -7,7 +7,7 @@ use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use crate::base::clock::rfc3339;
 use crate::look::certificates::{FoundCertificate, Overview};
-use crate::look::problems::limits::days_left;
+use crate::look::problems::limits::days_until;
 
 /// `names`: adds a column with the names for which each certificate is valid.
 pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) -> Table {
@@ -26,10 +26,10 @@ pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) 
         let end = found.certificate.not_after;
         let is_early = found.certificate.not_before > now;
         let tone = if end <= soon || is_early { Tone::Warning } else { Tone::Plain };
-        let left = if is_early { "not valid yet".to_owned() } else { days_left(end, now) };
+        let left = if is_early { "not valid yet".to_owned() } else { days_until(end, now) };
         let mut cells = vec![
             Cell::new(end.strftime("%Y-%m-%d").to_string()),
-            Cell::toned(left.strip_prefix("in ").unwrap_or(&left), tone),
+            Cell::toned(left.as_str(), tone),
             Cell::new(found.certificate.subject.as_str()),
             Cell::new(found.uses.join(", ")),
             Cell::new(places(found)),

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::BackupCommands;
 use crate::commands::{Exit, Failure, signals};
-use crate::op::{CallError, Fault, LibraryOp};
+use crate::op::{CallError, Fault, LibraryOp, THIS_MACHINE};
 use crate::snapshot::StoredBackup;
 use crate::ui::{backups_view, text};
 
@@ -22,7 +22,7 @@ impl BackupCommands<'_> {
         let broken = found.broken.iter().filter(|_| all);
         let mut rows: Vec<(String, Option<CallError>)> = broken
             .map(|(name, why)| {
-                let error = CallError::new(Fault::Garbage, "read the manifest", "this machine", why);
+                let error = CallError::new(Fault::Garbage, "read the manifest", THIS_MACHINE, why);
                 (name.clone(), Some(error))
             })
             .collect();

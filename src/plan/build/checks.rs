@@ -37,20 +37,19 @@ impl Builder<'_> {
                 continue;
             };
             // If the reason is the same on several hosts, one refusal names them all.
-            let said = |refusal: &Refusal| Some(refusal.why.strip_suffix(&why)?.strip_suffix(": ")?.to_owned());
-            let known = self.refusals.iter().position(|refusal| said(refusal).is_some());
-            let mut hosts = known.and_then(|at| said(&self.refusals[at])).unwrap_or_default();
-            if hosts.split(", ").any(|known| known == host) {
+            let next = self.refusals.len();
+            let (index, hosts) = self.unsupported.entry(why.clone()).or_insert((next, Vec::new()));
+            if hosts.iter().any(|known| known == host) {
                 continue;
             }
-            let comma = if hosts.is_empty() { "" } else { ", " };
-            hosts = format!("{hosts}{comma}{host}");
+            hosts.push(host.to_owned());
+            let (index, hosts) = (*index, hosts.join(", "));
             let refusal = Refusal {
                 hint: remedy.map(|remedy| format!("on {hosts}: {remedy}; then type the command again")),
                 ..Refusal::at(&planned.path, format!("{hosts}: {why}"))
             };
-            match known {
-                Some(at) => self.refusals[at] = refusal,
+            match self.refusals.get_mut(index) {
+                Some(known) => *known = refusal,
                 None => self.refusals.push(refusal),
             }
         }

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::action::{Action, Named, registry};
 use crate::plan::bind::{self, Scope};
-use crate::plan::types::HoldRole;
+use crate::plan::types::{HoldRole, NO_HOST};
 use crate::runbook::scope::plain;
 use crate::runbook::types::{Keyed, Runbook, Step, Unreachable};
 
@@ -66,7 +66,7 @@ impl<'a> Builder<'a> {
         };
         if hosts.is_empty() && step.hosts.is_some() {
             if step.unreachable == Unreachable::Refuse {
-                self.notes.push(format!("{path} is left out: it has no host"));
+                self.notes.push(format!("{path} {NO_HOST}"));
             }
             return Ok(());
         }

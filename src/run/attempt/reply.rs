@@ -5,7 +5,7 @@ use std::sync::PoisonError;
 use super::Attempt;
 use crate::event::EventKind;
 use crate::op::host::{HostAnswer, HostOp};
-use crate::op::{Call, CallError, Fault, Reply, To, Watch};
+use crate::op::{Call, CallError, Fault, Reply, THIS_MACHINE, To, Watch};
 
 impl Watch for Attempt<'_, '_, '_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
@@ -49,7 +49,7 @@ pub(super) fn check_exit_status(
             Err(CallError::new(Fault::Refused, what, place, ran.failure()))
         }
         (Reply::Ran(ran), To::Bastion { .. }) if ran.code != 0 => {
-            Err(CallError::new(Fault::Refused, what, "this machine", ran.failure()))
+            Err(CallError::new(Fault::Refused, what, THIS_MACHINE, ran.failure()))
         }
         (reply, _) => Ok(reply),
     }

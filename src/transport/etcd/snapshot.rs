@@ -9,7 +9,7 @@ use super::convert::header;
 use super::errors;
 use super::link::Link;
 use crate::base::hash::{Sha256, hex};
-use crate::op::{CallError, EtcdAnswer, Fault, Watch};
+use crate::op::{CallError, EtcdAnswer, Fault, THIS_MACHINE, Watch};
 
 /// Length of the digest that ends each snapshot.
 const TRAILER: usize = 32;
@@ -53,7 +53,7 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn Watch) -> Result<
     let failed = |error: etcd_client::Error| errors::failure(&error, WHAT, link);
     let on_disk = |error: io::Error| {
         let fault = Fault::of_disk(&error);
-        CallError::new(fault, WHAT, "this machine", format!("{}: {error}", path.display()))
+        CallError::new(fault, WHAT, THIS_MACHINE, format!("{}: {error}", path.display()))
     };
     let mut file = open(path).map_err(on_disk)?;
     let mut client = link.client.clone();

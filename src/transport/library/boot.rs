@@ -14,7 +14,7 @@ use client::{Hashed, ServedContent};
 use tools::Tools;
 
 use super::{Library, unreadable};
-use crate::op::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 use crate::snapshot::hash_kv::hash_kv;
 use crate::snapshot::keys::DatabasePart;
 use crate::snapshot::{Form, Proof, StoredBackup, file};
@@ -35,7 +35,7 @@ impl BootFailure {
     fn failed(why: impl Into<String>) -> Self {
         let why = why.into();
         let fault = if says_full(&why) { Fault::DiskFull } else { Fault::Refused };
-        Self::Failed(CallError::new(fault, WHAT, "this machine", why))
+        Self::Failed(CallError::new(fault, WHAT, THIS_MACHINE, why))
     }
 
     /// The failure of a program, according to its output.

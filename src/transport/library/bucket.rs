@@ -26,7 +26,7 @@ use super::shelf::{LONGEST, MANIFEST, parse};
 use super::take::to_json;
 use crate::base::hash::Sha256Writer;
 use crate::cluster::host::OffSite;
-use crate::op::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 use crate::snapshot::{Manifest, StoredBackup};
 
 /// The size of a part in bytes. S3 takes 10,000 parts: 80 GB, more than any database of etcd.
@@ -222,7 +222,7 @@ impl ObjectBucket {
         let answer = self.store.get(&path).await;
         let answer = answer.map_err(|error| self.failed(&what, &error))?;
         let on_disk =
-            |error: std::io::Error| CallError::new(Fault::of_disk(&error), &what, "this machine", error.to_string());
+            |error: std::io::Error| CallError::new(Fault::of_disk(&error), &what, THIS_MACHINE, error.to_string());
         let total = answer.meta.size;
         let mut parts = answer.into_stream();
         let (mut goal, mut done) = (Sha256Writer::new(goal), 0);

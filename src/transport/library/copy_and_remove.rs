@@ -9,7 +9,7 @@ use super::intake::copy_into;
 use super::{Library, on_disk, publish, refused, shelf, stored_sha256, unnamed_file};
 use crate::base::draft::{self, FolderDraft};
 use crate::base::ownership::{self, Kind};
-use crate::op::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 use crate::snapshot::StoredBackup;
 
 impl Library {
@@ -101,5 +101,5 @@ pub(super) fn check_digest(kept: &StoredBackup, digest: &str, what: &str) -> Res
 
 pub(super) fn not_copied(what: &str, (from, to): (&Path, &Path), error: &io::Error) -> CallError {
     let message = format!("{} to {}: {error}", from.display(), to.display());
-    CallError::new(Fault::of_disk(error), what, "this machine", message)
+    CallError::new(Fault::of_disk(error), what, THIS_MACHINE, message)
 }

@@ -16,7 +16,7 @@ use crate::base::clock;
 use crate::base::files::{existing_folder, free_space};
 use crate::base::hash::{Sha256Writer, sha256_reader};
 use crate::op::library::Add;
-use crate::op::{CallError, Unwatched, Watch};
+use crate::op::{CallError, THIS_MACHINE, Unwatched, Watch};
 use crate::snapshot::{BackupSource, How, Inspected, Manifest, Shelf, StoredBackup, inspect_any};
 
 /// The unpacked file to add.
@@ -212,7 +212,7 @@ fn from_start(file: &File) -> io::Result<File> {
 /// `Fault::Garbage`: it is damaged, or no backup.
 fn read(file: &File, what: &str) -> Result<Inspected, CallError> {
     let file = file.try_clone().map_err(|error| refused(what, error))?;
-    inspect_any(file).map_err(|damage| damaged_error(what.to_owned(), "this machine".to_owned(), damage.to_string()))
+    inspect_any(file).map_err(|damage| damaged_error(what.to_owned(), THIS_MACHINE.to_owned(), damage.to_string()))
 }
 
 fn copy_to(content: &UnpackedFile, folder: &Path, watch: &dyn Watch) -> io::Result<UnpackedFile> {

@@ -14,7 +14,7 @@ use crate::base::draft::FolderDraft;
 use crate::base::files::{create_private_dir, write_private};
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
-use crate::op::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 use crate::snapshot::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo, due};
 use crate::snapshot::{Manifest, StoredBackup};
 
@@ -150,7 +150,7 @@ impl Library {
         tokio::task::block_in_place(|| self.store((&source, draft.folder(), &[]), &mut manifest, &what, watch))?;
         if manifest.encrypted.is_none() {
             let why = "backups are not encrypted, and copies leave this machine: set `backups.encrypt`";
-            return Err(CallError::new(Fault::Refused, what, "this machine", why));
+            return Err(CallError::new(Fault::Refused, what, THIS_MACHINE, why));
         }
         bucket.put(&draft.folder().join(&manifest.file), &manifest, watch).await?;
         Ok(manifest)

@@ -3,17 +3,14 @@
 
 use super::brief::{brief, continues, is_minor, place};
 use super::{View, check_line, during, heading};
-use crate::action::Risk;
+use crate::action::{Risk, config_freeze};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
-use crate::plan::types::{Plan, PlannedStep};
+use crate::plan::types::{NO_HOST, Plan, PlannedStep};
 use crate::ui::paint::{Paint, Tone};
 use crate::ui::step_words::{note, warning};
 use crate::ui::text::{self, harmless, one_line};
 
-/// Parts of notes that are not shown here: every plan with such a step has them, or every cluster without configuration management.
-const LEFT_OUT: &str = "is left out: it has no host";
-const NO_FREEZE: &str = "the inventory has no `freeze` commands";
 /// More groups of steps than this are counted, not listed.
 const MOST_GROUPS: usize = 9;
 /// Replaces the host's name where sentences are compared. No text contains this character.
@@ -50,9 +47,10 @@ fn title(plan: &Plan, view: &View<'_>) -> String {
     heading(&format!("{}{cluster}", plan.title), view)
 }
 
-/// Whether a note of the plan is worth a line outside the full plan.
+/// Whether a note of the plan is worth a line outside the full plan. Saved plans hold their notes as text, so the
+/// routine ones are recognized by the constants that they are made from.
 pub fn is_worth_showing(note: &str) -> bool {
-    !note.ends_with(LEFT_OUT) && !note.contains(NO_FREEZE)
+    !note.ends_with(NO_HOST) && note != config_freeze::NOT_CONFIGURED
 }
 
 struct PlanLines<'a> {

@@ -13,8 +13,8 @@ use crate::base::files::{create_private_dir, sync_dir, write_cache};
 use crate::base::format;
 use crate::base::hash::Blake3Writer;
 use crate::base::ownership::{self, Kind};
-use crate::op::CallError;
 use crate::op::keys::KeysRestored;
+use crate::op::{CallError, THIS_MACHINE};
 use crate::snapshot::key_value::Revision;
 
 const PROGRESS: &str = "progress.json";
@@ -122,7 +122,7 @@ impl ListDraft {
 }
 
 fn failed(error: &io::Error) -> CallError {
-    CallError::new(crate::op::Fault::of_disk(error), "keep a list of keys", "this machine", error.to_string())
+    CallError::new(crate::op::Fault::of_disk(error), "keep a list of keys", THIS_MACHINE, error.to_string())
 }
 
 /// The list of a run.

@@ -10,7 +10,7 @@ use super::{AskedMember, Library, MOST_AT_ONCE, is_too_large, refused};
 use crate::base::printable::one_line;
 use crate::base::secret::Secret;
 use crate::op::keys::{KeyWrite, KeysRestored, RestoreKeys};
-use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, Watch};
+use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, THIS_MACHINE, Watch};
 use crate::snapshot::keys::{DatabasePart, KeyValues};
 use crate::transport::etcd::Etcd;
 
@@ -35,7 +35,7 @@ impl Library {
         }
         let Some(mut list) = self.listed(&restore.run, &restore.list)? else {
             let why = "the list of its keys is not on this machine, or was removed; no key was written now: compare again with etcdops restore-keys";
-            return Err(CallError::new(Fault::Missing, WHAT, "this machine", why));
+            return Err(CallError::new(Fault::Missing, WHAT, THIS_MACHINE, why));
         };
         if list.digest()? != restore.list {
             let why = "the list of its keys has changed since the plan; no key was written now: compare again with etcdops restore-keys";
