@@ -258,7 +258,11 @@ pub struct Job<'a> {
 impl Job<'_> {
     /// The plan for the present world. `life` distinguishes runs.
     pub fn plan(&self, world: &World, life: u64) -> Result<Plan, Vec<Refusal>> {
-        let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, life);
+        // The plan names the backups that have expired at the time in the run's ID.
+        let has_retention = self.cluster.backups.keep != etcdops::cluster::host::Keep::default();
+        let planned =
+            if has_retention { etcdops::transport::Transport::now(world) } else { jiff::Timestamp::UNIX_EPOCH };
+        let run = RunId::from_parts(planned, life);
         let request = Request {
             name: self.name,
             runbook: self.runbook,
