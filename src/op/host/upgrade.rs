@@ -11,7 +11,7 @@ use crate::config::writer::Edit;
 use crate::service::manager;
 
 pub const FUNCTIONS: &str = include_str!("upgrade.sh");
-const SETTINGS: &str = include_str!("upgrade_settings.sh");
+pub const SETTINGS: &str = include_str!("upgrade_settings.sh");
 
 /// The name of the override that makes etcd write raft snapshots often. The upgrade removes it, or the next restart if there is none.
 pub const OFTEN: &str = "raft-snapshot";

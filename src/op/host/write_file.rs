@@ -7,7 +7,7 @@ use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::service::static_pod;
 
-pub(super) const FUNCTIONS: &str = include_str!("write_file.sh");
+pub const FUNCTIONS: &str = include_str!("write_file.sh");
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct WriteFile {

@@ -2,14 +2,24 @@
 
 use super::*;
 use crate::op::host::script::FILE;
-use crate::op::host::{check_flags, upgrade};
+use crate::op::host::{check_flags, upgrade, write_file};
 use crate::transport::host::script::COMMON;
 use crate::transport::process;
 
 /// The output of a script that root runs in a new directory, which only root can enter.
 async fn as_root(steps: &str) -> String {
     let begin = "directory=$(mktemp -d) && cd \"$directory\" || exit 1; at_end 'rm -rf \"$directory\"'";
-    let script = [COMMON, FILE, check_flags::FUNCTIONS, upgrade::FUNCTIONS, begin, steps].join("\n");
+    let script = [
+        COMMON,
+        FILE,
+        check_flags::FUNCTIONS,
+        write_file::FUNCTIONS,
+        upgrade::SETTINGS,
+        upgrade::FUNCTIONS,
+        begin,
+        steps,
+    ]
+    .join("\n");
     let argv = ["sudo", "-n", "sh", "-c", &script];
     let argv = if rustix::process::geteuid().is_root() { &argv[2..] } else { &argv };
     let ended = process::run(argv, &[], Duration::from_secs(60)).await.unwrap();
@@ -41,4 +51,33 @@ async fn a_rollback_deletes_only_the_binaries_that_the_upgrade_added() {
         way=programs what=$PWD/sent old=$PWD/old version=3.6
         put_programs_back; ls bin";
     assert_eq!(as_root(steps).await, "etcd\netcdctl\n");
+}
+
+/// The second edit is that of a repeated attempt.
+#[tokio::test]
+async fn a_rollback_restores_the_settings_from_before_the_first_attempt() {
+    let steps = r#"reload() { :; }
+        old=$PWD/kept input=$PWD/input
+        edit() { printf '%s :%s %s\n' "$1" "$(echo "$2" | base64)" "$PWD/$3"; }
+        echo first >settings && chmod 640 settings
+        { edit "$(digest settings)" second settings; edit - added 'drop in'; } >"$input"
+        write_settings && cat settings 'drop in'
+        edit "$(digest settings)" third settings >"$input"
+        write_settings && cat settings
+        restore_settings && cat settings && stat -c %a settings && test ! -e 'drop in'"#;
+    assert_eq!(as_root(steps).await, "second\nadded\nthird\nfirst\n640\n");
+}
+
+#[tokio::test]
+async fn the_binary_of_a_package_is_checked_before_it_is_installed() {
+    let steps = r#"mkdir -p kept tree/DEBIAN tree/usr/bin
+        printf '#!/bin/sh\n[ "$2" != --gone= ] || exit 2\necho etcd Version: 3.6.1\n' >tree/usr/bin/etcd
+        printf 'Package: etcd\nVersion: 3.6.1\nArchitecture: all\nMaintainer: none\nDescription: etcd\n' >tree/DEBIAN/control
+        dpkg-deb -Znone -b tree etcd.deb >/dev/null
+        mkdir bin && printf '#!/bin/sh\n[ "$*" = "download etcd=3.6.1" ] && cp %s/etcd.deb .\n' "$PWD" >bin/apt-get && chmod 755 bin/apt-get
+        packages() { printf 'etcd=3.6.1 etcd-client=3.6.1 '; }
+        failed_install() { echo "$1"; }
+        PATH=$PWD/bin:$PATH old=$PWD/kept way=package what=etcd version=3.6.1 binary=/usr/bin/etcd flags=$(printf -- '--name\n--gone')
+        check_before_install && ls kept"#;
+    assert_eq!(as_root(steps).await, "etcd 3.6.1 does not support these settings: --gone. Remove or replace them\n");
 }
