@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod commands;
 pub mod condition;
 pub mod config;
+pub mod engine;
 pub mod event;
 pub mod look;
 pub mod op;

@@ -46,6 +46,7 @@ pub mod host_run;
 pub mod http_request;
 pub mod keys_compare;
 pub mod keys_restore;
+pub mod kind;
 pub mod leader_move;
 pub mod majority;
 pub mod member_add;
@@ -62,7 +63,6 @@ mod output;
 pub mod programs_send;
 pub mod raft_snapshot;
 pub mod recovery;
-pub mod registry;
 pub mod service_inspect;
 pub mod service_listen;
 pub mod service_override;
@@ -83,9 +83,9 @@ use crate::service::ServiceSeen;
 use crate::snapshot::retention::Upcoming;
 
 pub use deferred::Deferred;
+pub use kind::ActionKind;
 use majority::DataRisk;
 pub use output::{Output, OutputType, SAYS};
-use registry::ActionKind;
 
 /// The possible effect of a step on the cluster.
 #[derive(

@@ -67,7 +67,7 @@ impl ValueKind {
 
 /// The checks that `--accept` can override.
 fn guards() -> Vec<(String, String)> {
-    let names = crate::condition::registry::acceptable();
+    let names = crate::engine::registry::acceptable();
     names.map(|(name, doc)| (name.to_owned(), doc)).collect()
 }
 

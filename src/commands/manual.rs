@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::action::{Risk, registry};
+use crate::action::Risk;
 use crate::cluster::host::Host;
 use crate::cluster::url_policy::UrlPolicy;
+use crate::engine::registry;
 use crate::look::next_start::ask as ask_for_units;
 use crate::op::etcd::EtcdOp;
 use crate::op::{Call, To};

@@ -4,7 +4,7 @@ use super::Failure;
 use super::act::ActOptions;
 use crate::base::nearest::nearest;
 use crate::cluster::host::ClusterConfig;
-use crate::condition::registry::acceptable;
+use crate::engine::registry::acceptable;
 use crate::plan::build::Refusal;
 
 /// Refuses hosts and guards that do not exist.

@@ -6,11 +6,10 @@ use serde_json::json;
 
 use super::act::catalogue;
 use super::{Context, Exit, Failure, folders};
-use crate::action::registry::ACTIONS;
 use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::nearest::nearest;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
-use crate::condition::registry::CONDITIONS;
+use crate::engine::registry::{ACTIONS, CONDITIONS};
 use crate::runbook::catalogue::{CatalogueEntry, CatalogueError};
 use crate::runbook::check::check;
 use crate::runbook::command::without_header;

@@ -15,6 +15,7 @@ pub mod disk;
 pub mod dns;
 pub mod fenced;
 pub mod http;
+pub mod kind;
 pub mod listens;
 pub mod log_level_reset;
 pub mod majority;
@@ -30,7 +31,6 @@ pub mod peers;
 mod progress;
 pub mod quorum;
 pub mod quota;
-pub mod registry;
 pub mod restorable;
 pub mod room;
 pub mod served;
@@ -45,8 +45,8 @@ use crate::action::Site;
 use crate::cluster::model::Model;
 use crate::op::{CallError, Observations};
 
+pub use kind::{ConditionKind, HostParameter};
 pub use progress::WaitProgress;
-use registry::{ConditionKind, HostParameter};
 
 /// What was seen if the condition holds, and why not otherwise.
 pub type Verdict = Result<String, Unmet>;

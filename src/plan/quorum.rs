@@ -69,8 +69,8 @@ mod tests {
     use super::*;
     use crate::action::Named;
     use crate::action::membership::tests::{member, observed, site_on};
-    use crate::action::registry::action;
     use crate::cluster::observed::Standing;
+    use crate::engine::registry::action;
 
     #[test]
     fn a_restart_of_one_host_at_a_time_is_judged_by_the_worst_of_them() {

@@ -2,7 +2,8 @@
 
 use super::quorum::{self, Impossible};
 use super::types::Plan;
-use crate::action::{Risk, registry};
+use crate::action::Risk;
+use crate::engine::registry;
 use crate::runbook::types::Allow;
 
 impl Plan {

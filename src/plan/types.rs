@@ -6,13 +6,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::build::CALL_BOUND;
-use crate::action::{Named, ReleaseWhen, Risk, Site, registry};
+use crate::action::{Named, ReleaseWhen, Risk, Site};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
+use crate::engine::registry;
 use crate::runbook::types::Allow;
 
 /// Format of plan files and of the plan inside journals. 2: without the commands of the inventory, and with secrets by their source.

@@ -5,7 +5,7 @@
 
 pub mod binary;
 mod certificates;
-mod down;
+pub(crate) mod down;
 pub mod drill;
 mod health;
 pub mod layout;
@@ -14,8 +14,8 @@ mod log;
 pub mod ports;
 mod process;
 pub mod state;
-mod status;
-mod up;
+pub(crate) mod status;
+pub mod up;
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::action::{Action, Named, Probe, Site, Undone, deferred, registry};
+use crate::action::{Action, Named, Probe, Site, Undone, deferred};
+use crate::engine::registry;
 use crate::event::{CallEnd, EventKind};
 use crate::op::host::Tag;
 use crate::op::{Call, CallError, FIND_OUT, Observations, To};

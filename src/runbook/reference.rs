@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use super::scope::Type;
 use super::shape::{fixed_texts, is_span, word_for};
-use crate::action::registry::ActionKind;
+use crate::action::kind::ActionKind;
 use crate::action::{Output, OutputType};
-use crate::condition::registry::ConditionKind;
+use crate::condition::kind::ConditionKind;
 
 /// One action or condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -148,8 +148,7 @@ fn takes(of: &Value, root: &Value, depth: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::registry::{ACTIONS, action_kind};
-    use crate::condition::registry::{CONDITIONS, condition_kind};
+    use crate::engine::registry::{ACTIONS, CONDITIONS, action_kind, condition_kind};
 
     #[test]
     fn a_page_says_what_is_needed_and_what_may_be_late() {

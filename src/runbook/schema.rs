@@ -3,8 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::types::Runbook;
-use crate::action::registry::ACTIONS;
-use crate::condition::registry::CONDITIONS;
+use crate::engine::registry::{ACTIONS, CONDITIONS};
 
 /// The schema of a whole file.
 pub fn json_schema() -> Value {

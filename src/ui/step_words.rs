@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::text::harmless;
 use crate::action::messages::{Confirm, Note};
 use crate::action::{Named, SAYS};
-use crate::condition::registry;
+use crate::engine::registry;
 use crate::plan::types::{Plan, PlannedCall, PlannedStep};
 
 pub(super) fn in_one_line(plan: &Plan, step: &PlannedStep) -> String {

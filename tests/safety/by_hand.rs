@@ -5,9 +5,10 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use etcdops::action::{Risk, Site, registry};
+use etcdops::action::{Risk, Site};
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Become, Shell};
+use etcdops::engine::registry;
 use etcdops::plan::types::{Plan, PlannedCall, PlannedStep};
 use etcdops::runbook::catalogue::Catalogue;
 use etcdops::transport::host::manual;

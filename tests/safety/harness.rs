@@ -1,6 +1,6 @@
 //! Runs plans in the simulated world, kills them, and reports the result.
 
-mod both;
+pub mod both;
 mod deaths;
 
 use std::collections::BTreeMap;

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use futures_util::future::{join, join_all};
 
-use crate::action::{Undone, registry};
+use crate::action::Undone;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::commands::{Context, adopt, folders, visited_hosts};
+use crate::engine::registry;
 use crate::event::RunOutcome;
 use crate::look;
 use crate::op::Observations;

@@ -2,10 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::action::registry::action;
 use crate::action::{Action, Named, Risk};
 use crate::condition::quorum::ELSEWHERE;
-use crate::condition::registry::{asks_steps_host, condition, name_steps_host};
+use crate::engine::registry::{action, asks_steps_host, condition, name_steps_host};
 use crate::op::Fault;
 use crate::plan::bind::Scope;
 use crate::plan::quorum::{self, Impossible, Simulated};

@@ -10,8 +10,8 @@ use crate::cluster::member::Id;
 use crate::condition::Unmet;
 
 use crate::condition::next_start::{NEXT_START, prepares};
-use crate::condition::registry::condition;
 use crate::config::next_start::uses_certificates;
+use crate::engine::registry::condition;
 use crate::op;
 use crate::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::service;

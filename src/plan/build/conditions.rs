@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::action::{Named, messages};
 use crate::condition::Unmet;
-use crate::condition::registry::{condition, host_fields, is_acceptable};
+use crate::engine::registry::{condition, host_fields, is_acceptable};
 use crate::op::{Look, Observations};
 use crate::plan::bind::Scope;
 use crate::plan::types::Checked;

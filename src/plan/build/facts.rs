@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use crate::action::{Undone, registry};
+use crate::action::Undone;
 use crate::base::quote::quote;
+use crate::engine::registry;
 use crate::runbook::embedded::is_part;
 use crate::runbook::types::{Fact, Keyed, Unreachable};
 

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::action::{Action, Named, registry};
+use crate::action::{Action, Named};
+use crate::engine::registry;
 use crate::plan::bind::{self, Scope};
 use crate::plan::types::{HoldRole, NO_HOST};
 use crate::runbook::scope::plain;

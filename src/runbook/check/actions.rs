@@ -6,9 +6,11 @@ use super::Checker;
 use super::seen::VisibleNames;
 use super::texts::Timing;
 use crate::action::Named;
-use crate::action::registry::{ACTIONS, ActionKind, action, action_kind, is_literal};
+use crate::action::kind::ActionKind;
 use crate::base::nearest::nearest;
-use crate::condition::registry::{CONDITIONS, asks_steps_host, condition, condition_kind};
+use crate::engine::registry::{
+    ACTIONS, CONDITIONS, action, action_kind, asks_steps_host, condition, condition_kind, is_literal,
+};
 use crate::runbook::place::child;
 use crate::runbook::shape::misfits;
 use crate::runbook::types::Keyed;

@@ -19,8 +19,8 @@ use super::scope::{RESERVED, Type};
 use super::shape::Given;
 use super::types::{Runbook, Step};
 use crate::action::Risk;
-use crate::action::registry::{action_kind, is_literal};
 use crate::base::yaml::Diagnostic;
+use crate::engine::registry::{action_kind, is_literal};
 
 /// All mistakes, in the order of the file. A document without mistakes can be planned, as far as can be judged without a cluster.
 pub fn check(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
@@ -132,7 +132,7 @@ impl<'a> Checker<'a> {
         self.action(&fact.action, &below, &seen, Timing::Early);
         if let Some((name, with)) = fact.action.iter().next()
             && is_literal(with)
-            && crate::action::registry::risk(name, with).is_some_and(|risk| risk != Risk::Look)
+            && crate::engine::registry::risk(name, with).is_some_and(|risk| risk != Risk::Look)
         {
             self.wrong_key(
                 &child(&below, name),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::action::registry::ActionKind;
+use crate::action::kind::ActionKind;
 use crate::base::expr::{Expr, Template};
 use crate::base::nearest::nearest;
 use crate::runbook::place::CheckedFile;
@@ -174,7 +174,7 @@ impl VisibleNames<'_> {
         let Some(fact) = self.runbook.facts.get(*name) else {
             return Err(NoReference::new(format!("there is no fact `{name}`")).near(name, &known));
         };
-        let kind = fact.action.keys().next().and_then(|name| crate::action::registry::action_kind(name));
+        let kind = fact.action.keys().next().and_then(|name| crate::engine::registry::action_kind(name));
         let of = match (rest, kind) {
             (["all"], _) => Type::List(&Type::Any),
             (_, Some(kind)) => output_field(kind, rest, path)?,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::seen::VisibleNames;
 use super::texts::Timing;
 use super::{Checker, gives, identifier, is_identifier};
-use crate::action::registry::ACTIONS;
+use crate::engine::registry::ACTIONS;
 use crate::runbook::place::child;
 use crate::runbook::scope::{RESERVED, Type};
 use crate::runbook::types::Step;

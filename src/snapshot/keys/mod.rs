@@ -3,8 +3,8 @@
 //! The database has its entries in the order of revisions. They are sorted by key in bounded memory, without their values, so that a database
 //! of any size can be listed, measured and compared.
 
-mod difference;
-mod rewrite;
+pub(crate) mod difference;
+pub mod rewrite;
 mod selection;
 mod sorter;
 mod stored;

@@ -7,7 +7,7 @@ mod idle;
 mod inspect;
 mod lease;
 mod local;
-mod manual;
+pub mod manual;
 mod old_copies;
 mod old_data;
 mod programs;

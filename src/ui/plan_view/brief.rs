@@ -125,7 +125,7 @@ pub(super) fn is_minor(call: &PlannedCall) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::registry::ACTIONS;
+    use crate::engine::registry::ACTIONS;
 
     /// Their own description is short, or their author's words are needed.
     const DESCRIBED: &[&str] = &[

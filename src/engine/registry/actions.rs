@@ -1,6 +1,6 @@
 //! The list of all actions.
 
-use super::ActionKind;
+use crate::action::kind::ActionKind;
 use crate::action::{
     alarm_disarm, authorities_inspect, authorities_trust, backup_copy, backup_fetch, backup_prune, backup_salvage,
     backup_send, backup_take, backup_verify, certificates_inspect, certificates_make, certificates_renew, clients_stop,

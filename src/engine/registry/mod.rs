@@ -1,69 +1,45 @@
-//! Every condition by its name in runbooks.
+//! Every action and condition by its name in runbooks.
 
-mod tables;
+mod actions;
+mod conditions;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use schemars::{JsonSchema, Schema, schema_for};
-use serde::de::DeserializeOwned;
+use schemars::Schema;
 use serde_json::{Value, json};
 
-use super::Condition;
-use crate::action::Named;
-use crate::action::registry::{ACTIONS, build, description};
+use crate::action::kind::ActionKind;
+use crate::action::{Action, Named, Risk};
+use crate::condition::Condition;
+use crate::condition::kind::{ConditionKind, HostParameter};
 
-pub use tables::CONDITIONS;
+pub use actions::ACTIONS;
+pub use conditions::CONDITIONS;
 
-/// A kind of condition, as authors see it.
-pub struct ConditionKind {
-    pub name: &'static str,
-    pub schema: fn() -> Schema,
-    acceptable: bool,
-    host_parameter: Option<HostParameter>,
-    build: fn(&Value) -> Result<Box<dyn Condition>, String>,
+pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
+    ACTIONS.iter().find(|kind| kind.name == name)
 }
 
-/// The parameter that names the hosts that a condition asks.
-#[derive(Clone, Copy)]
-pub enum HostParameter {
-    One(&'static str),
-    List(&'static str),
+/// Builds an action from its name and bound parameters.
+pub fn action(named: &Named) -> Result<Box<dyn Action>, String> {
+    let kind = action_kind(&named.name).ok_or_else(|| format!("there is no action `{}`", named.name))?;
+    (kind.build)(&named.with).map_err(|why| format!("{}: {why}", named.name))
 }
 
-impl HostParameter {
-    fn name(self) -> &'static str {
-        let (Self::One(name) | Self::List(name)) = self;
-        name
-    }
+/// The risk of an action if all its parameters are known; `None` if they cannot be read.
+pub fn risk(name: &str, with: &Value) -> Option<Risk> {
+    let named = Named { name: name.to_owned(), with: with.clone() };
+    action(&named).ok().map(|action| action.risk())
 }
 
-impl ConditionKind {
-    pub const fn of<T: Condition + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
-        Self {
-            name,
-            schema: || schema_for!(T),
-            acceptable: false,
-            host_parameter: None,
-            build: |with| build::<T>(with).map(|condition| Box::new(condition) as Box<dyn Condition>),
-        }
-    }
-
-    /// Lets `--accept` override it, unless [`Condition::may_accept`] forbids that.
-    #[must_use]
-    pub const fn acceptable(self) -> Self {
-        Self { acceptable: true, ..self }
-    }
-
-    /// It asks the host of its step if this parameter names none.
-    #[must_use]
-    pub const fn asks_steps_host(self, parameter: HostParameter) -> Self {
-        Self { host_parameter: Some(parameter), ..self }
-    }
-
-    /// What must hold.
-    pub fn doc(&self) -> String {
-        description(&(self.schema)())
+/// Whether a value contains no expression.
+pub fn is_literal(value: &Value) -> bool {
+    match value {
+        Value::String(text) => !text.contains("${{"),
+        Value::Array(items) => items.iter().all(is_literal),
+        Value::Object(fields) => fields.values().all(is_literal),
+        Value::Null | Value::Bool(_) | Value::Number(_) => true,
     }
 }
 
@@ -176,5 +152,16 @@ mod tests {
                 panic!("{why}");
             }
         }
+    }
+
+    #[test]
+    fn a_computed_number_becomes_text_where_text_is_wanted() {
+        let named = |name: &str, with| Named { name: name.to_owned(), with };
+        let built = |name: &str, with| action(&named(name, with)).map(drop);
+        let settings = |value: Value| json!({ "settings": { "quota-backend-bytes": value } });
+        assert_eq!(built("etcd.configure", settings(json!(4_294_967_296_u64))), Ok(()));
+        assert_eq!(built("host.run", json!({ "argv": ["head", "-n", 3] })), Ok(()));
+        assert!(built("etcd.configure", settings(json!([1]))).unwrap_err().contains("expected a string"));
+        assert!(built("host.run", json!({ "argv": ["true"], "repeatable": 1 })).is_err());
     }
 }

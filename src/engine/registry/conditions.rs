@@ -1,6 +1,6 @@
 //! The list of all conditions.
 
-use super::ConditionKind;
+use crate::condition::kind::ConditionKind;
 use crate::condition::{
     backup, below_quota, bootstrap, certificates, clock, cluster, cluster_version, command, configurable, content,
     defrag_room, disk, dns, fenced, http, listens, log_level_reset, majority, member, member_store, members,

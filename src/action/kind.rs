@@ -1,14 +1,10 @@
-//! Every action by its name in runbooks.
-
-mod tables;
+//! How an action is declared: its name, parameters and output.
 
 use schemars::{JsonSchema, Schema, schema_for};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Action, Named, Output};
-
-pub use tables::ACTIONS;
+use super::{Action, Named, Output, Risk};
 
 /// A kind of action, as it appears to authors of runbooks.
 pub struct ActionKind {
@@ -129,48 +125,4 @@ fn without_value(given: &Value) -> Option<String> {
     let missing = given.as_object()?.iter().filter(|(_, value)| value.is_null());
     let names: Vec<String> = missing.map(|(name, _)| format!("`{name}`")).collect();
     (!names.is_empty()).then(|| format!("nothing is known for {}", names.join(", ")))
-}
-
-pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
-    ACTIONS.iter().find(|kind| kind.name == name)
-}
-
-/// Builds an action from its name and bound parameters.
-pub fn action(named: &Named) -> Result<Box<dyn Action>, String> {
-    let kind = action_kind(&named.name).ok_or_else(|| format!("there is no action `{}`", named.name))?;
-    (kind.build)(&named.with).map_err(|why| format!("{}: {why}", named.name))
-}
-
-/// The risk of an action if all its parameters are known; `None` if they cannot be read.
-pub fn risk(name: &str, with: &Value) -> Option<super::Risk> {
-    let named = Named { name: name.to_owned(), with: with.clone() };
-    action(&named).ok().map(|action| action.risk())
-}
-
-/// Whether a value contains no expression.
-pub fn is_literal(value: &Value) -> bool {
-    match value {
-        Value::String(text) => !text.contains("${{"),
-        Value::Array(items) => items.iter().all(is_literal),
-        Value::Object(fields) => fields.values().all(is_literal),
-        Value::Null | Value::Bool(_) | Value::Number(_) => true,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_computed_number_becomes_text_where_text_is_wanted() {
-        let named = |name: &str, with| Named { name: name.to_owned(), with };
-        let built = |name: &str, with| action(&named(name, with)).map(drop);
-        let settings = |value: Value| json!({ "settings": { "quota-backend-bytes": value } });
-        assert_eq!(built("etcd.configure", settings(json!(4_294_967_296_u64))), Ok(()));
-        assert_eq!(built("host.run", json!({ "argv": ["head", "-n", 3] })), Ok(()));
-        assert!(built("etcd.configure", settings(json!([1]))).unwrap_err().contains("expected a string"));
-        assert!(built("host.run", json!({ "argv": ["true"], "repeatable": 1 })).is_err());
-    }
 }
