@@ -9,6 +9,7 @@ use crate::base::size::bytes;
 use crate::cluster::version::Version;
 use crate::op::{self, Call, Observations};
 use crate::service::ServiceSeen;
+use crate::service::cold_copy::copies_v2_data;
 
 /// Copies the data directory of a stopped member, with its log, into an archive on its host; `backup.fetch` brings it into the library.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -22,11 +23,6 @@ const OUTPUT: &[Output] = &[
     Output::number("size", "Its size in bytes."),
     Output::text("sha256", "Its digest."),
 ];
-
-/// From this version on, the output of `etcdctl backup` keeps the IDs of member and cluster, but not the other members: if these return, they
-/// take over the restored cluster (seen with 3.5.16 and 3.5.35). A start from the data directory itself also restores v2 data, and removes the
-/// other members.
-const KEEPS_IDS: Version = Version::new(3, 5, 0);
 
 fn archive(site: &Site<'_>) -> String {
     site.own_file(&format!("{}.tar", name(site))).unwrap_or_default()
@@ -73,14 +69,43 @@ fn copy(site: &Site<'_>, data_dir: String, wal_dir: Option<String>, v2: bool) ->
     observation::on_host(site, op)
 }
 
-/// The space in bytes that the copy needs on the host while it is made; 0 if unknown.
-pub(super) fn needed_space(service: &ServiceSeen) -> u64 {
-    // With v2 data, the output of `etcdctl backup` is first stored next to the archive.
-    service.data_size.unwrap_or(0) * if copies_v2_data(service) { 3 } else { 1 }
-}
+#[cfg(test)]
+mod tests {
+    use super::BackupCopy;
+    use crate::action::backup_fetch::BackupFetch;
+    use crate::action::backup_salvage::BackupSalvage;
+    use crate::action::membership::tests::{WithAnswers, site_on};
+    use crate::action::service_stop::ServiceStop;
+    use crate::action::{Deferred, Undone};
+    use crate::op::Observation;
+    use crate::op::host::{HostAnswer, StatSeen};
+    use crate::op::library::LibraryAnswer;
+    use crate::service::ServiceSeen;
 
-/// Whether the host's own `etcdctl backup` has to copy data of the v2 API, which snapshots lack. Its output must get new IDs.
-fn copies_v2_data(service: &ServiceSeen) -> bool {
-    service.version.is_some_and(|version| version < KEEPS_IDS)
-        && service.tools.get("etcdctl").is_some_and(|version| *version < KEEPS_IDS)
+    #[test]
+    fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {
+        let service = Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+            exists: true,
+            active: "inactive".to_owned(),
+            holders: vec!["4711 rsync".to_owned()],
+            ..ServiceSeen::default()
+        })));
+        let no_file = Observation::Host(StatSeen::default().into());
+        let no_backup = Observation::Library(LibraryAnswer::Found(None));
+        let fetch =
+            BackupFetch { path: Deferred::Known("/db".to_owned()), database_of: Some("1".to_owned()), agreement: None };
+        let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None };
+        let seen = "unit is inactive, but data directory held by 4711 rsync";
+        site_on("etcd-1", |site| {
+            let stop = ServiceStop::default().probed(site, None, std::slice::from_ref(&service));
+            assert!(matches!(&stop, Err(Undone::NotYet(why)) if why == seen), "{stop:?}");
+            for probe in [
+                BackupCopy {}.probed(site, None, &[service.clone(), no_file.clone()]),
+                fetch.probed(site, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
+                salvage.probed(site, None, &[no_backup.clone(), service.clone()]),
+            ] {
+                assert!(matches!(&probe, Err(Undone::Conflict(why)) if why.ends_with(seen)), "{probe:?}");
+            }
+        });
+    }
 }

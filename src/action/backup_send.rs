@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 use super::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 use crate::base::counted::counted;
 use crate::op::{Call, LibraryOp, Look, Observations, To};
-use crate::snapshot::off_site::{Deletions, OffSiteCopies, Sent, due};
-use crate::snapshot::retention::Upcoming;
+use crate::snapshot::off_site::{Deletions, OffSiteCopies, Sent};
+use crate::snapshot::off_site_retention::due;
+use crate::snapshot::shelf::Upcoming;
 use crate::snapshot::{Shelf, StoredBackup};
 
 /// Copies backups, encrypted, to the places away from this machine that the inventory names, and removes copies there by its rules.

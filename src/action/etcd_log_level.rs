@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::log_level::{Level, current, level_in, log};
 use super::service_override::arm_lease;
 use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
@@ -15,16 +16,10 @@ use crate::op::host::LogSeen;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, Call, Observations, To};
 use crate::service::ServiceSeen;
+use crate::service::log_level::{impossible, old_name, to_set};
 
 /// The name of the host's timer, and of the override that newer versions need.
 const LEASE: &str = "debug-log";
-/// The log line of etcd 2.3 to 3.4 after the level is set.
-const PROOF: &str = "globalLogLevel set to";
-const LOG_LINES: u32 = 5;
-/// The start time of a process is rounded to the second.
-const START_TOLERANCE: i64 = 1;
-/// etcd logs its first lines within this many seconds after its start.
-const FIRST_LINES_WITHIN: i64 = 10;
 
 /// Sets the log level while etcd runs (up to 3.4), and proves it by what the unit logs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -58,86 +53,6 @@ impl EtcdLogLevel {
             None => !service.leases.contains_key(LEASE),
         }
     }
-}
-
-/// Why the level cannot be set while this etcd runs.
-pub(super) fn impossible(service: &ServiceSeen) -> Option<String> {
-    if service.version.is_some_and(Version::log_level_needs_restart) {
-        return Some("since etcd 3.5 the level is read at start only: use service.override".to_owned());
-    }
-    (service.setting("logger") == Some("zap")).then(|| {
-        "etcd runs with `logger=zap`: it would answer 204 and do nothing; restart it with the level set".to_owned()
-    })
-}
-
-/// The newest log lines about a change of the level.
-pub(super) fn log<'s>(site: &Site<'_>, seen: &'s Observations) -> Answered<'s, LogSeen> {
-    seen.ask(site.host_name(), op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) })
-}
-
-/// The level by the name that the logger of these versions knows. It refuses newer names.
-fn old_name(level: &str) -> String {
-    let level = level.to_ascii_uppercase();
-    match level.as_str() {
-        "WARN" => "WARNING".to_owned(),
-        "DPANIC" | "PANIC" | "FATAL" => "CRITICAL".to_owned(),
-        _ => level,
-    }
-}
-
-/// The level that the unit configures, by the name that a running etcd accepts.
-pub fn to_set(service: &ServiceSeen) -> String {
-    old_name(&configured(service))
-}
-
-/// The level that the unit configures, upper-case.
-pub fn configured(service: &ServiceSeen) -> String {
-    let set = |key: &str| service.setting(key).map(str::to_ascii_uppercase);
-    if set("debug").is_some_and(|value| value == "TRUE") {
-        return "DEBUG".to_owned();
-    }
-    set("log-level").unwrap_or_else(|| "INFO".to_owned())
-}
-
-/// The level of a running etcd, upper-case.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Level {
-    Known(String),
-    /// The reason why the level is unknown until it is set again.
-    Doubtful(String),
-}
-
-/// The level that was last set since this process started, or else the unit's level.
-pub(super) fn current(service: &ServiceSeen, log: &LogSeen) -> Level {
-    let since = i64::try_from(service.started_at.unwrap_or(0)).unwrap_or(0);
-    let newest = log.lines.iter().rev().find_map(|line| {
-        let at = line.split(' ').next()?.parse::<jiff::Timestamp>().ok();
-        Some((at, level_in(line)?))
-    });
-    let after_start = |at: jiff::Timestamp| at.as_second() - since;
-    // At debug level, the log grows so fast that the line about the change is soon no longer in the searched part.
-    let unchanged = || match (&service.process_unread, log.from) {
-        (Some(why), _) => Level::Doubtful(why.clone()),
-        (None, None) => Level::Doubtful("its log holds nothing".to_owned()),
-        (None, Some(from)) if after_start(from) > FIRST_LINES_WITHIN => Level::Doubtful(format!(
-            "etcd was started before {}, the earliest time that can be searched in its log",
-            rfc3339(from)
-        )),
-        (None, Some(_)) => Level::Known(to_set(service)),
-    };
-    match newest {
-        Some((Some(at), _)) if after_start(at) < -START_TOLERANCE => unchanged(),
-        Some((Some(at), _)) if after_start(at) <= START_TOLERANCE => {
-            Level::Doubtful("one was set just when etcd was started, by this process or the one before".to_owned())
-        }
-        Some((_, level)) => Level::Known(level.to_ascii_uppercase()),
-        None => unchanged(),
-    }
-}
-
-/// The level in a log line about its change.
-fn level_in(line: &str) -> Option<&str> {
-    Some(line.split_once(PROOF)?.1.trim_matches([' ', '"', '\\', '}']))
 }
 
 /// The newest log line about a change of the level.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::restoring::{parse_initial_cluster, proof, tool};
 use super::{
     Action, ActionKind, Deferred, Output, Probe, SAYS, Site, Undone, conflict, not_yet, observation, service_inspect,
 };
@@ -61,51 +62,11 @@ pub(super) fn token(site: &Site<'_>) -> String {
     format!("etcdops-{}", site.run)
 }
 
-/// The names and peer URLs of the members, in the order of the text.
-pub(super) fn parse_initial_cluster(initial_cluster: &str) -> Result<Vec<(String, Vec<String>)>, String> {
-    let mut found: Vec<(String, Vec<String>)> = Vec::new();
-    for part in initial_cluster.split(',').filter(|part| !part.is_empty()) {
-        let Some((name, url)) = part.split_once('=').filter(|(name, url)| !name.is_empty() && !url.is_empty()) else {
-            return Err(format!(
-                "`{part}` is not a member: a name and its peer URL are needed, as in name=http://host:2380"
-            ));
-        };
-        if found.iter().any(|(_, urls)| urls.iter().any(|known| known == url)) {
-            return Err(format!("two members have the peer URL {url}"));
-        }
-        match found.iter().position(|(known, _)| known == name) {
-            None => found.push((name.to_owned(), vec![url.to_owned()])),
-            Some(place) if place + 1 == found.len() => found[place].1.push(url.to_owned()),
-            Some(_) => {
-                return Err(format!("two members have the name {name}: give each host's etcd a name of its own"));
-            }
-        }
-    }
-    if found.is_empty() {
-        return Err("the new cluster has no members".to_owned());
-    }
-    Ok(found)
-}
-
 /// The tool for archives, which are only unpacked.
 const UNPACK: &str = "tar";
 /// The folder of the data in an archive made by `etcdctl backup`, and in an archive of a data directory.
 const V2_BACKUP: &str = "./v2/member";
 const PACKED: &str = "./member";
-
-/// The tool that restores on this host, and its version.
-pub fn tool(service: &ServiceSeen, host: &str) -> Result<(&'static str, Version), String> {
-    if let Some(version) = service.tools.get("etcdutl") {
-        return Ok(("etcdutl", *version));
-    }
-    match service.tools.get("etcdctl") {
-        Some(version) if *version < Version::new(3, 6, 0) => Ok(("etcdctl", *version)),
-        Some(version) => Err(format!(
-            "{host} has no etcdutl, and its etcdctl {version} cannot restore (from 3.6 on only etcdutl can): install etcdutl there"
-        )),
-        None => Err(format!("{host} has neither etcdutl nor etcdctl: install etcdutl there")),
-    }
-}
 
 /// The tool that restores on this host. It must be able to raise the revision unless `bump` is 0.
 pub fn fitting(service: &ServiceSeen, host: &str, bump: u64) -> Result<(&'static str, Version), String> {
@@ -116,11 +77,6 @@ pub fn fitting(service: &ServiceSeen, host: &str, bump: u64) -> Result<(&'static
         ));
     }
     Ok((tool, version))
-}
-
-/// The file on the step's host that proves a complete restore to this path.
-pub(super) fn proof(site: &Site<'_>, into: &str) -> String {
-    Restore::proof(&site.host.map(Host::state_root).unwrap_or_default(), into)
 }
 
 /// Whether a restore is done. The digest in the output is that of the backup, or of the archive if one was made.
@@ -304,7 +260,7 @@ impl Action for EtcdRestore {
 
 #[cfg(test)]
 mod tests {
-    use super::parse_initial_cluster;
+    use crate::action::restoring::parse_initial_cluster;
 
     #[test]
     fn an_initial_cluster_names_each_member_once() {

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::etcd_restore::{bump_text, fitting, parse_initial_cluster, restore_call, restore_probe, token};
+use super::etcd_restore::{bump_text, fitting, restore_call, restore_probe, token};
+use super::restoring::parse_initial_cluster;
 use super::{Action, ActionKind, Deferred, Output, Probe, Site, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;

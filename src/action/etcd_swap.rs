@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::etcd_restore::{parse_initial_cluster, proof};
 use super::membership::unstarted;
+use super::restoring::{parse_initial_cluster, proof};
 use super::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};

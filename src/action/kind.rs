@@ -20,7 +20,7 @@ pub struct ActionKind {
     pub schema: fn() -> Schema,
     /// The fields of its output, for expressions.
     pub output: &'static [Output],
-    build: fn(&Value) -> Result<Box<dyn Action>, String>,
+    pub(crate) build: fn(&Value) -> Result<Box<dyn Action>, String>,
 }
 
 impl ActionKind {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::majority::{DataRisk, Majority};
+use super::membership::{listed, named_urls};
 use super::{Action, ActionKind, Output, Probe, Site, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::{Id, Member};
@@ -80,32 +81,6 @@ fn initial_cluster(site: &Site<'_>, own: Id, name: &str, observed: &Observed) ->
     let own_urls = own.iter().flat_map(|member| &member.peer_urls);
     let own_urls = own_urls.map(|url| format!("{name}={url}"));
     listed(own_urls.chain(named_urls(site, &others, name)))
-}
-
-/// `name=url` for the peer URLs of these members, in the initial cluster of a new member with the name `own`. etcd compares only the URLs,
-/// but requires unique names: members that share a name, or have none yet, get the names of their hosts.
-pub fn named_urls(site: &Site<'_>, members: &[&Member], own: &str) -> Vec<String> {
-    let with_name = |name: &str| members.iter().filter(|member| member.name == name).count();
-    let unique_name = |member: &Member| {
-        if member.started() && member.name != own && with_name(&member.name) == 1 {
-            return member.name.clone();
-        }
-        let host = member.peer_urls.iter().find_map(|url| site.cluster.host_of_url(url));
-        let host = host.filter(|host| host.name != own && with_name(&host.name) == 0);
-        host.map_or_else(|| member.id.to_string(), |host| host.name.clone())
-    };
-    let urls = members.iter().flat_map(|member| {
-        let name = unique_name(member);
-        member.peer_urls.iter().map(move |url| format!("{name}={url}"))
-    });
-    urls.collect()
-}
-
-/// The entries of an initial cluster, sorted so that the text does not depend on the order of the member list.
-pub fn listed(named_urls: impl Iterator<Item = String>) -> String {
-    let mut parts: Vec<String> = named_urls.collect();
-    parts.sort();
-    parts.join(",")
 }
 
 impl Action for MemberAdd {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::majority::Majority;
-use super::{Action, ActionKind, Output, Probe, Risk, Site, member_add, membership, observation};
+use super::{Action, ActionKind, Output, Probe, Risk, Site, membership, observation};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::{Model, ModelMember};
@@ -119,8 +119,8 @@ impl MemberOrder {
             return Ok(String::new());
         };
         let others: Vec<&Member> = observation::members(observed).filter(|member| Some(member.id) != old).collect();
-        let urls = member_add::named_urls(site, &others, &self.host).into_iter();
-        Ok(member_add::listed(urls.chain([format!("{}={url}", self.host)])))
+        let urls = membership::named_urls(site, &others, &self.host).into_iter();
+        Ok(membership::listed(urls.chain([format!("{}={url}", self.host)])))
     }
 
     fn output(&self, site: &Site<'_>, observed: &Observed, majority: Option<&Majority>) -> Result<Value, Ambiguous> {

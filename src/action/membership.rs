@@ -6,7 +6,7 @@ use super::Site;
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::inventory::address::address;
-use crate::cluster::member::Id;
+use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::op::{Call, CallError, EtcdOp, Observations, To};
@@ -145,6 +145,32 @@ pub(super) fn is_temporary(error: &CallError) -> bool {
 /// etcd refuses changes until the member that receives them has been connected to enough voters for 5 s.
 pub(super) fn ends_after_start(error: &CallError) -> Option<Span> {
     error.message.contains("unhealthy cluster").then_some(Span::seconds(5))
+}
+
+/// `name=url` for the peer URLs of these members, in the initial cluster of a new member with the name `own`. etcd compares only the URLs,
+/// but requires unique names: members that share a name, or have none yet, get the names of their hosts.
+pub fn named_urls(site: &Site<'_>, members: &[&Member], own: &str) -> Vec<String> {
+    let with_name = |name: &str| members.iter().filter(|member| member.name == name).count();
+    let unique_name = |member: &Member| {
+        if member.started() && member.name != own && with_name(&member.name) == 1 {
+            return member.name.clone();
+        }
+        let host = member.peer_urls.iter().find_map(|url| site.cluster.host_of_url(url));
+        let host = host.filter(|host| host.name != own && with_name(&host.name) == 0);
+        host.map_or_else(|| member.id.to_string(), |host| host.name.clone())
+    };
+    let urls = members.iter().flat_map(|member| {
+        let name = unique_name(member);
+        member.peer_urls.iter().map(move |url| format!("{name}={url}"))
+    });
+    urls.collect()
+}
+
+/// The entries of an initial cluster, sorted so that the text does not depend on the order of the member list.
+pub fn listed(named_urls: impl Iterator<Item = String>) -> String {
+    let mut parts: Vec<String> = named_urls.collect();
+    parts.sort();
+    parts.join(",")
 }
 
 #[cfg(test)]

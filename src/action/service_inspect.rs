@@ -5,16 +5,16 @@ pub(super) mod member;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::etcd_restore::tool;
-use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, backup_copy, conflict, etcd_log_level, unknown};
+use super::restoring::tool;
+use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
 use crate::config::manifest;
 use crate::op::host::LogSeen;
 use crate::op::{Answered, Observations};
-use crate::service::ServiceSeen;
+use crate::service::{ServiceSeen, cold_copy, log_level};
 
-pub(super) use member::name;
+pub(crate) use member::name;
 use member::{advertised, as_member};
 
 /// Inspects the unit, its settings, its process and its data directory.
@@ -76,7 +76,8 @@ impl Action for ServiceInspect {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (service, log) = (seen.service(site.host_name()), self.log_level.then(|| etcd_log_level::log(site, seen)));
+        let (service, log) =
+            (seen.service(site.host_name()), self.log_level.then(|| crate::action::log_level::log(site, seen)));
         let service = service?;
         if let Some(why) = service.process_unread.as_ref().filter(|_| self.process) {
             return unknown(why.clone());
@@ -100,7 +101,7 @@ impl Action for ServiceInspect {
             "data_dir": service.data_dir,
             "data_dir_empty": service.data_dir_empty || !service.data_dir_exists,
             "data_dir_is_mount": service.data_dir_is_mount,
-            "copy_size": backup_copy::needed_space(service),
+            "copy_size": cold_copy::needed_space(service),
             "wal_dir": service.wal_dir,
             "wal_dir_is_mount": service.wal_dir_is_mount,
             "wal_inside": service.log_inside(),
@@ -172,15 +173,15 @@ fn outside_the_unit(service: &ServiceSeen, site: &Site<'_>) -> String {
 fn level(service: &ServiceSeen, log: Option<Answered<'_, LogSeen>>) -> String {
     let configured = match service.process_unread {
         Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
-        None => etcd_log_level::configured(service).to_lowercase(),
+        None => log_level::configured(service).to_lowercase(),
     };
     let set_at_start = service.version.is_none_or(Version::log_level_needs_restart);
-    let may_have_changed = !set_at_start && etcd_log_level::impossible(service).is_none() && service.is_active();
+    let may_have_changed = !set_at_start && log_level::impossible(service).is_none() && service.is_active();
     let Some(log) = log.filter(|_| may_have_changed) else { return configured };
-    match log.map(|log| etcd_log_level::current(service, log)) {
-        Ok(etcd_log_level::Level::Known(level)) => level.to_lowercase(),
+    match log.map(|log| crate::action::log_level::current(service, log)) {
+        Ok(crate::action::log_level::Level::Known(level)) => level.to_lowercase(),
         _ if service.process_unread.is_some() => configured,
-        Ok(etcd_log_level::Level::Doubtful(why)) => format!("not known ({why})"),
+        Ok(crate::action::log_level::Level::Doubtful(why)) => format!("not known ({why})"),
         Err(_) => format!("{configured}, if none was set since its start (its log cannot be read)"),
     }
 }

@@ -165,9 +165,6 @@ impl Action for ServiceStop {
 #[cfg(test)]
 mod tests {
     use super::ServiceStop;
-    use crate::action::backup_copy::BackupCopy;
-    use crate::action::backup_fetch::BackupFetch;
-    use crate::action::backup_salvage::BackupSalvage;
     use crate::action::membership::tests::{WithAnswers, site_of, site_on};
     use crate::action::{Deferred, Site, Undone};
     use crate::base::duration::Span;
@@ -235,32 +232,5 @@ mod tests {
                 assert!(stop.probed(&called, None, &seen).is_ok());
             });
         }
-    }
-
-    #[test]
-    fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {
-        let service = Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
-            exists: true,
-            active: "inactive".to_owned(),
-            holders: vec!["4711 rsync".to_owned()],
-            ..ServiceSeen::default()
-        })));
-        let no_file = Observation::Host(StatSeen::default().into());
-        let no_backup = Observation::Library(LibraryAnswer::Found(None));
-        let fetch =
-            BackupFetch { path: Deferred::Known("/db".to_owned()), database_of: Some("1".to_owned()), agreement: None };
-        let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None };
-        let seen = "unit is inactive, but data directory held by 4711 rsync";
-        site_on("etcd-1", |site| {
-            let stop = ServiceStop::default().probed(site, None, std::slice::from_ref(&service));
-            assert!(matches!(&stop, Err(Undone::NotYet(why)) if why == seen), "{stop:?}");
-            for probe in [
-                BackupCopy {}.probed(site, None, &[service.clone(), no_file.clone()]),
-                fetch.probed(site, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
-                salvage.probed(site, None, &[no_backup.clone(), service.clone()]),
-            ] {
-                assert!(matches!(&probe, Err(Undone::Conflict(why)) if why.ends_with(seen)), "{probe:?}");
-            }
-        });
     }
 }

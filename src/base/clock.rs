@@ -13,6 +13,23 @@ pub fn rfc3339(moment: Timestamp) -> String {
     moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
+/// `in 12 days`, `today`, or how long ago.
+pub fn days_left(end: Timestamp, now: Timestamp) -> String {
+    let days = days_until(end, now);
+    if end.duration_since(now).as_hours() >= 24 { format!("in {days}") } else { days }
+}
+
+/// `12 days`, `today`, or how long ago.
+pub fn days_until(end: Timestamp, now: Timestamp) -> String {
+    match end.duration_since(now).as_hours().div_euclid(24) {
+        0 => "today".to_owned(),
+        1 => "1 day".to_owned(),
+        -1 => "1 day ago".to_owned(),
+        days @ 2.. => format!("{days} days"),
+        days => format!("{} days ago", -days),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

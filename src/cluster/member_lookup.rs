@@ -1,8 +1,9 @@
 //! Finds the member that a word names by its hex ID, its name or its host.
 
-use super::member::Id;
+use super::host::ClusterConfig;
+use super::member::{Id, Member};
 use super::model::ModelMember;
-use super::observed::MemberSeen;
+use super::observed::{MemberSeen, Observed};
 
 /// The names by which a member can be found.
 pub struct Names<'a> {
@@ -134,6 +135,25 @@ fn find_only<'a, M: MemberNames>(
         [one] => Ok(Some(one)),
         several => Err(Ambiguous::of(word, several)),
     }
+}
+
+/// The host of a member, as its answers show it, or else its URLs.
+pub(crate) fn host_of<'a>(config: &'a ClusterConfig, member: &Member, observed: &'a Observed) -> Option<&'a str> {
+    let seen = observed.by_id(member.id).and_then(|seen| seen.host.as_deref());
+    seen.or_else(|| config.host_of_member(member).map(|host| host.name.as_str()))
+}
+
+/// The hosts that get a member from a backup: as the cluster was seen last, unless the backup has more members. Members may have been added
+/// since it was taken, and removed only because they were lost.
+pub fn restored_hosts<'c, 'm>(
+    config: &'c ClusterConfig,
+    last: impl IntoIterator<Item = &'m Member>,
+    in_backup: &[Member],
+) -> Vec<&'c str> {
+    let host = |member: &Member| config.host_of_member(member).map(|host| host.name.as_str());
+    let last: Vec<&str> = last.into_iter().filter(|member| !member.learner).filter_map(host).collect();
+    let before: Vec<&str> = in_backup.iter().filter(|member| !member.learner).filter_map(host).collect();
+    if last.len() >= before.len() { last } else { before }
 }
 
 #[cfg(test)]

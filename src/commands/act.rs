@@ -10,7 +10,7 @@ use super::manual::{manual, units};
 use super::refusal::{check_names, refusals_failure};
 use super::remembered::last_record;
 use super::settings::Settings;
-use super::{Context, Exit, Failure, folders, runs, secrets};
+use super::{Context, Exit, Failure, folders, run_retention, secrets};
 use crate::base::files::write_private;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
@@ -101,7 +101,7 @@ pub(super) async fn act_on(
     show(context, options, &plan, transport).await?;
     if !options.only_shows() {
         let ended = carry_out(context, options.yes, &plan, transport, begin).await;
-        runs::retention::prune(context, settings);
+        run_retention::prune(context, settings);
         ended?;
     }
     Ok(plan)
@@ -276,7 +276,7 @@ pub(super) async fn report_ending(
     if ending.outcome == RunOutcome::Done {
         super::visited_hosts::forget_departed(plan);
         super::post_run_health::warn_if_unhealthy(context, plan, transport).await;
-        if let Some(failure) = super::restore_keys::skipped_keys(plan) {
+        if let Some(failure) = super::restored_keys::skipped_keys(plan) {
             return Err(failure);
         }
     }

@@ -1,6 +1,6 @@
 //! A run's record on this machine, and the copies of it on hosts: decides which one is used.
 
-use super::runs::current::newer_record;
+use super::current_run::newer_record;
 use super::{Context, Exit, Failure, folders};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
@@ -15,7 +15,7 @@ use crate::transport::{Transport, ask_host};
 
 /// A run that can be resumed here. Nothing is written before the operator agrees.
 pub(super) struct AdoptedRun {
-    pub(super) stored: Stored,
+    pub(crate) stored: Stored,
     /// A host's copy, if that becomes the record on this machine.
     copy: Option<String>,
     /// The length of the present record on this machine.
@@ -24,13 +24,13 @@ pub(super) struct AdoptedRun {
 
 impl AdoptedRun {
     /// A run of this bastion.
-    pub(super) fn own(stored: Stored) -> Self {
+    pub(crate) fn own(stored: Stored) -> Self {
         Self { known: stored.bytes, stored, copy: None }
     }
 
     /// Makes the record this machine's own and locks it for this process. Fails if it has grown since it was read: the operator may have taken
     /// minutes to answer.
-    pub(super) fn open(&self) -> Result<FileJournal, Failure> {
+    pub(crate) fn open(&self) -> Result<FileJournal, Failure> {
         Store::new(folders::runs())
             .open(&self.stored.id, self.known, self.copy.as_deref())
             .map_err(|error| Failure::of(Exit::Refused, &error).cause("nothing was changed"))

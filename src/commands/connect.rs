@@ -13,8 +13,8 @@ use crate::ui::prompt::Prompt;
 
 /// The passwords of etcd and of sudo, as far as they are needed.
 pub(super) struct Secrets {
-    pub(super) credentials: Option<Credentials>,
-    pub(super) sudo_password: Option<Secret<String>>,
+    pub(crate) credentials: Option<Credentials>,
+    pub(crate) sudo_password: Option<Secret<String>>,
 }
 
 fn unusable(error: &TlsError) -> Failure {
@@ -23,14 +23,14 @@ fn unusable(error: &TlsError) -> Failure {
 
 impl Context {
     /// The settings of this command, and the transport to their cluster.
-    pub(super) async fn connected(&self) -> Result<(Settings, RealTransport), Failure> {
+    pub(crate) async fn connected(&self) -> Result<(Settings, RealTransport), Failure> {
         let settings = self.settings().await?;
         let transport = self.connect(&settings).await?;
         Ok((settings, transport))
     }
 
     /// The same for a command that only reads, and the time that it has left: finding the endpoints is part of its limit.
-    pub(super) async fn connected_to_look(&self) -> Result<(Settings, RealTransport, Span), Failure> {
+    pub(crate) async fn connected_to_look(&self) -> Result<(Settings, RealTransport, Span), Failure> {
         let started = Instant::now();
         let settings = self.settings().await?;
         // Before passwords are asked for: the members must not lose the time that it takes to type them.
@@ -40,7 +40,7 @@ impl Context {
     }
 
     /// The transport for one of many clusters: never asks for a password, and uses ssh only if the inventory says so.
-    pub(super) async fn connect_unasked(&self, settings: &Settings) -> Result<RealTransport, Failure> {
+    pub(crate) async fn connect_unasked(&self, settings: &Settings) -> Result<RealTransport, Failure> {
         let credentials = settings.credentials(async |_| None).await?;
         let cluster = &settings.cluster;
         let mut routes = cluster.hosts.iter().map(|host| host.route.unwrap_or(cluster.route));
@@ -63,7 +63,7 @@ impl Context {
         RealTransport::of_cluster(&settings.cluster, credentials, sudo_password).map_err(|error| unusable(&error))
     }
 
-    pub(super) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {
+    pub(crate) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {
         let credentials = self.credentials(settings).await?;
         let sudo_password =
             if self.global.ask_sudo_password { Some(self.ask_sudo_password(settings).await?) } else { None };

@@ -14,7 +14,7 @@ const FIND_UNIT: &str = include_str!("find_unit.sh");
 
 /// What is known of the etcd that is searched.
 pub(super) struct WantedEtcd<'a> {
-    pub(super) host: &'a str,
+    pub(crate) host: &'a str,
     /// Those of its member. Empty: any etcd is right.
     pub(super) ports: &'a BTreeSet<u16>,
     /// It may be stopped: a unit that would start an etcd is enough.

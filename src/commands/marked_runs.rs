@@ -126,8 +126,8 @@ pub(super) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::look::alarms::Writes;
     use crate::look::verdict::{ClusterVerdict, Quorum};
+    use crate::look::writes::Writes;
 
     fn marked(progress: RunProgress) -> MarkedRun {
         let run: RunId = "2026-11-20-1304-k3f9".parse().unwrap();

@@ -24,7 +24,7 @@ const TRIES: usize = 3;
 
 impl Context {
     /// Looks for the key that decrypts this backup. Without a terminal it does nothing: the plan is refused then, and says what is missing.
-    pub(super) async fn ensure_key(
+    pub(crate) async fn ensure_key(
         &self,
         settings: &Settings,
         transport: &RealTransport,
@@ -44,7 +44,7 @@ impl Context {
     }
 
     /// The same for every backup that the rest of a plan sends to hosts.
-    pub(super) async fn ensure_keys_for_plan(
+    pub(crate) async fn ensure_keys_for_plan(
         &self,
         settings: &Settings,
         transport: &RealTransport,
@@ -64,7 +64,7 @@ impl Context {
     }
 
     /// Looks for the key that will decrypt backups that are still to be taken, for commands that restore one in the end.
-    pub(super) async fn ensure_key_for_new_backups(&self, settings: &Settings) -> Result<(), Failure> {
+    pub(crate) async fn ensure_key_for_new_backups(&self, settings: &Settings) -> Result<(), Failure> {
         let encryption = &settings.cluster.backups.encrypt;
         if encryption.to.is_empty() {
             return Ok(());

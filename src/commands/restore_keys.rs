@@ -4,9 +4,11 @@ use serde_json::json;
 
 use super::act::{ActOptions, Parameters, carry_out, given, make_plan, show};
 use super::backups::keys::{Lines, SelectionArgs, key_parser, readable};
-use super::{Context, Exit, Failure, backups, runs};
+use super::restored_keys::write_action;
+use super::{Context, Exit, Failure, backups};
 use crate::action::Named;
 use crate::base::counted::counted;
+use crate::commands::run_retention;
 use crate::op::CallError;
 use crate::plan::types::Plan;
 use crate::run::begin::begin;
@@ -73,7 +75,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         return Ok(Exit::Done);
     }
     let ended = carry_out(context, args.act.yes, &plan, &transport, begin).await;
-    runs::retention::prune(context, &settings);
+    run_retention::prune(context, &settings);
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);
     if ended.as_ref().is_err_and(is_over) {
         library.forget_list(&plan.run);
@@ -117,33 +119,4 @@ fn differences(context: &Context, library: &Library, plan: &Plan, is_result: boo
         lines.push(format!("  … and {}; -v shows all", text::count(count - most, "more key")));
     }
     Ok(())
-}
-
-/// The step that writes, if this plan has one.
-fn write_action(plan: &Plan) -> Option<&Named> {
-    let mut actions = plan.steps.iter().flat_map(|step| &step.calls).map(|call| &call.action);
-    actions.find(|action| action.name == "keys.restore")
-}
-
-/// After a run that is done: keys that another client has changed in the meantime are not as the operator wanted them. The list of the run is
-/// removed.
-pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
-    let action = write_action(plan)?;
-    let library = Library::of(&plan.cluster)?;
-    let restored = library.restored(&plan.run);
-    library.forget_list(&plan.run);
-    if restored.changed_since == 0 {
-        return None;
-    }
-    let text =
-        format!("other clients have changed {} since the comparison", counted(restored.changed_since, "key", "keys"));
-    let failure = Failure::new(Exit::Failed, text)
-        .cause(format!("left as they are: {}", restored.names.join(", ")))
-        .cause("everything else is written");
-    let backup = action.with["backup"].as_str().unwrap_or("BACKUP");
-    Some(
-        failure.hint(format!(
-            "compare again, which shows only what still differs: etcdops restore-keys --from {backup} …"
-        )),
-    )
 }

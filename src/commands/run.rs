@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use super::act::{self, ActOptions, Parameters, act, act_on};
-use super::{Context, Exit, Failure, choose, inventory_change, runs};
+use super::{Context, Exit, Failure, choose, inventory_change};
 use crate::base::format;
 use crate::base::quote::quote;
+use crate::commands::run_retention;
 use crate::plan::types::{FORMAT, Plan};
 use crate::run::begin::begin_kept;
 use crate::run::other::EarlierRun;
@@ -99,7 +100,7 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
         act::show_before_consent(context, &plan, (&[], None), args.yes);
     }
     let ended = act::carry_out(context, args.yes, &plan, &transport, begin_kept).await;
-    runs::retention::prune(context, &settings);
+    run_retention::prune(context, &settings);
     ended?;
     inventory_change::after(context, &settings, &transport, &plan, args.write_inventory).await?;
     Ok(Exit::Done)

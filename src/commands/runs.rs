@@ -2,9 +2,7 @@
 
 pub(super) mod abandon;
 mod changed_settings;
-pub(super) mod current;
 mod follow;
-pub(super) mod retention;
 mod unrecorded;
 
 use std::path::{Path, PathBuf};
@@ -77,7 +75,7 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
             if *follow && runs_view::standing(&stored.state) == RunStanding::Running {
                 return follow::until_its_end(context, stored, *plan).await;
             }
-            show(context, &current::latest(context, stored).await, *plan);
+            show(context, &super::current_run::latest(context, stored).await, *plan);
             Ok(Exit::Done)
         }
         RunsCommand::Report { run, form, to } => report(context, run.as_deref(), *form, to.as_deref()).await,
@@ -90,8 +88,9 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
     // Hosts may know more about these runs.
     let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
-    let open: Vec<Option<Stored>> = rows.iter().map(|row| current::is_open(row).then(|| load(row)).flatten()).collect();
-    let connections = current::Connections::of(context, open.iter().flatten()).await;
+    let open: Vec<Option<Stored>> =
+        rows.iter().map(|row| super::current_run::is_open(row).then(|| load(row)).flatten()).collect();
+    let connections = super::current_run::Connections::of(context, open.iter().flatten()).await;
     let rows = rows.into_iter().zip(&open).map(async |(row, stored)| match stored {
         Some(stored) => connections.row(stored).await,
         None => row,
@@ -120,7 +119,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
 
 /// Without `to`, the report goes to a file if stdout is a terminal, otherwise to stdout.
 async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Option<&Path>) -> Result<Exit, Failure> {
-    let stored = current::latest(context, find(&context.runs(), run)?).await;
+    let stored = super::current_run::latest(context, find(&context.runs(), run)?).await;
     let page = report::render(&stored, form);
     if to.is_none() && !context.ui.shows_data() {
         context.ui.raw(page.as_bytes());

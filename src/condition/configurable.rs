@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::service::no_unit;
 use super::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
 use crate::action::etcd_configure::{ClusterState, EtcdConfigure};
-use crate::action::member_add::{listed, named_urls};
+use crate::action::membership::{listed, named_urls};
 use crate::action::{Deferred, Site};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;

@@ -15,9 +15,9 @@ use crate::action::kind::{build, description};
 pub struct ConditionKind {
     pub name: &'static str,
     pub schema: fn() -> Schema,
-    acceptable: bool,
-    host_parameter: Option<HostParameter>,
-    build: fn(&Value) -> Result<Box<dyn Condition>, String>,
+    pub(crate) acceptable: bool,
+    pub(crate) host_parameter: Option<HostParameter>,
+    pub(crate) build: fn(&Value) -> Result<Box<dyn Condition>, String>,
 }
 
 /// The parameter that names the hosts that a condition asks.
@@ -28,7 +28,7 @@ pub enum HostParameter {
 }
 
 impl HostParameter {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         let (Self::One(name) | Self::List(name)) = self;
         name
     }

@@ -9,6 +9,7 @@ use crate::action::Site;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
 use crate::config::Setting;
+use crate::config::tls::known_by_key;
 use crate::op::{self, Observations};
 use crate::service::ServiceSeen;
 
@@ -22,20 +23,6 @@ pub struct WayBack {
 }
 
 pub const KIND: ConditionKind = ConditionKind::of::<WayBack>("way_back").asks_steps_host(HostParameter::List("of"));
-
-/// A file of etcd's TLS for clients (`of` is empty) or for peers (`peer-`), as a flag or in a config file.
-pub fn tls_file<'a>(settings: &'a BTreeMap<String, Setting>, of: &str, file: &str) -> Option<&'a str> {
-    let in_config = if of.is_empty() { "client-" } else { of };
-    let keys = [format!("{of}{file}"), format!("{in_config}transport-security.{file}")];
-    let mut values = keys.iter().filter_map(|key| Some(settings.get(key)?.value.as_str()));
-    values.find(|value| !value.is_empty())
-}
-
-/// Whether etcd's certificate for clients or for peers has no trusted authority, so that only its key identifies it.
-pub fn known_by_key(settings: &BTreeMap<String, Setting>, of: &str) -> bool {
-    let file = |file| tls_file(settings, of, file);
-    file("auto-tls") == Some("true") || file("cert-file").is_some() && file("trusted-ca-file").is_none()
-}
 
 /// What the host lacks to send a request to its own etcd, and what to install.
 fn missing(host: Option<&Host>, service: &ServiceSeen) -> Option<(&'static str, &'static str)> {

@@ -27,12 +27,12 @@ pub struct WaitProgress {
 
 impl WaitProgress {
     /// For a member on a host that cannot be looked at.
-    pub(super) fn unwatched(numbers: [Option<u64>; 2]) -> Self {
+    pub(crate) fn unwatched(numbers: [Option<u64>; 2]) -> Self {
         Self { measures: numbers.to_vec(), silence: None, ended: None, says: None }
     }
 
     /// For a member that starts or catches up. `numbers`: the entries that it has applied, and the bytes of its database.
-    pub(super) fn of_member(
+    pub(crate) fn of_member(
         site: &Site<'_>,
         host: &str,
         numbers: [Option<u64>; 2],

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::action::Site;
-use crate::action::etcd_restore::{fitting, tool};
+use crate::action::etcd_restore::fitting;
+use crate::action::restoring::tool;
 use crate::assess::text::UNIT_HINT;
 use crate::cluster::version::Version;
 use crate::op::library::LocalTool;

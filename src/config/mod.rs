@@ -13,6 +13,7 @@ pub mod reader;
 pub mod renamed;
 pub mod running;
 mod shell;
+pub mod tls;
 pub mod writer;
 
 use std::collections::BTreeMap;

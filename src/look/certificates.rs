@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::problems::limits::days_left;
-use crate::base::clock::rfc3339;
+use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Command, etcdops};
 use crate::cluster::certificate::Certificate;
 use crate::look::problem::{Code, Problem, warning};

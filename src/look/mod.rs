@@ -27,6 +27,7 @@ pub mod survey;
 pub mod together;
 pub mod verdict;
 mod views;
+pub mod writes;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

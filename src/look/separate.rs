@@ -101,6 +101,3 @@ fn are_one_process(one: &EndpointAnswers, other: &EndpointAnswers) -> bool {
         _ => true,
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::alarms::{Writes, writes};
 use super::compare::Comparison;
 use super::problem::Problem;
 use super::rehearsal::Rehearsal;
+use super::writes::{Writes, writes};
 use super::{Evidence, problems};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;

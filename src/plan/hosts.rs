@@ -7,6 +7,7 @@ use crate::assess::{Assessment, History};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
+use crate::cluster::member_lookup::host_of;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op::{self, CopySeen, Fault, Look, Observation, Observations};
@@ -73,12 +74,6 @@ pub(super) fn missing_peer_url(cluster: &ClusterConfig, name: &str) -> Refusal {
             format!("the peer URL of {name} is not known, neither from the inventory nor from its own settings"),
         )
     }
-}
-
-/// The host of a member, as its answers show it, or else its URLs.
-pub(super) fn host_of<'a>(config: &'a ClusterConfig, member: &Member, observed: &'a Observed) -> Option<&'a str> {
-    let seen = observed.by_id(member.id).and_then(|seen| seen.host.as_deref());
-    seen.or_else(|| config.host_of_member(member).map(|host| host.name.as_str()))
 }
 
 /// Adds URLs that the inventory lacks, from the member list or else from etcd's settings on the host. Steps need them to find the host of a

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use ports::unit_line;
 pub use ports::{NAME, ports_in, runs_another};
 
-use super::hosts::host_of;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
+use crate::cluster::member_lookup::host_of;
 use crate::cluster::observed::{Observed, Remembered};
 use crate::service::ServiceSeen;
 

@@ -9,6 +9,7 @@ use crate::base::expr::EngineValue;
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
+use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Remembered};
 use crate::cluster::url_policy::UrlPolicy;
@@ -341,19 +342,6 @@ impl ExpressionCache<'_> {
         });
         standing_for(&manifest.name, fields)
     }
-}
-
-/// The hosts that get a member from a backup: as the cluster was seen last, unless the backup has more members. Members may have been added
-/// since it was taken, and removed only because they were lost.
-pub fn restored_hosts<'c, 'm>(
-    config: &'c ClusterConfig,
-    last: impl IntoIterator<Item = &'m Member>,
-    in_backup: &[Member],
-) -> Vec<&'c str> {
-    let host = |member: &Member| config.host_of_member(member).map(|host| host.name.as_str());
-    let last: Vec<&str> = last.into_iter().filter(|member| !member.learner).filter_map(host).collect();
-    let before: Vec<&str> = in_backup.iter().filter(|member| !member.learner).filter_map(host).collect();
-    if last.len() >= before.len() { last } else { before }
 }
 
 fn standing_for(name: &str, fields: Value) -> Value {

@@ -1,10 +1,12 @@
 //! The kinds of services that run etcd on a host: a systemd unit, a container in such a unit, a static pod, k3s or rke2, or a plain process.
 //! Each kind is one file with its shell functions next to it; `of_kind` chooses between them.
 
+pub mod cold_copy;
 mod detected;
 mod facts;
 mod files;
 mod k3s;
+pub mod log_level;
 mod process;
 mod seen;
 pub mod static_pod;

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::manifest::{How, Manifest};
 use super::off_site::newest_first;
-use super::shelf::StoredBackup;
+use super::shelf::{StoredBackup, Upcoming};
 use crate::cluster::host::Keep;
 use crate::cluster::member::Id;
 
@@ -90,16 +90,6 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<BackupDecision> {
 pub fn leaving(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<String> {
     let fates = decide(backups, keep, now).into_iter();
     fates.filter(|fate| !fate.keep).map(|fate| fate.name).collect()
-}
-
-/// The live backups that a run takes before it applies the retention rules.
-#[derive(Clone, Copy, Debug)]
-pub struct Upcoming {
-    pub count: usize,
-    pub taken: Timestamp,
-    pub cluster_id: Option<Id>,
-    /// The current revision of the cluster, if it is known.
-    pub revision: Option<u64>,
 }
 
 impl Upcoming {
@@ -185,6 +175,8 @@ mod tests {
     use crate::snapshot::manifest::tests::{keep_last, sample};
     use crate::snapshot::manifest::{Extracted, Form};
     use crate::snapshot::shelf::Shelf;
+    use crate::snapshot::suspect::Agreement;
+    use crate::snapshot::suspect::tests::during_alarm;
 
     /// One backup each hour, the newest first.
     fn hourly(count: i64) -> Vec<StoredBackup> {
@@ -309,5 +301,20 @@ mod tests {
         assert_eq!(kept(&backups, &one), ["b0", "b2", "b3"]);
         assert!(leaving(&backups, &Keep::default(), NOW).is_empty());
         assert!(decide(&[], &one, NOW).is_empty());
+    }
+
+    #[test]
+    fn a_suspect_backup_is_chosen_last_and_displaces_no_other() {
+        let mut suspect = during_alarm("suspect", 9, None);
+        suspect.manifest.content.revision += 100;
+        let good = |name, second| during_alarm(name, second, Some(Agreement::Majority));
+        let mut shelf = Shelf { backups: vec![suspect, good("good", 8), good("older", 7)], broken: Vec::new() };
+        let now = Timestamp::from_second(10).unwrap();
+        let keep = Keep { last: Some(2), ..Keep::default() };
+        assert_eq!(leaving(&shelf.backups, &keep, now), Vec::<String>::new());
+        assert_eq!(shelf.newest_verified(None, now).unwrap().manifest.name, "good");
+        assert_eq!(shelf.furthest(None, now).unwrap().manifest.name, "good");
+        shelf.backups.truncate(1);
+        assert_eq!(shelf.newest_verified(None, now).unwrap().manifest.name, "suspect");
     }
 }

@@ -124,6 +124,16 @@ impl Shelf {
     }
 }
 
+/// The live backups that a run takes before it applies the retention rules.
+#[derive(Clone, Copy, Debug)]
+pub struct Upcoming {
+    pub count: usize,
+    pub taken: Timestamp,
+    pub cluster_id: Option<Id>,
+    /// The current revision of the cluster, if it is known.
+    pub revision: Option<u64>,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -43,15 +43,14 @@ impl Manifest {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::cluster::host::Keep;
+    use crate::snapshot::StoredBackup;
     use crate::snapshot::manifest::tests::sample;
-    use crate::snapshot::{Shelf, StoredBackup, retention};
 
-    fn during_alarm(name: &str, second: i64, agreement: Option<Agreement>) -> StoredBackup {
+    pub(crate) fn during_alarm(name: &str, second: i64, agreement: Option<Agreement>) -> StoredBackup {
         let mut kept = sample(name, Timestamp::from_second(second).unwrap());
         kept.manifest.content.alarms = vec!["CORRUPT".to_owned()];
         kept.manifest.source.agreement = agreement;
@@ -65,20 +64,5 @@ mod tests {
             let warning = during_alarm("b", 1, agreement).manifest.lacks().unwrap();
             assert!(warning.starts_with("backup b is suspect"), "{warning}");
         }
-    }
-
-    #[test]
-    fn a_suspect_backup_is_chosen_last_and_displaces_no_other() {
-        let mut suspect = during_alarm("suspect", 9, None);
-        suspect.manifest.content.revision += 100;
-        let good = |name, second| during_alarm(name, second, Some(Agreement::Majority));
-        let mut shelf = Shelf { backups: vec![suspect, good("good", 8), good("older", 7)], broken: Vec::new() };
-        let now = Timestamp::from_second(10).unwrap();
-        let keep = Keep { last: Some(2), ..Keep::default() };
-        assert_eq!(retention::leaving(&shelf.backups, &keep, now), Vec::<String>::new());
-        assert_eq!(shelf.newest_verified(None, now).unwrap().manifest.name, "good");
-        assert_eq!(shelf.furthest(None, now).unwrap().manifest.name, "good");
-        shelf.backups.truncate(1);
-        assert_eq!(shelf.newest_verified(None, now).unwrap().manifest.name, "suspect");
     }
 }

@@ -3,6 +3,7 @@
 pub mod dial;
 pub mod etcd;
 pub mod host;
+pub mod host_access;
 pub mod http;
 pub mod library;
 pub mod process;

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use self::signer::{Signer, issuers};
 use super::dial::Dialer;
 use super::host::Hosts;
+use super::host_access::HostAccess;
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::{Certificate, Terms, pem};
 use crate::op::host::{
@@ -24,18 +25,9 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// The most that is read of a key file, in bytes.
 const LONGEST_KEY: u64 = 65536;
 
-/// Access to one host, for its certificates and its DNS.
-pub(super) struct HostAccess<'a> {
-    pub(super) hosts: &'a Hosts,
-    pub(super) dialer: &'a Dialer,
-    pub(super) host: &'a str,
-    pub(super) bound: Duration,
-    pub(super) watch: &'a dyn Watch,
-}
-
 impl HostAccess<'_> {
     /// `None`: the operation has nothing to do with certificates or DNS.
-    pub(super) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Option<Result<HostAnswer, CallError>> {
+    pub(crate) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Option<Result<HostAnswer, CallError>> {
         Some(match op {
             HostOp::ShownCertificates(_) => self.served_certificates().await.map(HostAnswer::ShownCertificates),
             HostOp::FindAuthority(op::FindAuthority(key)) => self.signer(key, "").await.map(|signer| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 
-use super::renewal::HostAccess;
+use super::host_access::HostAccess;
 use super::stream::Socket;
 use crate::cluster::discover::wire::{answered, question};
 use crate::op::{CallError, Fault};
@@ -16,7 +16,7 @@ const PORT: u16 = 53;
 const PATIENCE: Duration = Duration::from_secs(3);
 
 impl HostAccess<'_> {
-    pub(super) async fn service_records(&self, records: &str) -> Result<Vec<String>, CallError> {
+    pub(crate) async fn service_records(&self, records: &str) -> Result<Vec<String>, CallError> {
         let what = format!("ask DNS for {records}");
         let failed = |fault, why: String| CallError::new(fault, what.clone(), self.host, why);
         let settings = self.hosts.read_part(self.host, (SETTINGS, 0, 65536), self.bound, self.watch);

@@ -23,7 +23,7 @@ pub(super) fn answer(answer: &mut Result<Reply, CallError>) {
 }
 
 /// Does the same with progress messages.
-pub(super) struct Watched<'a>(pub(super) &'a dyn Watch);
+pub(super) struct Watched<'a>(pub(crate) &'a dyn Watch);
 
 impl Watch for Watched<'_> {
     fn bytes(&self, done: u64, total: Option<u64>) {

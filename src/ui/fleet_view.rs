@@ -242,9 +242,9 @@ fn labels(pairs: &[(&str, &str)]) -> String {
 mod tests {
     use super::*;
     use crate::cluster::member::{Id, Member};
-    use crate::look::alarms::Writes;
     use crate::look::problem::{Code, warning};
     use crate::look::verdict::Quorum;
+    use crate::look::writes::Writes;
 
     #[test]
     fn a_warning_about_a_healthy_cluster_names_its_reason() {

@@ -7,7 +7,7 @@ use super::dead;
 use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
 use super::sentences::Sentences;
-use crate::action::etcd_restore::tool;
+use crate::action::restoring::tool;
 use crate::action::service_inspect::member::{advertised, as_member};
 use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::base::clock::rfc3339;

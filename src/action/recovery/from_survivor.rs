@@ -6,10 +6,11 @@ use serde_json::{Map, Value, json};
 use super::dead;
 use super::remains::{HostRemains, Remains};
 use super::sentences::Sentences;
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, backup_copy, conflict};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::assess::Assessment;
 use crate::cluster::observed::Remembered;
 use crate::op::{CopySeen, Observations};
+use crate::service::cold_copy;
 
 /// The room for what a run notes on a host, in bytes.
 const NOTES: u64 = 1 << 20;
@@ -141,7 +142,7 @@ impl<'a> Rebuild<'a> {
             "latest": self.highest.max(self.wanted.known.revision),
             "missing": self.missing,
             "size": self.copy.db_size,
-            "copy_size": self.survivor.service.map_or(0, backup_copy::needed_space) + NOTES,
+            "copy_size": self.survivor.service.map_or(0, cold_copy::needed_space) + NOTES,
             // A member that runs may still be killed.
             "log_may_be_short": self.copy.log_short() || self.copy.running,
             "loss": loss,

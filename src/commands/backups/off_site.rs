@@ -10,7 +10,8 @@ use crate::commands::calls::watched_library;
 use crate::commands::confirm::confirm_yes_no;
 use crate::commands::{Exit, Failure};
 use crate::op::{CallError, LibraryAnswer, LibraryOp, Watch};
-use crate::snapshot::off_site::{Deletions, OffSiteCopies, due};
+use crate::snapshot::off_site::{Deletions, OffSiteCopies};
+use crate::snapshot::off_site_retention::due;
 use crate::snapshot::{Shelf, StoredBackup};
 use crate::ui::{Ui, backups_view, text};
 

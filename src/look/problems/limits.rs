@@ -6,7 +6,7 @@ use jiff::{Timestamp, ToSpan};
 
 use super::{host_or_name, name};
 use crate::action::explain::HOST;
-use crate::base::clock::rfc3339;
+use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{MemberSeen, Symptom};
 use crate::look::problem::{Code, Problem, warning};
@@ -40,23 +40,6 @@ pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<Proble
         )
     });
     warnings.collect()
-}
-
-/// `in 12 days`, `today`, or how long ago.
-pub fn days_left(end: Timestamp, now: Timestamp) -> String {
-    let days = days_until(end, now);
-    if end.duration_since(now).as_hours() >= 24 { format!("in {days}") } else { days }
-}
-
-/// `12 days`, `today`, or how long ago.
-pub fn days_until(end: Timestamp, now: Timestamp) -> String {
-    match end.duration_since(now).as_hours().div_euclid(24) {
-        0 => "today".to_owned(),
-        1 => "1 day".to_owned(),
-        -1 => "1 day ago".to_owned(),
-        days @ 2.. => format!("{days} days"),
-        days => format!("{} days ago", -days),
-    }
 }
 
 /// Whether the member's certificate has expired: clients and the other members refuse it.

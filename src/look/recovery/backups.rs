@@ -11,10 +11,10 @@ use crate::assess::{Assessment, BackupCandidate, BackupRevision, Copies, OtherLo
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
+use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::observed::Remembered;
 use crate::condition::unmanaged_voters::UnmanagedVoters;
 use crate::op::Fault;
-use crate::plan::scope::restored_hosts;
 use crate::snapshot::Shelf;
 use crate::snapshot::kubernetes::has_kubernetes;
 

@@ -9,6 +9,7 @@ use crate::service::ServiceSeen;
 
 mod causes;
 mod codes;
+mod separate;
 mod writes;
 
 fn cluster() -> ClusterConfig {

@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Builder;
 use crate::action::{Action, Named, backup_take};
-use crate::snapshot::retention::Upcoming;
+use crate::snapshot::shelf::Upcoming;
 
 impl Builder<'_> {
     /// Returns the action unchanged unless it deletes backups.

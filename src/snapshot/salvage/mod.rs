@@ -32,7 +32,7 @@ use spans::{RevisionRange, intersect, merge, subtract};
 use unreferenced::add_unreferenced;
 
 pub use report::Salvaged;
-pub(in crate::snapshot) use write::{BUCKETS, with_digest};
+pub(super) use write::{BUCKETS, with_digest};
 
 /// The files of one copy.
 #[derive(Debug)]

@@ -6,13 +6,13 @@ use super::Values;
 use super::frame::encode_base64;
 use super::script::LEASE;
 use super::shell::{Feed, Scripts};
-use crate::action::etcd_log_level::to_set;
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
-use crate::condition::log_level_reset::{known_by_key, tls_file};
 use crate::config::Setting;
+use crate::config::tls::{known_by_key, tls_file};
 use crate::op::host::script::Script;
+use crate::service::log_level::to_set;
 use crate::service::{ServiceSeen, manager};
 
 /// etcd's settings for the authority, the certificate and its key; those for peers begin with `peer-`.

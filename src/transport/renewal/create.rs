@@ -1,8 +1,9 @@
 //! Makes certificates for an etcd that has none.
 
-use super::{HostAccess, sub_tag};
+use super::sub_tag;
 use crate::cluster::certificate::{Authority, Terms, all};
 use crate::op::{self, CallError, Tag};
+use crate::transport::host_access::HostAccess;
 
 impl HostAccess<'_> {
     /// The certificate is written last: if it is there, the other files are, too.

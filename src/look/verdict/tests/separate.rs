@@ -1,5 +1,8 @@
-use super::*;
-use crate::cluster::host::Host;
+//! Members that serve a cluster of their own.
+
+use crate::cluster::host::{ClusterConfig, Host};
+use crate::cluster::member::{Id, Member};
+use crate::look::answers::EndpointAnswers;
 use crate::look::answers::{Answers, Counted};
 use crate::look::problem::Severity;
 use crate::look::rows::evidence;

@@ -1,0 +1,66 @@
+//! The log level of a running etcd, read from its log.
+
+use super::Site;
+use crate::base::clock::rfc3339;
+use crate::op;
+use crate::op::host::LogSeen;
+use crate::op::{Answered, Observations};
+use crate::service::ServiceSeen;
+use crate::service::log_level::to_set;
+
+/// The log line of etcd 2.3 to 3.4 after the level is set.
+const PROOF: &str = "globalLogLevel set to";
+
+const LOG_LINES: u32 = 5;
+
+/// The start time of a process is rounded to the second.
+const START_TOLERANCE: i64 = 1;
+
+/// etcd logs its first lines within this many seconds after its start.
+const FIRST_LINES_WITHIN: i64 = 10;
+
+/// The newest log lines about a change of the level.
+pub(super) fn log<'s>(site: &Site<'_>, seen: &'s Observations) -> Answered<'s, LogSeen> {
+    seen.ask(site.host_name(), op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) })
+}
+
+/// The level of a running etcd, upper-case.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Level {
+    Known(String),
+    /// The reason why the level is unknown until it is set again.
+    Doubtful(String),
+}
+
+/// The level that was last set since this process started, or else the unit's level.
+pub(super) fn current(service: &ServiceSeen, log: &LogSeen) -> Level {
+    let since = i64::try_from(service.started_at.unwrap_or(0)).unwrap_or(0);
+    let newest = log.lines.iter().rev().find_map(|line| {
+        let at = line.split(' ').next()?.parse::<jiff::Timestamp>().ok();
+        Some((at, level_in(line)?))
+    });
+    let after_start = |at: jiff::Timestamp| at.as_second() - since;
+    // At debug level, the log grows so fast that the line about the change is soon no longer in the searched part.
+    let unchanged = || match (&service.process_unread, log.from) {
+        (Some(why), _) => Level::Doubtful(why.clone()),
+        (None, None) => Level::Doubtful("its log holds nothing".to_owned()),
+        (None, Some(from)) if after_start(from) > FIRST_LINES_WITHIN => Level::Doubtful(format!(
+            "etcd was started before {}, the earliest time that can be searched in its log",
+            rfc3339(from)
+        )),
+        (None, Some(_)) => Level::Known(to_set(service)),
+    };
+    match newest {
+        Some((Some(at), _)) if after_start(at) < -START_TOLERANCE => unchanged(),
+        Some((Some(at), _)) if after_start(at) <= START_TOLERANCE => {
+            Level::Doubtful("one was set just when etcd was started, by this process or the one before".to_owned())
+        }
+        Some((_, level)) => Level::Known(level.to_ascii_uppercase()),
+        None => unchanged(),
+    }
+}
+
+/// The level in a log line about its change.
+pub(super) fn level_in(line: &str) -> Option<&str> {
+    Some(line.split_once(PROOF)?.1.trim_matches([' ', '"', '\\', '}']))
+}

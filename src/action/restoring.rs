@@ -1,0 +1,52 @@
+//! What restoring a snapshot needs: the host's tool, the initial cluster, and the file that marks a complete restore.
+
+use super::Site;
+use crate::cluster::host::Host;
+use crate::cluster::version::Version;
+use crate::op::host::Restore;
+use crate::service::ServiceSeen;
+
+/// The names and peer URLs of the members, in the order of the text.
+pub(super) fn parse_initial_cluster(initial_cluster: &str) -> Result<Vec<(String, Vec<String>)>, String> {
+    let mut found: Vec<(String, Vec<String>)> = Vec::new();
+    for part in initial_cluster.split(',').filter(|part| !part.is_empty()) {
+        let Some((name, url)) = part.split_once('=').filter(|(name, url)| !name.is_empty() && !url.is_empty()) else {
+            return Err(format!(
+                "`{part}` is not a member: a name and its peer URL are needed, as in name=http://host:2380"
+            ));
+        };
+        if found.iter().any(|(_, urls)| urls.iter().any(|known| known == url)) {
+            return Err(format!("two members have the peer URL {url}"));
+        }
+        match found.iter().position(|(known, _)| known == name) {
+            None => found.push((name.to_owned(), vec![url.to_owned()])),
+            Some(place) if place + 1 == found.len() => found[place].1.push(url.to_owned()),
+            Some(_) => {
+                return Err(format!("two members have the name {name}: give each host's etcd a name of its own"));
+            }
+        }
+    }
+    if found.is_empty() {
+        return Err("the new cluster has no members".to_owned());
+    }
+    Ok(found)
+}
+
+/// The tool that restores on this host, and its version.
+pub fn tool(service: &ServiceSeen, host: &str) -> Result<(&'static str, Version), String> {
+    if let Some(version) = service.tools.get("etcdutl") {
+        return Ok(("etcdutl", *version));
+    }
+    match service.tools.get("etcdctl") {
+        Some(version) if *version < Version::new(3, 6, 0) => Ok(("etcdctl", *version)),
+        Some(version) => Err(format!(
+            "{host} has no etcdutl, and its etcdctl {version} cannot restore (from 3.6 on only etcdutl can): install etcdutl there"
+        )),
+        None => Err(format!("{host} has neither etcdutl nor etcdctl: install etcdutl there")),
+    }
+}
+
+/// The file on the step's host that proves a complete restore to this path.
+pub(super) fn proof(site: &Site<'_>, into: &str) -> String {
+    Restore::proof(&site.host.map(Host::state_root).unwrap_or_default(), into)
+}

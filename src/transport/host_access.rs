@@ -1,0 +1,16 @@
+//! The connections and the time limit of one call to a host.
+
+use std::time::Duration;
+
+use super::dial::Dialer;
+use super::host::Hosts;
+use crate::op::Watch;
+
+/// Access to one host, for its certificates and its DNS.
+pub(super) struct HostAccess<'a> {
+    pub(crate) hosts: &'a Hosts,
+    pub(crate) dialer: &'a Dialer,
+    pub(crate) host: &'a str,
+    pub(crate) bound: Duration,
+    pub(crate) watch: &'a dyn Watch,
+}
