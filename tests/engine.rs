@@ -32,7 +32,7 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::observed::Remembered;
 use etcdops::event::{Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::op::{Call, HostOp, To, Unwatched, Watch};
-use etcdops::plan::build::Request;
+use etcdops::plan::request::Request;
 use etcdops::plan::types::Plan;
 use etcdops::run::begin::{RunContext, begin, resume};
 use etcdops::run::consent::{Ask, OperatorAnswer, Question, obtain};

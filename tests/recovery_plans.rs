@@ -11,7 +11,7 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::observed::Remembered;
 use etcdops::cluster::version::Version;
-use etcdops::plan::build::{Refusal, Request};
+use etcdops::plan::request::{Refusal, Request};
 use etcdops::plan::types::Plan;
 use etcdops::run::consent::questions;
 use etcdops::run::prepare::prepare;

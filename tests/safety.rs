@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::world::Ending as End;
-use etcdops::plan::build::Refusal;
+use etcdops::plan::request::Refusal;
 use etcdops::plan::types::{Plan, PlannedCall};
 use etcdops::run::consent::Consent;
 use etcdops::runbook::catalogue::Catalogue;

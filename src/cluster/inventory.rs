@@ -18,6 +18,7 @@ mod cluster_keys;
 mod copies;
 pub mod edit;
 mod host_keys;
+mod keep;
 mod keys;
 mod origin;
 mod reader;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use futures_util::future::LocalBoxFuture;
 use serde_json::Value;
 
+use super::act_options::{ActOptions, Parameters};
 use super::manual::{manual, units};
 use super::refusal::{check_names, refusals_failure};
 use super::remembered::last_record;
@@ -17,7 +18,7 @@ use crate::base::quote::quote;
 use crate::base::yaml;
 use crate::cluster::model::Model;
 use crate::event::{Event, Renderer, RunOutcome};
-use crate::plan::build::Request;
+use crate::plan::request::Request;
 use crate::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::run::begin::{RunContext, begin};
 use crate::run::consent::{self, Consent, NoConsent};
@@ -35,39 +36,6 @@ use crate::ui::prompt::Prompt;
 
 /// The largest width of a short plan, however wide the terminal is.
 const WIDEST: usize = 120;
-
-/// Flags of every command that acts.
-#[derive(Clone, Debug, Default, clap::Args)]
-pub struct ActOptions {
-    /// Print the plan and stop
-    #[arg(long)]
-    pub plan: bool,
-    /// Write the plan to a file, for `etcdops apply`, and stop
-    #[arg(long, value_name = "FILE")]
-    pub plan_out: Option<PathBuf>,
-    /// Print the plan as shell commands to type by hand, and stop
-    #[arg(long)]
-    pub manual: bool,
-    /// Agree to everything that the plan shows, typed names included; overrides no refusal
-    #[arg(long, short = 'y')]
-    pub yes: bool,
-    /// Treat HOST as permanently lost, after checking that nothing on it answers (repeatable)
-    #[arg(long, value_name = "HOST")]
-    pub dead: Vec<String>,
-    /// Override a failed check by name, after a typed confirmation (repeatable)
-    #[arg(long, value_name = "GUARD")]
-    pub accept: Vec<String>,
-}
-
-impl ActOptions {
-    /// The plan is shown or saved, not carried out.
-    pub fn only_shows(&self) -> bool {
-        self.plan || self.manual || self.plan_out.is_some()
-    }
-}
-
-/// Parameters of a runbook, from a command or from `--set`.
-pub type Parameters = BTreeMap<String, Value>;
 
 /// Those of these parameters that have a value. For nulls and empty lists the runbook has its defaults.
 pub(super) fn given<'n>(all: impl IntoIterator<Item = (&'n str, Value)>) -> Parameters {

@@ -1,7 +1,6 @@
 //! A run's record on this machine, and the copies of it on hosts: decides which one is used.
 
-use super::current_run::newer_record;
-use super::{Context, Exit, Failure, folders};
+use super::{Context, Exit, Failure, adopt, folders};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::event::RunOutcome;
@@ -204,4 +203,30 @@ pub(super) async fn read_copies(
 
 async fn read_copy(host: &str, run: &RunId, transport: &dyn Transport) -> Result<Option<String>, Failure> {
     Ok(ask_host(host, op::ReadJournal { run: run.clone() }, transport, HOST_LOOK_BOUND).await?)
+}
+
+/// The record that hosts have of the run, if another bastion has continued it. It replaces the one on this machine if the run has ended.
+pub(in crate::commands) async fn newer_record(stored: &Stored, transport: &dyn Transport) -> Option<Stored> {
+    let store = Store::new(folders::runs());
+    let own = store.text(&stored.id).ok()??;
+    let found = adopt::read_copies(&stored.plan.cluster, &stored.id, None, transport).await;
+    let longer = found.iter().map(|(_, copy)| copies::whole(copy));
+    // The last records on this machine may have reached no host before another bastion took over.
+    let longer = longer.filter(|copy| match copies::relation(&own, copy) {
+        Relation::Lags => true,
+        Relation::Forks(common) => common > 0,
+        Relation::Same | Relation::Leads => false,
+    });
+    let longest = longer.max_by_key(|copy| copy.len())?;
+    let later = Store::parsed(longest).ok()?;
+    let is_over = later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
+    let goes_on = copies::relation(&own, longest) == Relation::Lags;
+    if !is_over && !goes_on {
+        return None;
+    }
+    if is_over && goes_on {
+        // If this fails, the hosts are asked again the next time.
+        let _kept = store.open(&stored.id, stored.bytes, Some(longest));
+    }
+    Some(later)
 }

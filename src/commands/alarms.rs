@@ -4,7 +4,8 @@ use std::time::Instant;
 
 use serde_json::json;
 
-use super::act::{ActOptions, act, given};
+use super::act::{act, given};
+use super::act_options::ActOptions;
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Standing};

@@ -8,7 +8,8 @@ use futures_util::future::join_all;
 use jiff::SignedDuration;
 use serde_json::json;
 
-use super::act::{ActOptions, Parameters, act, given};
+use super::act::{act, given};
+use super::act_options::{ActOptions, Parameters};
 use super::logs::select_hosts;
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;

@@ -1,6 +1,7 @@
 //! Lets the operator choose what a command needs and was not given. Never asks with `--plan` or `--yes`, nor without a terminal.
 
-use super::act::{ActOptions, catalogue};
+use super::act::catalogue;
+use super::act_options::ActOptions;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::cluster::member::Id;

@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::act::{ActOptions, act_on, given};
+use super::act::{act_on, given};
+use super::act_options::ActOptions;
 use super::settings::Settings;
 use super::upgrade::InstallOptions;
 use super::{Context, Exit, Failure, choose, inventory_change};

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::act::{ActOptions, act_on, given};
+use super::act::{act_on, given};
+use super::act_options::ActOptions;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;

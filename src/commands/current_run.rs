@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::{join, join_all};
 
+use super::adopt::newer_record;
 use crate::action::Undone;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
@@ -76,32 +77,6 @@ pub(super) async fn latest(context: &Context, stored: Stored) -> Stored {
     let asked = newer_record(&stored, &transport);
     let later = tokio::time::timeout(BRIEF.0, asked).await.ok().flatten();
     later.unwrap_or(stored)
-}
-
-/// The record that hosts have of the run, if another bastion has continued it. It replaces the one on this machine if the run has ended.
-pub(in crate::commands) async fn newer_record(stored: &Stored, transport: &dyn Transport) -> Option<Stored> {
-    let store = Store::new(folders::runs());
-    let own = store.text(&stored.id).ok()??;
-    let found = adopt::read_copies(&stored.plan.cluster, &stored.id, None, transport).await;
-    let longer = found.iter().map(|(_, copy)| copies::whole(copy));
-    // The last records on this machine may have reached no host before another bastion took over.
-    let longer = longer.filter(|copy| match copies::relation(&own, copy) {
-        Relation::Lags => true,
-        Relation::Forks(common) => common > 0,
-        Relation::Same | Relation::Leads => false,
-    });
-    let longest = longer.max_by_key(|copy| copy.len())?;
-    let later = Store::parsed(longest).ok()?;
-    let is_over = later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
-    let goes_on = copies::relation(&own, longest) == Relation::Lags;
-    if !is_over && !goes_on {
-        return None;
-    }
-    if is_over && goes_on {
-        // If this fails, the hosts are asked again the next time.
-        let _kept = store.open(&stored.id, stored.bytes, Some(longest));
-    }
-    Some(later)
 }
 
 /// What the run has left behind and is still there. A host that `health` has found clean is not asked.

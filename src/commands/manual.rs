@@ -9,8 +9,7 @@ use crate::engine::registry;
 use crate::look::next_start::ask as ask_for_units;
 use crate::op::etcd::EtcdOp;
 use crate::op::{Call, To};
-use crate::plan::build::CALL_BOUND;
-use crate::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::plan::types::{CALL_BOUND, Plan, PlannedCall, PlannedStep};
 use crate::service::ServiceSeen;
 use crate::transport::Transport;
 

@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::act::{ActOptions, Parameters, act_on, given};
+use super::act::{act_on, given};
+use super::act_options::{ActOptions, Parameters};
 use super::settings::Settings;
 use super::{Context, Exit, Failure, choose, inventory_change};
 use crate::cluster::member_lookup;

@@ -2,6 +2,7 @@
 //! not wait).
 
 pub mod act;
+pub mod act_options;
 mod adopt;
 pub mod alarms;
 pub mod backup;

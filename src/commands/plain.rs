@@ -4,7 +4,8 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use serde_json::{Value, json};
 
-use super::act::{ActOptions, Parameters, act, given};
+use super::act::{act, given};
+use super::act_options::{ActOptions, Parameters};
 use super::{Context, Exit, Failure, choose};
 use crate::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
 use crate::runbook::types::{DefaultValue, Parameter, ParameterType};

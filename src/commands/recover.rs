@@ -16,7 +16,8 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use self::guided::guided;
-use super::act::{ActOptions, Parameters, act, act_on, given};
+use super::act::{act, act_on, given};
+use super::act_options::{ActOptions, Parameters};
 use super::backups::shelf_of;
 use super::calls::library;
 use super::remembered::{known_id, last_record};

@@ -1,11 +1,11 @@
 //! Refusals before there is a plan, in the words of the command line.
 
 use super::Failure;
-use super::act::ActOptions;
+use super::act_options::ActOptions;
 use crate::base::nearest::nearest;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::registry::acceptable;
-use crate::plan::build::Refusal;
+use crate::plan::request::Refusal;
 
 /// Refuses hosts and guards that do not exist.
 pub(super) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {

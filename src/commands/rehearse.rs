@@ -12,7 +12,7 @@ use serde_json::json;
 
 use self::choice::Rehearsed;
 use self::place::Workspace;
-use super::act::ActOptions;
+use super::act_options::ActOptions;
 use super::settings::Settings;
 use super::timer::{self, TimerTask};
 use super::{Context, Exit, Failure, folders, signals};

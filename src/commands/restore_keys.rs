@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::act::{ActOptions, Parameters, carry_out, given, make_plan, show};
+use super::act::{carry_out, given, make_plan, show};
+use super::act_options::{ActOptions, Parameters};
 use super::backups::keys::{Lines, SelectionArgs, key_parser, readable};
 use super::restored_keys::write_action;
 use super::{Context, Exit, Failure, backups};

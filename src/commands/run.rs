@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::act::{self, ActOptions, Parameters, act, act_on};
+use super::act::{self, act, act_on};
+use super::act_options::{ActOptions, Parameters};
 use super::{Context, Exit, Failure, choose, inventory_change};
 use crate::base::format;
 use crate::base::quote::quote;

@@ -3,6 +3,7 @@
 pub(super) mod abandon;
 mod changed_settings;
 mod follow;
+mod markers;
 mod unrecorded;
 
 use std::path::{Path, PathBuf};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::act::Parameters;
+use super::act_options::Parameters;
 use super::{Context, Exit, Failure};
 use crate::action::Named;
 use crate::base::files::read_private_secret;

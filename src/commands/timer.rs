@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use etcetera::BaseStrategy;
 
-use super::act::ActOptions;
+use super::act_options::ActOptions;
 use super::confirm::confirm_yes_no;
 use super::settings::{GlobalOptions, Settings};
 use super::{Context, Exit, Failure};

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use super::act::{ActOptions, Parameters, act, given};
+use super::act::{act, given};
+use super::act_options::{ActOptions, Parameters};
 use super::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]

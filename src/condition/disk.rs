@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::old_data::HostPaths;
 use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, old_data, refuse};
 use crate::action::Site;
 use crate::base::size;
@@ -52,18 +53,6 @@ pub struct DiskSpace {
 
 pub const KIND: ConditionKind =
     ConditionKind::of::<DiskSpace>("disk").acceptable().asks_steps_host(HostParameter::List("of"));
-
-/// The places of a host's data, log and programs.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
-pub struct HostPaths {
-    pub host: String,
-    #[serde(default)]
-    pub data_dir: Option<String>,
-    #[serde(default)]
-    pub wal_dir: Option<String>,
-    #[serde(default)]
-    pub program_dir: Option<String>,
-}
 
 /// A path that needs space.
 struct SpaceWanted {

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::disk::HostPaths;
 use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
@@ -126,6 +125,18 @@ impl Condition for OldDataMovable {
             refuse(refused.join("; "), "make room there in another way, and go without --old-data-to")
         }
     }
+}
+
+/// The places of a host's data, log and programs.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct HostPaths {
+    pub host: String,
+    #[serde(default)]
+    pub data_dir: Option<String>,
+    #[serde(default)]
+    pub wal_dir: Option<String>,
+    #[serde(default)]
+    pub program_dir: Option<String>,
 }
 
 #[cfg(test)]

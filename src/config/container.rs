@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{SettingFrom, escape_for_command, manifest, variable_of};
+use super::{SettingFrom, escape_for_command, variable_of};
 use crate::base::systemd::{Word, flags, words, write};
 use crate::cluster::version::Version;
 
@@ -225,7 +225,7 @@ pub(super) fn comment_out(text: &str, name: &str) -> String {
 impl Container {
     /// etcd's version, from the tag of its image.
     pub fn version(&self) -> Option<Version> {
-        manifest::version_of_image(&self.image)
+        version_of_image(&self.image)
     }
 
     /// The path on the host of a path in the container; `None`: it is not mounted.
@@ -341,6 +341,12 @@ fn assignment<'w>(word: &'w Word, name: &str) -> Option<(&'w Word, &'static str)
         rest.is_some_and(|rest| rest.starts_with('='))
     });
     heads.next().map(|head| (word, head))
+}
+
+pub(super) fn version_of_image(image: &str) -> Option<Version> {
+    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
+    let number = tag.trim_start_matches('v').split(['-', '_', '+']).next()?;
+    number.parse().ok()
 }
 
 #[cfg(test)]

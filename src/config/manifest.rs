@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_yaml::Value;
 
-use super::container::file_name;
+use super::container::{file_name, version_of_image};
 use super::reader::{Flag, Variables, finish, flags};
 use super::writer::Edit;
 use super::{ConfigKind, ConfigSeen, ConfigText, Doubt, Place, SettingFrom, literal, unclear, variable_of};
@@ -92,12 +92,6 @@ pub fn runs_etcd(text: &str) -> bool {
 pub fn version(text: &str) -> Option<Version> {
     let container = PodContainer::of(text)?;
     version_of_image(container.value.get("image")?.as_str()?)
-}
-
-pub(super) fn version_of_image(image: &str) -> Option<Version> {
-    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
-    let number = tag.trim_start_matches('v').split(['-', '_', '+']).next()?;
-    number.parse().ok()
 }
 
 /// The number of seconds that kubelet waits for etcd to be ready before it kills it.

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 pub use files::names_any as uses_certificates;
 pub use listen::{LISTENERS, SharedPort, excludes};
 
-use super::{ConfigSeen, Place, Setting, SettingFrom, renamed, variable_of};
+use super::{ConfigSeen, Place, Setting, SettingFrom, is_true, renamed, variable_of};
 use crate::cluster::version::Version;
 
 /// The host's state at the next start, besides the settings.
@@ -145,15 +145,6 @@ pub fn judge(config: &ConfigSeen, ground: &Ground, around: &KnownCluster) -> Nex
         _ => StartOutcome::Founds,
     };
     NextStart { outcome, troubles }
-}
-
-/// etcd parses flags and variables with Go's `strconv.ParseBool`, and its config file as YAML.
-pub fn is_true(value: &str, from: &SettingFrom) -> bool {
-    let words: &[&str] = match from {
-        SettingFrom::ConfigFile(_) => &["true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON", "y", "Y"],
-        _ => &["1", "t", "T", "true", "True", "TRUE"],
-    };
-    words.contains(&value.trim())
 }
 
 /// The name of a setting as its source writes it.

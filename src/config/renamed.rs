@@ -4,9 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use super::next_start::is_true;
 use super::writer::{Edit, WantedSettings};
-use super::{ConfigSeen, Setting, SettingFrom, variable_of};
+use super::{ConfigSeen, Setting, SettingFrom, is_true, variable_of};
 use crate::cluster::version::Version;
 
 const V3_4: Version = Version::new(3, 4, 0);

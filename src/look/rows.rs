@@ -42,19 +42,6 @@ pub fn is_not_ready(endpoint: &EndpointAnswers) -> bool {
     matches!(&endpoint.ready, Some(Ok(answer)) if answer.status == 503 && no_read(&answer.body))
 }
 
-/// The member list from a peer port.
-pub fn peer_members(answer: &HttpAnswer) -> Option<Vec<Member>> {
-    let members: Vec<EtcdMember> = serde_json::from_str(&answer.body).ok()?;
-    let urls = |urls: &[String]| urls.iter().map(|url| one_line(url)).collect();
-    let members = members.into_iter().map(Member::from).map(|member| Member {
-        name: one_line(&member.name),
-        peer_urls: urls(&member.peer_urls),
-        client_urls: urls(&member.client_urls),
-        ..member
-    });
-    Some(members.collect())
-}
-
 /// The answers of all endpoints, and the cluster that was asked.
 struct Reports<'a> {
     cluster: &'a ClusterConfig,
@@ -216,11 +203,6 @@ impl Reports<'_> {
         }
         Some(row)
     }
-}
-
-/// A member by name, or by ID before it has started.
-pub fn label(member: &Member) -> String {
-    if member.started() { member.name.clone() } else { format!("{} (not started)", member.id) }
 }
 
 /// Whether a status is of this cluster.

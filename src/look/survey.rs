@@ -296,7 +296,7 @@ impl<'a> Survey<'a> {
                 }
             }
             EndpointQuestion::PeerMembers => {
-                let members = answer.as_ref().ok().and_then(super::rows::peer_members);
+                let members = answer.as_ref().ok().and_then(super::views::peer_members);
                 place.peer_members = Some(answer);
                 self.learn(members.unwrap_or_default());
             }

@@ -3,9 +3,10 @@
 use std::borrow::Cow;
 
 use super::answers::EndpointAnswers;
-use super::rows::{label, peer_members};
-use crate::cluster::member::{Id, Member};
+use crate::base::printable::one_line;
+use crate::cluster::member::{EtcdMember, Id, Member};
 use crate::cluster::observed::OwnList;
+use crate::op::HttpAnswer;
 
 /// One version of the member list.
 pub(super) struct MemberListVersion {
@@ -135,6 +136,24 @@ fn by_id(members: Cow<'_, [Member]>) -> Vec<Member> {
     let mut members = members.into_owned();
     members.sort_by_key(|member| member.id);
     members
+}
+
+/// The member list from a peer port.
+pub fn peer_members(answer: &HttpAnswer) -> Option<Vec<Member>> {
+    let members: Vec<EtcdMember> = serde_json::from_str(&answer.body).ok()?;
+    let urls = |urls: &[String]| urls.iter().map(|url| one_line(url)).collect();
+    let members = members.into_iter().map(Member::from).map(|member| Member {
+        name: one_line(&member.name),
+        peer_urls: urls(&member.peer_urls),
+        client_urls: urls(&member.client_urls),
+        ..member
+    });
+    Some(members.collect())
+}
+
+/// A member by name, or by ID before it has started.
+pub fn label(member: &Member) -> String {
+    if member.started() { member.name.clone() } else { format!("{} (not started)", member.id) }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::build::{Refusal, Request};
+use super::request::{Refusal, Request};
 use crate::assess::{Assessment, History};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::parse_url;
@@ -128,7 +128,7 @@ mod tests {
     use crate::config::{Setting, SettingFrom};
     use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault, Look, Observation, Observations};
-    use crate::plan::build::Request;
+    use crate::plan::request::Request;
     use crate::runbook::types::Runbook;
     use crate::service::ServiceSeen;
 

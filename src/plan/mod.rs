@@ -8,6 +8,7 @@ pub mod misplaced;
 pub mod parameters;
 pub mod quorum;
 mod redescribe;
+pub mod request;
 #[cfg(test)]
 pub(crate) mod sample;
 pub mod scope;

@@ -16,7 +16,7 @@ use crate::runbook::types::{DefaultValue, Parameter, ParameterType};
 use crate::runbook::scope::plain;
 
 use super::bind::Roots;
-use super::build::Refusal;
+use super::request::Refusal;
 use super::scope::{self, ExpressionCache};
 
 /// Binds every declared parameter. A `default:` sees the roots and the other parameters.

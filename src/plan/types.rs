@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::build::CALL_BOUND;
 use crate::action::{Named, ReleaseWhen, Risk, Site};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
@@ -238,3 +237,6 @@ impl PlannedCall {
         registry::action_kind(&self.action.name).is_some_and(|kind| kind.starts_member)
     }
 }
+
+/// The time limit of a call if its step has none.
+pub const CALL_BOUND: Span = Span(std::time::Duration::from_secs(30));

@@ -15,8 +15,9 @@ use crate::look::{self, Depth};
 use crate::op::host::HostOp;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look, Observation, Observations};
-use crate::plan::build::{Built, Refusal, Request, build, looks_ahead};
+use crate::plan::build::{Built, build, looks_ahead};
 use crate::plan::drift;
+use crate::plan::request::{Refusal, Request};
 use crate::plan::types::{Baseline, Plan};
 use crate::transport::Transport;
 

@@ -6,7 +6,6 @@ use super::archive::ArchiveFile;
 use super::bolt::Database;
 use super::content;
 use super::damage::Damage;
-use super::file::V2_FOLDER;
 use super::manifest::BackupContent;
 use super::source::{ReadAt, SourcePart};
 use super::wal::{self, Demand, Position, ReplayedLog, SegmentName, Snap, SnapName, Unapplied};
@@ -148,3 +147,6 @@ impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
         read.map(Some).map_err(|damage| damage.within(&path))
     }
 }
+
+/// The folder with the output of `etcdctl backup` in an archive.
+pub const V2_FOLDER: &str = "v2/";

@@ -6,6 +6,7 @@ use super::archive;
 use super::bolt::Database;
 use super::content;
 use super::damage::Damage;
+use super::data_dir::V2_FOLDER;
 use super::data_dir::{self, DATABASE};
 use super::digests::{self, Sha, WantedDigests};
 use super::manifest::{BackupContent, Forced, Form};
@@ -19,9 +20,6 @@ pub const READER: u32 = 1;
 
 /// Bytes of the digest at the end of a snapshot.
 pub const TRAILER: u64 = 32;
-
-/// The folder with the output of `etcdctl backup` in an archive.
-pub const V2_FOLDER: &str = "v2/";
 
 /// The findings in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -23,6 +23,7 @@ use self::silent::Silent;
 use super::host::Hosts;
 use super::lock;
 use super::stream::{Sniffed, Socket, Stream, inner_tls};
+use super::target::{DialError, target_of};
 use super::tls::{self, Protocol, Tls};
 use crate::base::duration::in_seconds;
 use crate::cluster::certificate::Certificate;
@@ -39,39 +40,6 @@ const DIRECT_BOUND: Duration = Duration::from_secs(2);
 const LISTEN_BOUND: Duration = Duration::from_secs(1);
 /// Head start of an address before the next one is tried in parallel.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
-
-/// Why there is no connection.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct DialError {
-    pub fault: Fault,
-    pub symptom: Option<Symptom>,
-    pub message: String,
-}
-
-impl DialError {
-    pub fn new(fault: Fault, message: impl Into<String>) -> Self {
-        Self { fault, symptom: None, message: message.into() }
-    }
-
-    #[must_use]
-    pub fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {
-        Self { symptom: symptom.into(), ..self }
-    }
-
-    /// The error of the call that needed the connection.
-    pub fn in_call(self, what: &str, place: &str) -> CallError {
-        CallError::new(self.fault, what, place, self.message).with_symptom(self.symptom)
-    }
-}
-
-/// Where a URL leads. The name has no dot at its end, as in certificates.
-pub fn target_of(url: &str) -> Result<Address, DialError> {
-    let wrong = |why: &str| DialError::new(Fault::Refused, format!("`{url}` is not an endpoint: {why}"));
-    url::Url::parse(url).map_err(|error| wrong(&error.to_string()))?;
-    let target = parse_url(url).ok_or_else(|| wrong("it must begin with http:// or https://"))?;
-    Ok(Address { host: target.host.trim_end_matches('.').to_owned(), ..target })
-}
 
 /// How far an endpoint's newest connection has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -75,7 +75,7 @@ impl Etcd {
         ended
     }
 
-    async fn link(&self, endpoint: &str) -> Result<Arc<Link>, super::dial::DialError> {
+    async fn link(&self, endpoint: &str) -> Result<Arc<Link>, super::target::DialError> {
         let known = lock(&self.links).get(endpoint).cloned();
         if let Some(link) = known {
             return Ok(link);

@@ -11,7 +11,8 @@ use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
 
 use super::causes;
-use super::dial::{DialError, Dialer, SharedNotes, target_of, timeout_error, with_notes};
+use super::dial::{Dialer, SharedNotes, timeout_error, with_notes};
+use super::target::{DialError, target_of};
 use super::tls::Protocol;
 use crate::cluster::inventory::address::Address;
 use crate::op::{CallError, Fault, HttpAnswer, HttpRequest};

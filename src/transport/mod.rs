@@ -13,6 +13,7 @@ mod resolver;
 mod scrub;
 mod silence;
 pub mod stream;
+pub mod target;
 pub mod tls;
 
 use std::error::Error;

@@ -7,7 +7,7 @@ use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{AlertDescription, CertificateError, ClientConfig, RootCertStore};
 
-use super::dial::DialError;
+use super::target::DialError;
 use crate::base::clock;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::TlsFiles;

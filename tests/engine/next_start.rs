@@ -3,7 +3,7 @@
 use super::*;
 use etcdops::op;
 use etcdops::op::host::upgrade::OFTEN;
-use etcdops::plan::build::Refusal;
+use etcdops::plan::request::Refusal;
 
 const ENV: &str = "/etc/default/etcd";
 const UNIT: &str = "/lib/systemd/system/etcd.service";

@@ -9,7 +9,7 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::observed::Remembered;
 use etcdops::look::record::LastKnown;
 use etcdops::look::recovery::{self, BackupFound, Choice, Findings, Way};
-use etcdops::plan::build::{Refusal, Request};
+use etcdops::plan::request::{Refusal, Request};
 use etcdops::plan::types::Plan;
 use etcdops::run::prepare::prepare;
 use etcdops::runbook::catalogue::Catalogue;

@@ -16,7 +16,7 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::model::ModelMember;
 use etcdops::cluster::observed::Remembered;
 use etcdops::event::{CallEnd, Event, EventKind, Operator, Renderer, RunOutcome};
-use etcdops::plan::build::{Refusal, Request};
+use etcdops::plan::request::{Refusal, Request};
 use etcdops::plan::types::Plan;
 use etcdops::run::begin::{RunContext, begin, go_on, resume};
 use etcdops::run::consent::{Ask, Consent, OperatorAnswer, Question, obtain};

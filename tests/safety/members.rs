@@ -7,7 +7,7 @@ use crate::world::World;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::version::Version;
 use etcdops::event::EventKind;
-use etcdops::plan::build::Refusal;
+use etcdops::plan::request::Refusal;
 use etcdops::plan::types::Plan;
 use etcdops::run::driver::Ending;
 use etcdops::runbook::catalogue::Catalogue;

@@ -9,7 +9,7 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::observed::Remembered;
 use etcdops::cluster::version::Version;
 use etcdops::event::{CallEnd, EventKind};
-use etcdops::plan::build::{Refusal, Request};
+use etcdops::plan::request::{Refusal, Request};
 use etcdops::plan::types::Plan;
 use etcdops::run::consent::{QuestionKind, questions};
 use etcdops::run::prepare::prepare;

@@ -10,7 +10,7 @@ use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::config::next_start::{self, Ground, KnownCluster, StartOutcome, StartTrouble};
 use crate::config::writer::{self, Edit, WantedSettings};
-use crate::config::{ConfigSeen, renamed};
+use crate::config::{self, ConfigSeen, renamed};
 use crate::op::CopySeen;
 use crate::service::ServiceSeen;
 
@@ -207,7 +207,7 @@ impl VersionPath<'_> {
 
 impl<'a> PlannedHost<'a> {
     fn serves_v2(&self) -> bool {
-        self.config.settings.get(ENABLE_V2).is_some_and(|setting| next_start::is_true(&setting.value, &setting.from))
+        self.config.settings.get(ENABLE_V2).is_some_and(|setting| config::is_true(&setting.value, &setting.from))
     }
 
     /// Applies the edits that this version needs to the planned settings, and records them. Returns whether a setting is replaced.

@@ -1,6 +1,7 @@
 //! `backups` of a cluster: the library, its rules, encryption and copies.
 
 use super::copies::copies;
+use super::keep::keep;
 use super::keys;
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::encryption;
@@ -53,16 +54,4 @@ fn recipient<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<String
         return None;
     }
     Some(text)
-}
-
-pub(super) fn keep<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Keep {
-    let rules = reader.fields(node, keys::KEEP);
-    let count = |key| reader.count(rules.get(key)?);
-    Keep {
-        last: count("last"),
-        hourly: count("hourly"),
-        daily: count("daily"),
-        weekly: count("weekly"),
-        monthly: count("monthly"),
-    }
 }

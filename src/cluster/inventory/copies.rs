@@ -1,7 +1,7 @@
 //! `backups.copies`: the places away from this machine that get a copy of each backup.
 
 use super::address::{AddressError, plain_word};
-use super::backups::keep;
+use super::keep::keep;
 use super::keys;
 use super::reader::{InventoryReader, Node};
 use crate::cluster::host::OffSite;

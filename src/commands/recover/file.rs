@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use super::super::act::ActOptions;
 use super::super::backups::add::{own_name, way_in};
 use super::super::calls::library;
 use super::super::{Context, Exit, Failure};
 use super::ADDING;
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
+use crate::commands::act_options::ActOptions;
 use crate::op::library::Add;
 use crate::op::{CallError, LibraryAnswer, LibraryOp};
 use crate::snapshot::StoredBackup;

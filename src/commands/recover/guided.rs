@@ -3,7 +3,7 @@
 use futures_util::future::join;
 use serde_json::json;
 
-use super::super::act::{ActOptions, Parameters, act, act_on, given};
+use super::super::act::{act, act_on, given};
 use super::super::calls::shelf;
 use super::super::marked_runs;
 use super::super::remembered;
@@ -13,6 +13,7 @@ use super::super::{Context, Exit, Failure};
 use super::recent_failures::recent_failures;
 use super::{ADDING, RecoverArgs, from_backup, from_copy, off_site, parameter, salvage, shelf_of};
 use crate::cluster::host::Host;
+use crate::commands::act_options::{ActOptions, Parameters};
 use crate::look::leftovers;
 use crate::look::problem::Severity;
 use crate::look::recovery::{self, BackupFound, Choice, Choices, Findings, Way};

@@ -12,7 +12,7 @@ use crate::condition::restorable::why_not_restorable;
 use crate::look::next_start::ask as ask_for_units;
 use crate::look::recovery;
 use crate::op::library::LocalTool;
-use crate::plan::build::CALL_BOUND;
+use crate::plan::types::CALL_BOUND;
 use crate::service::ServiceSeen;
 
 /// What the first run has done.

@@ -6,6 +6,7 @@ mod restart;
 use futures_util::future::join_all;
 
 use self::restart::Restarts;
+use super::markers::clear_markers;
 use super::{changed_settings, find};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
@@ -20,7 +21,7 @@ use crate::commands::{Context, Exit, Failure, clean};
 use crate::event::{Event, EventKind};
 use crate::look::{Depth, leftovers, observe};
 use crate::op::{self, Unwatched};
-use crate::plan::build::CALL_BOUND;
+use crate::plan::types::CALL_BOUND;
 use crate::run::consent::{Question, QuestionKind};
 use crate::run::journal::{FileJournal, Journal, Record};
 use crate::run::store::Stored;
@@ -231,34 +232,6 @@ async fn copy_to_hosts(cluster: &ClusterConfig, run: &RunId, record: &Record, tr
         transport.perform(&on_host(&host.name, op, CALL_BOUND), &Unwatched).await
     });
     let _best_effort = join_all(copies).await;
-}
-
-/// Clears the run's markers on all hosts. `from`: the flag that `runs abandon` needs to try it again.
-pub(super) async fn clear_markers(
-    cluster: &ClusterConfig,
-    run: &RunId,
-    transport: &dyn Transport,
-    from: &str,
-) -> Result<(), Failure> {
-    let mut hosts: Vec<String> = cluster.hosts.iter().map(|host| host.name.clone()).collect();
-    hosts.sort_unstable();
-    let left: Vec<lock::LeftMarker> = hosts.iter().map(|host| (host.clone(), None)).collect();
-    lock::clear(run, transport, &left).await;
-    let looks = hosts.iter().map(|host| lock::read(transport, host));
-    let found = join_all(looks).await;
-    let uncleared = hosts.iter().zip(found).filter_map(|(host, marker)| match marker {
-        Ok(marker) => {
-            marker.is_some_and(|marker| marker.run == *run).then(|| format!("{host}: its marker is still there"))
-        }
-        Err(error) => Some(format!("{host}: {}", error.message)),
-    });
-    let uncleared: Vec<String> = uncleared.collect();
-    if uncleared.is_empty() {
-        return Ok(());
-    }
-    let failure = Failure::new(Exit::Failed, "the run's marker could not be cleared everywhere");
-    let failure = uncleared.into_iter().fold(failure, Failure::cause);
-    Err(failure.hint(format!("once they can be reached: `etcdops runs abandon {run}{from}`")))
 }
 
 /// Reports the hosts that the run has fenced: etcd stays stopped there, also at the next boot.

@@ -8,7 +8,7 @@ use crate::config::manifest::runs_etcd;
 use crate::look::next_start;
 use crate::op::host::StatSeen;
 use crate::op::{self};
-use crate::plan::build::CALL_BOUND;
+use crate::plan::types::CALL_BOUND;
 use crate::run::left;
 use crate::run::store::Stored;
 use crate::transport::{Transport, ask_host};

@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 
-use super::abandon::clear_markers;
+use super::markers::clear_markers;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::commands::confirm::confirm;

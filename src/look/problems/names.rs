@@ -2,7 +2,7 @@
 
 use crate::cluster::observed::MemberSeen;
 use crate::look::Evidence;
-use crate::look::rows::label;
+use crate::look::views::label;
 
 /// The name of a member in texts.
 pub fn name(seen: &MemberSeen) -> String {

@@ -12,8 +12,9 @@ use crate::plan::scope;
 use crate::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::runbook::types::{Allow, Keyed, Step};
 
+use super::Builder;
 use super::steps::runs_on_hosts;
-use super::{Builder, Refusal};
+use crate::plan::request::Refusal;
 
 /// The name for `--accept`.
 const QUORUM: &str = "quorum";

@@ -16,7 +16,8 @@ use crate::op;
 use crate::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::service;
 
-use super::{Builder, Refusal};
+use super::Builder;
+use crate::plan::request::Refusal;
 
 impl Builder<'_> {
     /// Refuses actions that the host's kind of service does not support, and hosts on which something prevents changes.

@@ -11,7 +11,8 @@ use crate::plan::types::Checked;
 use crate::runbook::embedded::is_part;
 use crate::runbook::types::Keyed;
 
-use super::{Builder, Refusal};
+use super::Builder;
+use crate::plan::request::Refusal;
 
 impl Builder<'_> {
     /// The entry of a map `{name: {parameters}}`, which must have exactly one, with its expressions evaluated.

@@ -11,7 +11,8 @@ use crate::runbook::embedded::is_part;
 use crate::runbook::types::{Fact, Keyed, Unreachable};
 
 use super::super::bind::{self, Scope};
-use super::{Builder, Refusal};
+use super::Builder;
+use crate::plan::request::Refusal;
 
 impl Builder<'_> {
     pub(super) fn facts(&mut self, facts: &BTreeMap<String, Fact>, scope: &Scope) -> Option<Map<String, Value>> {

@@ -9,7 +9,8 @@ use crate::plan::types::{HoldRole, NO_HOST};
 use crate::runbook::scope::plain;
 use crate::runbook::types::{Keyed, Runbook, Step, Unreachable};
 
-use super::{Builder, Refusal};
+use super::Builder;
+use crate::plan::request::Refusal;
 
 /// The maximum nesting of groups and includes.
 const DEEPEST: usize = 32;

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use reqwest::Client;
 use reqwest::redirect::Policy;
 
-use super::{ATTEMPT_BOUND, DIRECT_BOUND, DialError, Dialer, SharedNotes, forward_through_ssh, resolve};
+use super::{ATTEMPT_BOUND, DIRECT_BOUND, Dialer, SharedNotes, forward_through_ssh, resolve};
 use crate::cluster::host::Route;
 use crate::cluster::inventory::address::Address;
 use crate::op::Fault;
+use crate::transport::target::DialError;
 use crate::transport::tls::{Protocol, no_tls};
 
 impl Dialer {

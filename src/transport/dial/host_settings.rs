@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use super::{Dialer, target_of};
+use super::Dialer;
 use crate::cluster::host::{ClusterConfig, Route};
 use crate::cluster::inventory::address::Address;
 use crate::transport::host::Hosts;
+use crate::transport::target::target_of;
 use crate::transport::tls::{Tls, TlsError};
 
 /// The settings of a host that differ from its cluster's.

@@ -10,11 +10,12 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
 
-use super::{DialError, Dialer, SharedNotes, target_of};
+use super::{Dialer, SharedNotes};
 use crate::cluster::inventory::address::Address;
 use crate::op::Fault;
 use crate::transport::lock;
 use crate::transport::stream::{Socket, inner_tls};
+use crate::transport::target::{DialError, target_of};
 use crate::transport::tls::explain;
 
 /// The time limit of such a connection.

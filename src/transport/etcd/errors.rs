@@ -10,7 +10,8 @@ use crate::cluster::observed::Symptom;
 use crate::op::etcd::COMPACTED;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault};
 use crate::transport::causes;
-use crate::transport::dial::{DialError, SharedNotes, Stage, with_notes};
+use crate::transport::dial::{SharedNotes, Stage, with_notes};
+use crate::transport::target::DialError;
 
 /// One kind of error: the code (`None`: any), a part of etcd's message, the fault, and an explanation.
 struct KnownError(Option<Code>, &'static str, Fault, &'static str);

@@ -19,9 +19,10 @@ use super::errors;
 use crate::cluster::inventory::address::Address;
 use crate::cluster::url_policy::Guarded;
 use crate::op::{CallError, Fault};
-use crate::transport::dial::{DialError, Dialer, SharedNotes, target_of};
+use crate::transport::dial::{Dialer, SharedNotes};
 use crate::transport::lock;
 use crate::transport::stream::Stream;
+use crate::transport::target::{DialError, target_of};
 use crate::transport::tls::Protocol;
 
 /// etcd disconnects clients that ping more often than every 5 s.

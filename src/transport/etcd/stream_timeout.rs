@@ -9,7 +9,8 @@ use tokio::time::timeout;
 
 use crate::base::duration::in_seconds;
 use crate::op::{Fault, Watch};
-use crate::transport::dial::{DialError, SharedNotes, timeout_error};
+use crate::transport::dial::{SharedNotes, timeout_error};
+use crate::transport::target::DialError;
 
 /// Notices incoming data, and passes the progress on.
 pub(super) struct StallDetector<'a> {

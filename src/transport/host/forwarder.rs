@@ -7,7 +7,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::Address;
 use crate::op::{CallError, Fault};
-use crate::transport::dial::target_of;
+use crate::transport::target::target_of;
 
 /// The time limit for opening a forward; the call that needs it has its own limit as well.
 const OPENING: Span = Span::seconds(20);

@@ -37,8 +37,8 @@ use crate::op::host::script::Values;
 use crate::op::host::{FilePart, HostAnswer, HostOp, Tag};
 use crate::op::{self, CallError, Fault, Query, Reply, Watch, answer_in};
 use crate::transport::dial::silent::Silent;
-use crate::transport::dial::target_of;
 use crate::transport::lock;
+use crate::transport::target::target_of;
 
 pub use manual::manual;
 pub use received::read_all;

@@ -17,7 +17,7 @@ use super::{Library, unreadable};
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 use crate::snapshot::hash_kv::hash_kv;
 use crate::snapshot::keys::DatabasePart;
-use crate::snapshot::{Form, Proof, StoredBackup, file};
+use crate::snapshot::{Form, Proof, StoredBackup, data_dir};
 
 const WHAT: &str = "boot a backup";
 
@@ -116,7 +116,7 @@ async fn own_hash(kept: &StoredBackup, revision: u64, theirs: Hashed) -> Result<
     let form = kept.manifest.form;
     let empty = kept.manifest.content.revision == 0;
     let reading = tokio::task::spawn_blocking(move || {
-        let folder = if form == Form::V2Backup { file::V2_FOLDER } else { "" };
+        let folder = if form == Form::V2Backup { data_dir::V2_FOLDER } else { "" };
         match DatabasePart::within(Path::new(&path), folder)? {
             Some(database) if !(empty && form == Form::V2Backup) => hash_kv(&database, revision, theirs.compacted),
             // It has only data of the v2 API.

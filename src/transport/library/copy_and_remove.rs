@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use super::check::damaged_error;
-use super::intake::copy_into;
+use super::intake::{check_digest, copy_into};
 use super::{Library, on_disk, publish, refused, shelf, stored_sha256, unnamed_file};
 use crate::base::draft::{self, FolderDraft};
 use crate::base::ownership::{self, Kind};
@@ -87,16 +87,6 @@ impl Library {
         }
         Ok(())
     }
-}
-
-/// Fails if the file of this backup has another digest than the known one.
-pub(super) fn check_digest(kept: &StoredBackup, digest: &str, what: &str) -> Result<(), CallError> {
-    let known = stored_sha256(&kept.manifest);
-    if digest == known {
-        return Ok(());
-    }
-    let why = format!("its SHA-256 is {digest}, not {known}: it is damaged");
-    Err(damaged_error(what.to_owned(), kept.path.clone(), why))
 }
 
 pub(super) fn not_copied(what: &str, (from, to): (&Path, &Path), error: &io::Error) -> CallError {

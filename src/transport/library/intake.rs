@@ -7,11 +7,12 @@ use std::path::Path;
 use jiff::Timestamp;
 
 use super::check::damaged_error;
-use super::copy_and_remove::check_digest;
 use super::fetch::with_identity;
 use super::take::check_written;
 use super::unpack::Unpacker;
-use super::{ARCHIVE, Library, SNAPSHOT, STRIDE, disk_error, pack, publish, refused, shelf, unnamed_file};
+use super::{
+    ARCHIVE, Library, SNAPSHOT, STRIDE, disk_error, pack, publish, refused, shelf, stored_sha256, unnamed_file,
+};
 use crate::base::clock;
 use crate::base::files::{existing_folder, free_space};
 use crate::base::hash::{Sha256Writer, sha256_reader};
@@ -248,4 +249,14 @@ fn at_rest(file: &File) -> Result<(), String> {
         // Not every file system can lock files.
         Ok(()) | Err(TryLockError::Error(_)) => Ok(()),
     }
+}
+
+/// Fails if the file of this backup has another digest than the known one.
+pub(super) fn check_digest(kept: &StoredBackup, digest: &str, what: &str) -> Result<(), CallError> {
+    let known = stored_sha256(&kept.manifest);
+    if digest == known {
+        return Ok(());
+    }
+    let why = format!("its SHA-256 is {digest}, not {known}: it is damaged");
+    Err(damaged_error(what.to_owned(), kept.path.clone(), why))
 }

@@ -12,7 +12,7 @@ use crate::base::hash::Sha256Writer;
 use crate::op::Watch;
 use crate::op::library::Add;
 use crate::snapshot::archive::{BLOCK, head};
-use crate::snapshot::file::V2_FOLDER;
+use crate::snapshot::data_dir::V2_FOLDER;
 
 /// A block of zeros.
 const NOTHING: [u8; 512] = [0; 512];

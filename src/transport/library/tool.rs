@@ -4,7 +4,7 @@ use std::env;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use super::boot::tools::version_of;
+use super::boot::tools::{place, version_of};
 use super::unreadable;
 use crate::base::hash::sha256_reader;
 use crate::op::CallError;
@@ -22,14 +22,4 @@ pub(super) async fn find(name: &str, folder: Option<&Path>) -> Result<Option<Loc
     let read = tokio::task::block_in_place(|| File::open(&path).and_then(sha256_reader));
     let (sha256, _) = read.map_err(|error| unreadable(&path, error))?;
     Ok(Some(LocalTool { path: shown, sha256, version }))
-}
-
-pub(super) fn place(name: &str, folder: Option<&Path>) -> Option<PathBuf> {
-    if let Some(folder) = folder {
-        // Programs are also started in other folders.
-        return std::path::absolute(folder.join(name)).ok().filter(|path| path.is_file());
-    }
-    let folders = env::var_os("PATH")?;
-    let mut places = env::split_paths(&folders).map(|folder| folder.join(name));
-    places.find(|path| path.is_absolute() && path.is_file())
 }

@@ -4,7 +4,8 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 use crate::base::quote::{join, quote};
-use crate::commands::act::{self, ActOptions, given};
+use crate::commands::act::{self, given};
+use crate::commands::act_options::ActOptions;
 use crate::commands::settings::Settings;
 use crate::commands::{Context, Failure};
 use crate::event::CallEnd;

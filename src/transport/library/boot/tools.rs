@@ -1,12 +1,12 @@
 //! The programs of this machine with which a backup can be booted.
 
-use std::path::Path;
+use std::env;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::cluster::version::Version;
-use crate::snapshot::file::V2_FOLDER;
+use crate::snapshot::data_dir::V2_FOLDER;
 use crate::snapshot::{Form, StoredBackup};
-use crate::transport::library::tool::place;
 use crate::transport::process;
 
 /// Older versions are not known to run with sockets alone.
@@ -101,4 +101,14 @@ pub(in crate::transport::library) async fn version_of(argv: &[&str]) -> Option<V
     let ended = process::run(argv, &[("ETCDCTL_API", "3")], Duration::from_secs(10)).await.ok()?;
     let mut lines = ended.stdout.lines();
     lines.find_map(|line| line.rsplit(' ').next()?.trim().parse().ok())
+}
+
+pub(crate) fn place(name: &str, folder: Option<&Path>) -> Option<PathBuf> {
+    if let Some(folder) = folder {
+        // Programs are also started in other folders.
+        return std::path::absolute(folder.join(name)).ok().filter(|path| path.is_file());
+    }
+    let folders = env::var_os("PATH")?;
+    let mut places = env::split_paths(&folders).map(|folder| folder.join(name));
+    places.find(|path| path.is_absolute() && path.is_file())
 }

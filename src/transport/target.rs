@@ -1,0 +1,38 @@
+//! The address that a URL leads to, and the error when no connection can be made.
+
+use crate::cluster::inventory::address::{Address, parse_url};
+use crate::cluster::observed::Symptom;
+use crate::op::{CallError, Fault};
+
+/// Why there is no connection.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct DialError {
+    pub fault: Fault,
+    pub symptom: Option<Symptom>,
+    pub message: String,
+}
+
+impl DialError {
+    pub fn new(fault: Fault, message: impl Into<String>) -> Self {
+        Self { fault, symptom: None, message: message.into() }
+    }
+
+    #[must_use]
+    pub fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {
+        Self { symptom: symptom.into(), ..self }
+    }
+
+    /// The error of the call that needed the connection.
+    pub fn in_call(self, what: &str, place: &str) -> CallError {
+        CallError::new(self.fault, what, place, self.message).with_symptom(self.symptom)
+    }
+}
+
+/// Where a URL leads. The name has no dot at its end, as in certificates.
+pub fn target_of(url: &str) -> Result<Address, DialError> {
+    let wrong = |why: &str| DialError::new(Fault::Refused, format!("`{url}` is not an endpoint: {why}"));
+    url::Url::parse(url).map_err(|error| wrong(&error.to_string()))?;
+    let target = parse_url(url).ok_or_else(|| wrong("it must begin with http:// or https://"))?;
+    Ok(Address { host: target.host.trim_end_matches('.').to_owned(), ..target })
+}
