@@ -21,6 +21,7 @@ pub mod playground;
 pub mod run;
 pub mod runbook;
 pub mod service;
+pub mod session;
 pub mod snapshot;
 pub mod transport;
 pub mod ui;

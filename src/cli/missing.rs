@@ -8,7 +8,7 @@ use clap::{Arg, Command};
 use super::candidates::{CompletionSource, ValueKind};
 use crate::base::printable::one_line;
 use crate::base::quote::join;
-use crate::commands::Exit;
+use crate::session::Exit;
 use crate::ui::prompt::{NoTerminal, Prompt};
 use crate::ui::{OutputOptions, Ui, can_ask};
 

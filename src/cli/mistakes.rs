@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ContextValue};
 
 use super::Cli;
 use crate::base::printable::{one_line, own_colours};
-use crate::commands::Exit;
+use crate::session::Exit;
 use crate::ui::{OutputOptions, Ui};
 
 /// Commands that change nothing, whatever their flags.

@@ -16,9 +16,10 @@ use std::sync::Once;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::base::quote;
+use crate::commands;
 use crate::commands::home::FollowUp;
-use crate::commands::settings::GlobalOptions;
-use crate::commands::{self, Context, Exit, Failure};
+use crate::session::settings::GlobalOptions;
+use crate::session::{Context, Exit, Failure};
 use crate::ui::error_view::ErrorView;
 use crate::ui::{Format, OutputOptions, Ui};
 
@@ -308,7 +309,7 @@ fn catch_panics() {
 
 #[cfg(test)]
 mod tests {
-    use crate::commands::marked_runs::changes;
+    use crate::session::marked_runs::changes;
     use crate::ui::cluster_flags::ClusterFlags;
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use crate::commands::Exit;
+use crate::session::Exit;
 use crate::ui::{OutputOptions, Ui};
 
 /// The plugin's code for an unknown state.

@@ -1,8 +1,8 @@
 //! The commands that accept `--no-ssh`. All others refuse it, so the flag is never ignored.
 
 use super::ProgramCommand;
-use crate::commands::Failure;
 use crate::commands::runs::RunsCommand;
+use crate::session::Failure;
 
 /// Refuses a command that needs the hosts or changes something. `None` is bare `etcdops`.
 pub(super) fn check(command: Option<&ProgramCommand>) -> Result<(), Failure> {

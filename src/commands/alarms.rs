@@ -4,9 +4,6 @@ use std::time::Instant;
 
 use serde_json::json;
 
-use super::act::{act, given};
-use super::act_options::ActOptions;
-use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Standing};
 use crate::look::alarms::Alarm;
@@ -14,6 +11,9 @@ use crate::look::compare::compare;
 use crate::look::problem::Problem;
 use crate::look::problems::{name, of_alarms};
 use crate::look::{Depth, Evidence, observe_with_evidence};
+use crate::session::act::{act, given};
+use crate::session::act_options::ActOptions;
+use crate::session::{Context, Exit, Failure};
 use crate::ui::health_view::problem_lines;
 
 const SCHEMA: &str = "etcdops/alarms/v1";

@@ -2,14 +2,15 @@
 
 use serde_json::json;
 
-use super::act::{act_on, given};
-use super::act_options::ActOptions;
-use super::remembered::remember;
-use super::settings::Settings;
-use super::timer::{self, TimerTask};
-use super::{Context, Exit, Failure, backups};
+use super::backups;
 use crate::base::duration::Span;
 use crate::look::{Depth, observe_with_evidence};
+use crate::session::act::{act_on, given};
+use crate::session::act_options::ActOptions;
+use crate::session::remembered::remember;
+use crate::session::settings::Settings;
+use crate::session::timer::{self, TimerTask};
+use crate::session::{Context, Exit, Failure};
 use crate::snapshot::StoredBackup;
 use crate::transport::real::RealTransport;
 

@@ -9,13 +9,13 @@ mod verify;
 
 use std::path::{Path, PathBuf};
 
-use super::calls::{self, library};
-use super::settings::Settings;
-use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::base::nearest::nearest;
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::op::{CallError, LibraryAnswer, LibraryOp};
+use crate::session::calls::{self, library};
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure};
 use crate::snapshot::{Shelf, StoredBackup};
 use crate::transport::library::list;
 use crate::transport::real::RealTransport;

@@ -8,10 +8,7 @@ use futures_util::future::join_all;
 use jiff::SignedDuration;
 use serde_json::json;
 
-use super::act::{act, given};
-use super::act_options::{ActOptions, Parameters};
 use super::logs::select_hosts;
-use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::certificate::{Authority, Certificate, all};
@@ -20,6 +17,9 @@ use crate::look::certificates::{HERE, Overview};
 use crate::look::see;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
 use crate::op::{self, Look};
+use crate::session::act::{act, given};
+use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::{Context, Exit, Failure};
 use crate::ui::certs_view;
 
 /// A year, as most authorities issue certificates.

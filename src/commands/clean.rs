@@ -5,11 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::calls::{on_host, shelf};
-use super::confirm::confirm;
 use super::logs::select_hosts;
-use super::settings::Settings;
-use super::{Context, Exit, Failure, misplaced};
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::id::RunId;
@@ -20,6 +16,10 @@ use crate::look::old_copies::{CopyDecision, ask, decide, find_put_back};
 use crate::look::{Depth, observe};
 use crate::op::{self, Unwatched};
 use crate::run::consent::{Question, QuestionKind};
+use crate::session::calls::{on_host, shelf};
+use crate::session::confirm::confirm;
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure, misplaced};
 use crate::transport::Transport;
 use crate::transport::real::RealTransport;
 use crate::ui::{can_ask, clean_view};

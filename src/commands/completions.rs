@@ -2,7 +2,7 @@
 //!
 //! The scripts are short: at each TAB they ask this program (`$ETCDOPS_COMPLETE` says for which shell) and show nothing when it fails.
 
-use super::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure};
 
 /// Set by the scripts to the name of the shell: the program then prints the candidates at the cursor.
 pub const VARIABLE: &str = "ETCDOPS_COMPLETE";

@@ -7,7 +7,7 @@ mod lines;
 mod peers;
 mod show;
 
-use super::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ConfigCommand {

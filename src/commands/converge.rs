@@ -2,16 +2,16 @@
 
 use serde_json::json;
 
-use super::act::{act_on, given};
-use super::act_options::ActOptions;
-use super::settings::Settings;
 use super::upgrade::InstallOptions;
-use super::{Context, Exit, Failure, choose, inventory_change};
 use crate::base::counted::counted;
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::look::{Depth, observe};
+use crate::session::act::{act_on, given};
+use crate::session::act_options::ActOptions;
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure, choose, inventory_change};
 use crate::transport::Transport;
 use crate::ui::can_ask;
 

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::act::{act_on, given};
-use super::act_options::ActOptions;
-use super::settings::Settings;
-use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::cluster::discover::service_records;
 use crate::cluster::host::{Discovery, TlsFiles};
 use crate::condition::dns::{differing, impossible_record, needed};
+use crate::session::act::{act_on, given};
+use crate::session::act_options::ActOptions;
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct CreateClusterArgs {

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 
 use super::completions::{CompletedShell, script};
-use super::{Exit, Failure};
 use crate::base::files::write_public;
+use crate::session::{Exit, Failure};
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum GenerateCommand {

@@ -6,10 +6,6 @@ mod fleet;
 use std::time::{Duration, Instant};
 
 use self::backups::LibraryReading;
-use super::remembered::last_record;
-use super::settings::Settings;
-use super::{Context, Exit, Failure, folders, signals};
-use super::{failed_starts, marked_runs, remembered, stopped_run, unfenced, visited_hosts};
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
@@ -18,6 +14,11 @@ use crate::look::problem::{Problem, Severity};
 use crate::look::rehearsal::Rehearsal;
 use crate::look::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use crate::look::{Depth, Evidence, data_disks, leftovers, next_start, observe_with_evidence, old_copies};
+use crate::session::remembered::{self, last_record};
+use crate::session::settings::Settings;
+use crate::session::{
+    Context, Exit, Failure, failed_starts, folders, marked_runs, signals, stopped_run, unfenced, visited_hosts,
+};
 use crate::transport::Transport;
 use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::{Format, fleet_view, health_view};

@@ -1,11 +1,11 @@
 //! `etcdops` alone: how the cluster is, and what can be done about it.
 
-use super::failure::NoCluster;
 use super::health::{self, HealthArgs};
-use super::{Context, Exit, Failure};
 use crate::base::hint::Suggestion;
 use crate::base::quote::join;
 use crate::look::problem::Problem;
+use crate::session::failure::NoCluster;
+use crate::session::{Context, Exit, Failure};
 use crate::ui::Format;
 use crate::ui::prompt::Prompt;
 

@@ -7,9 +7,6 @@ use futures_util::future::join_all;
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::remembered::last_record;
-use super::settings::Settings;
-use super::{Context, Exit, Failure, misplaced, signals};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::nearest::nearest;
@@ -19,6 +16,9 @@ use crate::look::{self, Depth};
 use crate::op::host::LogSeen;
 use crate::op::{self, CallError};
 use crate::service;
+use crate::session::remembered::last_record;
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure, misplaced, signals};
 use crate::transport::{Transport, ask_host};
 
 /// The most lines that the first query reads from a host.

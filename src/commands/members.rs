@@ -1,8 +1,8 @@
 //! `etcdops members`: the member list, even without a quorum.
 
-use super::remembered::remember;
-use super::{Context, Exit, Failure};
 use crate::look::{Depth, observe};
+use crate::session::remembered::remember;
+use crate::session::{Context, Exit, Failure};
 use crate::ui::{Format, health_view};
 
 pub async fn run(context: &Context) -> Result<Exit, Failure> {

@@ -2,15 +2,15 @@
 
 use serde_json::json;
 
-use super::act::{act_on, given};
-use super::act_options::{ActOptions, Parameters};
-use super::settings::Settings;
-use super::{Context, Exit, Failure, choose, inventory_change};
 use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::look;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look, Observation};
+use crate::session::act::{act_on, given};
+use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure, choose, inventory_change};
 use crate::transport::real::RealTransport;
 use crate::ui::prompt::Prompt;
 

@@ -4,11 +4,11 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use serde_json::{Value, json};
 
-use super::act::{act, given};
-use super::act_options::{ActOptions, Parameters};
-use super::{Context, Exit, Failure, choose};
 use crate::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
 use crate::runbook::types::{DefaultValue, Parameter, ParameterType};
+use crate::session::act::{act, given};
+use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::{Context, Exit, Failure, choose};
 
 /// One of these commands, as it was typed.
 #[derive(Debug)]

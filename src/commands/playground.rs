@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Context, Exit, Failure, remembered, settings};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Observed;
 use crate::playground::{self, MemberAnswer, Options, PlaygroundError, Status, Up, UpKind, default_root, layout};
+use crate::session::{Context, Exit, Failure, remembered, settings};
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
 use crate::ui::text::{count, wrap};

@@ -12,14 +12,14 @@ use serde_json::json;
 
 use self::choice::Rehearsed;
 use self::place::Workspace;
-use super::act_options::ActOptions;
-use super::settings::Settings;
-use super::timer::{self, TimerTask};
-use super::{Context, Exit, Failure, folders, signals};
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::size::bytes;
 use crate::look::rehearsal::{Rehearsal, SCHEMA};
+use crate::session::act_options::ActOptions;
+use crate::session::settings::Settings;
+use crate::session::timer::{self, TimerTask};
+use crate::session::{Context, Exit, Failure, folders, signals};
 use crate::ui::text::wrap;
 
 #[derive(Clone, Debug, clap::Args)]

@@ -2,17 +2,17 @@
 
 use serde_json::json;
 
-use super::act::{carry_out, given, make_plan, show};
-use super::act_options::{ActOptions, Parameters};
+use super::backups;
 use super::backups::keys::{Lines, SelectionArgs, key_parser, readable};
-use super::restored_keys::write_action;
-use super::{Context, Exit, Failure, backups};
 use crate::action::Named;
 use crate::base::counted::counted;
-use crate::commands::run_retention;
 use crate::op::CallError;
 use crate::plan::types::Plan;
 use crate::run::begin::begin;
+use crate::session::act::{carry_out, given, make_plan, show};
+use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::restored_keys::write_action;
+use crate::session::{Context, Exit, Failure, run_retention};
 use crate::transport::library::Library;
 use crate::ui::text;
 

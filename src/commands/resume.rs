@@ -5,8 +5,7 @@ mod meanwhile;
 
 use self::choice::{find_own, no_record, run_of_marker};
 use self::meanwhile::look_again;
-use super::adopt::{self, AdoptedRun};
-use super::{Context, Exit, Failure, act, inventory_change, runs, secrets};
+use super::runs;
 use crate::event::{CallEnd, RunOutcome};
 use crate::run::begin::{self, RunContext};
 use crate::run::driver::undone_services;
@@ -14,6 +13,8 @@ use crate::run::journal::Record;
 use crate::run::state::State;
 use crate::run::store::Stored;
 use crate::run::{left, operator};
+use crate::session::adopt::{self, AdoptedRun};
+use crate::session::{Context, Exit, Failure, act, inventory_change, secrets};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ResumeArgs {
@@ -92,9 +93,9 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     // Checked again: the operator may have taken minutes to answer.
     adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
     let journal = run.open()?;
-    super::visited_hosts::add(&stored.plan);
-    super::unfenced::add(&stored.plan);
-    let interrupt = super::signals::listen(&context.ui);
+    crate::session::visited_hosts::add(&stored.plan);
+    crate::session::unfenced::add(&stored.plan);
+    let interrupt = crate::session::signals::listen(&context.ui);
     let run_context = RunContext {
         transport: &transport,
         journal: Box::new(journal),

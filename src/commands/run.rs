@@ -4,15 +4,14 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::act::{self, act, act_on};
-use super::act_options::{ActOptions, Parameters};
-use super::{Context, Exit, Failure, choose, inventory_change};
 use crate::base::format;
 use crate::base::quote::quote;
-use crate::commands::run_retention;
 use crate::plan::types::{FORMAT, Plan};
 use crate::run::begin::begin_kept;
 use crate::run::other::EarlierRun;
+use crate::session::act::{self, act, act_on};
+use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::{Context, Exit, Failure, choose, inventory_change, run_retention};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RunArgs {

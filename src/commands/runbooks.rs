@@ -4,8 +4,6 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::act::catalogue;
-use super::{Context, Exit, Failure, folders};
 use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::nearest::nearest;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
@@ -17,6 +15,8 @@ use crate::runbook::parse::parse;
 use crate::runbook::reference::{self, ReferencePage};
 use crate::runbook::schema::json_schema;
 use crate::runbook::types::ParameterType;
+use crate::session::act::catalogue;
+use crate::session::{Context, Exit, Failure, folders};
 use crate::ui::runbook_view::RunbookRow;
 use crate::ui::text;
 

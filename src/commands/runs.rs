@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use futures_util::future::join_all;
 use serde_json::json;
 
-use super::{Context, Exit, Failure};
 use crate::base::files::write_private;
 use crate::event::Renderer;
 use crate::run::left;
 use crate::run::store::{Store, StoreError, Stored};
+use crate::session::{Context, Exit, Failure};
 use crate::ui::Ui;
 use crate::ui::json_events::JsonEvents;
 use crate::ui::lines::Lines;
@@ -76,7 +76,7 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
             if *follow && runs_view::standing(&stored.state) == RunStanding::Running {
                 return follow::until_its_end(context, stored, *plan).await;
             }
-            show(context, &super::current_run::latest(context, stored).await, *plan);
+            show(context, &crate::session::current_run::latest(context, stored).await, *plan);
             Ok(Exit::Done)
         }
         RunsCommand::Report { run, form, to } => report(context, run.as_deref(), *form, to.as_deref()).await,
@@ -90,8 +90,8 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     // Hosts may know more about these runs.
     let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
     let open: Vec<Option<Stored>> =
-        rows.iter().map(|row| super::current_run::is_open(row).then(|| load(row)).flatten()).collect();
-    let connections = super::current_run::Connections::of(context, open.iter().flatten()).await;
+        rows.iter().map(|row| crate::session::current_run::is_open(row).then(|| load(row)).flatten()).collect();
+    let connections = crate::session::current_run::Connections::of(context, open.iter().flatten()).await;
     let rows = rows.into_iter().zip(&open).map(async |(row, stored)| match stored {
         Some(stored) => connections.row(stored).await,
         None => row,
@@ -120,7 +120,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
 
 /// Without `to`, the report goes to a file if stdout is a terminal, otherwise to stdout.
 async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Option<&Path>) -> Result<Exit, Failure> {
-    let stored = super::current_run::latest(context, find(&context.runs(), run)?).await;
+    let stored = crate::session::current_run::latest(context, find(&context.runs(), run)?).await;
     let page = report::render(&stored, form);
     if to.is_none() && !context.ui.shows_data() {
         context.ui.raw(page.as_bytes());

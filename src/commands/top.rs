@@ -2,13 +2,14 @@
 
 use serde_json::{Value, json};
 
+use super::backups;
 use super::backups::keys::{SelectionArgs, open, unreadable};
-use super::settings::Settings;
-use super::{Context, Exit, Failure, backups};
 use crate::base::draft::{self, FolderDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::op::{Call, EtcdOp, To, Unwatched};
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure};
 use crate::snapshot::keys::{DatabasePart, Weight, Weights, weigh};
 use crate::transport::Transport;
 use crate::ui::table::{Column, Table};

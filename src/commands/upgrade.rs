@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use super::act::{act, given};
-use super::act_options::{ActOptions, Parameters};
-use super::{Context, Exit, Failure};
+use crate::session::act::{act, given};
+use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct UpgradeArgs {

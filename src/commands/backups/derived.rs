@@ -5,9 +5,9 @@ use std::path::Path;
 use super::add::own_name;
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::safe_name;
-use crate::commands::{Exit, Failure};
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{LibraryAnswer, LibraryOp};
+use crate::session::{Exit, Failure};
 use crate::snapshot::BackupSource;
 use crate::ui::backups_view;
 

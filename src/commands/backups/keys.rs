@@ -10,7 +10,7 @@ use serde_json::json;
 use super::BackupCommands;
 use crate::base::printable::shown_bytes;
 use crate::cluster::host::ClusterConfig;
-use crate::commands::{Exit, Failure};
+use crate::session::{Exit, Failure};
 use crate::snapshot::keys::{
     DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted, value_of,
 };

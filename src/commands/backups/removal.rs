@@ -6,10 +6,10 @@ use super::{BackupCommands, no_such_backup};
 use crate::base::clock::rfc3339;
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
-use crate::commands::confirm::{confirm, confirm_yes_no};
-use crate::commands::{Exit, Failure};
 use crate::op::LibraryOp;
 use crate::run::consent::{Question, QuestionKind};
+use crate::session::confirm::{confirm, confirm_yes_no};
+use crate::session::{Exit, Failure};
 use crate::snapshot::{Manifest, Shelf, StoredBackup, retention};
 use crate::ui::{backups_view, text};
 

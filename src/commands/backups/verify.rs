@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::BackupCommands;
-use crate::commands::{Exit, Failure, signals};
 use crate::op::{CallError, Fault, LibraryOp, THIS_MACHINE};
+use crate::session::{Exit, Failure, signals};
 use crate::snapshot::StoredBackup;
 use crate::ui::{backups_view, text};
 

@@ -6,11 +6,11 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::{replace, write_public};
 use crate::cluster::certificate::Certificate;
-use crate::commands::confirm::confirm_yes_no;
-use crate::commands::settings::Settings;
-use crate::commands::{Context, Exit, Failure};
 use crate::op::host::{AuthorityKey, AuthoritySeen};
 use crate::op::{self};
+use crate::session::confirm::confirm_yes_no;
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure};
 use crate::transport::{Transport, ask_host};
 
 const BOUND: Span = Span::seconds(60);

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::json;
 
-use crate::commands::settings::Settings;
+use crate::session::settings::Settings;
 use crate::ui::Ui;
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};

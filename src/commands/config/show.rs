@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::secret::HIDDEN;
 use crate::cluster::host::{Host, Install, Shell, TlsFiles};
 use crate::cluster::inventory::Origin;
-use crate::commands::settings::{PasswordSource, Settings};
+use crate::session::settings::{PasswordSource, Settings};
 use crate::ui::Ui;
 use crate::ui::table::{Column, Table};
 

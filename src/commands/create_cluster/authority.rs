@@ -6,9 +6,9 @@ use super::CreateClusterArgs;
 use crate::base::files::{write_private, write_public};
 use crate::cluster::certificate::{Authority, Terms, all, new_authority};
 use crate::commands::certs::{key_location, read};
-use crate::commands::confirm::confirm_yes_no;
-use crate::commands::settings::Settings;
-use crate::commands::{Context, Exit, Failure};
+use crate::session::confirm::confirm_yes_no;
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure};
 
 /// The authority as the plan needs it.
 pub(super) struct ClusterAuthority {

@@ -8,14 +8,14 @@ use super::{InitArgs, Secrets, hosts};
 use crate::base::files::{create_private_dir, safe_name, write_private};
 use crate::cluster::certificate::{all, chains_to};
 use crate::cluster::host::TlsFiles;
-use crate::commands::confirm::confirm_yes_no;
-use crate::commands::{Context, Exit, Failure, folders};
 use crate::config::Setting;
 use crate::config::tls::tls_file;
 use crate::look::see;
 use crate::op::host::FilePart;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{self, Look};
+use crate::session::confirm::confirm_yes_no;
+use crate::session::{Context, Exit, Failure, folders};
 
 /// The most that is read of a file; a certificate is smaller.
 const LARGEST: u64 = 256 * 1024;

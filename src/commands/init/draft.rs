@@ -10,7 +10,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::inventory::{Inventory, Origin};
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::commands::yaml_line::scalar;
+use crate::session::yaml_line::scalar;
 
 /// A longer list of endpoints has a line for each.
 const WIDEST: usize = 110;

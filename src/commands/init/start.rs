@@ -5,8 +5,8 @@ use super::{InitArgs, Secrets, hosts, typed};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::commands::settings::{GlobalOptions, Loaded, resolve_in};
-use crate::commands::{Context, Failure};
+use crate::session::settings::{GlobalOptions, Loaded, resolve_in};
+use crate::session::{Context, Failure};
 use crate::ui::prompt::Prompt;
 
 /// Variables that lead to a cluster.

@@ -6,8 +6,8 @@ use super::draft::ClusterDraft;
 use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::yaml::SourceFile;
 use crate::cluster::inventory::Inventory;
-use crate::commands::settings::load;
-use crate::commands::{Context, Exit, Failure, folders};
+use crate::session::settings::load;
+use crate::session::{Context, Exit, Failure, folders};
 
 /// The file, and what it has already.
 pub(super) struct InventoryFile {

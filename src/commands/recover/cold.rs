@@ -1,11 +1,11 @@
 //! A data directory in the library is a backup like any other: its database is taken out of it when it is needed.
 
-use super::super::remembered::known_id;
-use super::super::{Context, Failure};
 use super::{make_backup, shelf_of};
 use crate::base::files::safe_name;
 use crate::cluster::host::ClusterConfig;
 use crate::op::LibraryOp;
+use crate::session::remembered::known_id;
+use crate::session::{Context, Failure};
 use crate::transport::Transport;
 
 /// Extracts the database if the wanted backup, or the newest, is a data directory. Returns the backup to restore; `None`: the wanted one can be

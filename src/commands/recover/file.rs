@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use super::super::backups::add::{own_name, way_in};
-use super::super::calls::library;
-use super::super::{Context, Exit, Failure};
 use super::ADDING;
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
-use crate::commands::act_options::ActOptions;
 use crate::op::library::Add;
 use crate::op::{CallError, LibraryAnswer, LibraryOp};
+use crate::session::act_options::ActOptions;
+use crate::session::calls::library;
+use crate::session::{Context, Exit, Failure};
 use crate::snapshot::StoredBackup;
 use crate::transport::Transport;
 use crate::transport::library::Library;

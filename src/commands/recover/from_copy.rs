@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::super::act::given;
 use super::super::logs::select_hosts;
-use super::super::{Context, Exit, Failure};
 use super::cold::extract_if_needed;
 use super::survivor_then_restore::{restore_hosts, take_backup};
 use super::{RecoverArgs, assess, shelf_of};
@@ -15,6 +13,8 @@ use crate::assess::Copies;
 use crate::cluster::host::ClusterConfig;
 use crate::look::recovery;
 use crate::op::copy::CopySeen;
+use crate::session::act::given;
+use crate::session::{Context, Exit, Failure};
 
 /// Two runs, each with a plan of its own. If it is interrupted in between, the operator has the command for the rest.
 pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Result<Exit, Failure> {

@@ -3,21 +3,19 @@
 use futures_util::future::join;
 use serde_json::json;
 
-use super::super::act::{act, act_on, given};
-use super::super::calls::shelf;
-use super::super::marked_runs;
-use super::super::remembered;
-use super::super::remembered::last_record;
-use super::super::settings::Settings;
-use super::super::{Context, Exit, Failure};
 use super::recent_failures::recent_failures;
 use super::{ADDING, RecoverArgs, from_backup, from_copy, off_site, parameter, salvage, shelf_of};
 use crate::cluster::host::Host;
-use crate::commands::act_options::{ActOptions, Parameters};
 use crate::look::leftovers;
 use crate::look::problem::Severity;
 use crate::look::recovery::{self, BackupFound, Choice, Choices, Findings, Way};
 use crate::look::verdict::{Circumstances, ClusterVerdict, Health, verdict};
+use crate::session::act::{act, act_on, given};
+use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::calls::shelf;
+use crate::session::remembered::{self, last_record};
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure, marked_runs};
 use crate::snapshot::Shelf;
 use crate::transport::Transport;
 use crate::ui::prompt::Prompt;

@@ -2,12 +2,12 @@
 //!
 //! The new cluster is restored from it like from any backup: its members start when each of them has all keys, so no client sees a part of them.
 
-use super::super::remembered::known_id;
-use super::super::settings::Settings;
-use super::super::{Context, Failure};
 use super::make_backup;
 use crate::base::files::safe_name;
 use crate::op::LibraryOp;
+use crate::session::remembered::known_id;
+use crate::session::settings::Settings;
+use crate::session::{Context, Failure};
 use crate::snapshot::Shelf;
 use crate::transport::library::Library;
 use crate::transport::real::RealTransport;

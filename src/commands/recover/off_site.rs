@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use super::super::backups::TransferProgress;
-use super::super::calls::{library, watched_library};
-use super::super::remembered::known_id;
-use super::super::settings::Settings;
-use super::super::{Context, Exit, Failure};
 use super::{ADDING, shelf_of};
-use crate::commands::act_options::ActOptions;
 use crate::op::{LibraryAnswer, LibraryOp};
+use crate::session::act_options::ActOptions;
+use crate::session::calls::{library, watched_library};
+use crate::session::remembered::known_id;
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure};
 use crate::snapshot::off_site::newest_first;
 use crate::snapshot::{Shelf, StoredBackup};
 use crate::transport::Transport;

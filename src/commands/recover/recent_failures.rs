@@ -1,10 +1,10 @@
 //! Recoveries of this cluster that have just failed, from the records on this machine.
 
-use super::super::Context;
-use super::super::failed_starts::recent_runs;
 use crate::event::RunOutcome;
 use crate::look::recovery::{Tried, Way};
 use crate::run::store::Stored;
+use crate::session::Context;
+use crate::session::failed_starts::recent_runs;
 
 /// The number of runs that are read, the newest first.
 const MOST: usize = 12;

@@ -4,15 +4,15 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::super::act::given;
 use super::super::logs::select_hosts;
-use super::super::{Context, Exit, Failure};
 use super::from_copy::members;
 use super::survivor_then_restore::{restore_hosts, take_backup};
 use super::{RecoverArgs, assess, shelf_of};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
 use crate::look::recovery;
+use crate::session::act::given;
+use crate::session::{Context, Exit, Failure};
 use crate::snapshot::kubernetes::has_kubernetes;
 use crate::ui::backups_view;
 

@@ -3,8 +3,6 @@
 
 use serde_json::json;
 
-use super::super::act::{act, act_on};
-use super::super::{Context, Exit, Failure};
 use super::{Parameters, RecoverArgs, assess, bump_parameters, parameter, shelf_of};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -14,6 +12,8 @@ use crate::look::recovery;
 use crate::op::library::LocalTool;
 use crate::plan::types::CALL_BOUND;
 use crate::service::ServiceSeen;
+use crate::session::act::{act, act_on};
+use crate::session::{Context, Exit, Failure};
 
 /// What the first run has done.
 const SURVIVES: &str = "the survivor is the only member, and serves";

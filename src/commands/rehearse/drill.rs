@@ -8,11 +8,11 @@ use super::choice::Rehearsed;
 use super::place::Workspace;
 use super::programs::Programs;
 use crate::base::files::create_private_dir;
-use crate::commands::Context;
-use crate::commands::settings::{Environment, Settings};
 use crate::event::{Event, EventKind, Outcome};
 use crate::playground::{self, Options, PlaygroundError, drill, layout};
 use crate::run::store::{Store, Stored};
+use crate::session::Context;
+use crate::session::settings::{Environment, Settings};
 use crate::transport::process;
 
 /// Empty members are healthy in a second or two.

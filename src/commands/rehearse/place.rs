@@ -10,9 +10,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::base::clock::now;
 use crate::base::draft::{self, FolderDraft};
 use crate::base::id::RunId;
-use crate::commands::{Exit, Failure};
 use crate::playground::drill;
 use crate::run::operator;
+use crate::session::{Exit, Failure};
 use crate::transport::process;
 
 /// A temporary folder, with the process that watches over it.

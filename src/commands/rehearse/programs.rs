@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use super::RehearseArgs;
 use crate::cluster::host::{ClusterConfig, Shell};
 use crate::cluster::version::Version;
-use crate::commands::Failure;
-use crate::commands::settings::Settings;
 use crate::playground::binary;
+use crate::session::Failure;
+use crate::session::settings::Settings;
 use crate::snapshot::Manifest;
 
 /// An etcd, with its tools beside it or on `$PATH`.

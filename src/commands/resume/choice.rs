@@ -1,9 +1,9 @@
 //! Finds the run that `resume` continues.
 
 use crate::base::id::RunId;
-use crate::commands::{Context, Exit, Failure};
 use crate::run::store::Stored;
 use crate::run::{left, lock};
+use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 

@@ -4,13 +4,13 @@ use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{Observed, Standing};
-use crate::commands::settings::Settings;
-use crate::commands::{Context, Failure, misplaced};
 use crate::look::problems::name;
 use crate::look::{Depth, observe};
 use crate::plan::types::PlannedStep;
 use crate::run::left;
 use crate::run::store::Stored;
+use crate::session::settings::Settings;
+use crate::session::{Context, Failure, misplaced};
 use crate::transport::Transport;
 
 /// Looks at the cluster before anything is asked: the stored plan describes it as it was. Refuses a recovery whose old cluster serves again.
@@ -114,9 +114,9 @@ fn served_again(run: &RunId, now: &Observed) -> Failure {
 mod tests {
     use super::*;
     use crate::cluster::member::Id;
-    use crate::commands::Exit;
     use crate::plan::sample;
     use crate::run::state::{CallState, State};
+    use crate::session::Exit;
 
     #[test]
     fn a_run_is_refused_on_the_cluster_that_a_recovery_has_made_since() {

@@ -2,7 +2,6 @@
 
 use crate::base::diff;
 use crate::base::quote::{join, quote};
-use crate::commands::Context;
 use crate::config::ConfigSeen;
 use crate::config::manifest::runs_etcd;
 use crate::look::next_start;
@@ -11,6 +10,7 @@ use crate::op::{self};
 use crate::plan::types::CALL_BOUND;
 use crate::run::left;
 use crate::run::store::Stored;
+use crate::session::Context;
 use crate::transport::{Transport, ask_host};
 
 /// Names each file that the run has changed and that is not as before again, and where the old one is kept.

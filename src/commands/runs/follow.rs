@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::commands::{Context, Exit, Failure, signals};
 use crate::event::Event;
 use crate::run::present;
 use crate::run::store::Stored;
+use crate::session::{Context, Exit, Failure, signals};
 use crate::ui::live;
 use crate::ui::runs_view::{self, RunStanding};
 

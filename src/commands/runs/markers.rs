@@ -4,8 +4,8 @@ use futures_util::future::join_all;
 
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
-use crate::commands::{Exit, Failure};
 use crate::run::{left, lock};
+use crate::session::{Exit, Failure};
 use crate::transport::Transport;
 
 /// Clears the run's markers on all hosts. `from`: the flag that `runs abandon` needs to try it again.

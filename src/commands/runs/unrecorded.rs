@@ -5,11 +5,11 @@ use futures_util::future::join_all;
 use super::markers::clear_markers;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
-use crate::commands::confirm::confirm;
-use crate::commands::{Context, Exit, Failure};
 use crate::op::host::Marker;
 use crate::run::consent::{Question, QuestionKind};
 use crate::run::lock;
+use crate::session::confirm::confirm;
+use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 
 /// Clears the run's markers. If it is still running after all, it stops before its first change, because they are gone.

@@ -4,10 +4,6 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 use crate::base::quote::{join, quote};
-use crate::commands::act::{self, given};
-use crate::commands::act_options::ActOptions;
-use crate::commands::settings::Settings;
-use crate::commands::{Context, Failure};
 use crate::event::CallEnd;
 use crate::look;
 use crate::op::Look;
@@ -16,6 +12,10 @@ use crate::plan::types::PlannedStep;
 use crate::run::left;
 use crate::run::store::Stored;
 use crate::service::ServiceSeen;
+use crate::session::act::{self, given};
+use crate::session::act_options::ActOptions;
+use crate::session::settings::Settings;
+use crate::session::{Context, Failure};
 use crate::transport::real::RealTransport;
 
 /// What to do about an etcd that the run has not started again.

@@ -1,0 +1,304 @@
+//! What all commands that change something have in common: look, plan, show, ask, run. Each provides only a runbook's name and its parameters.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use futures_util::future::LocalBoxFuture;
+use serde_json::Value;
+
+use super::act_options::{ActOptions, Parameters};
+use super::manual::{manual, units};
+use super::refusal::{check_names, refusals_failure};
+use super::remembered::last_record;
+use super::settings::Settings;
+use super::{Context, Exit, Failure, folders, run_retention, secrets};
+use crate::base::files::write_private;
+use crate::base::id::RunId;
+use crate::base::quote::quote;
+use crate::base::yaml;
+use crate::cluster::model::Model;
+use crate::event::{Event, Renderer, RunOutcome};
+use crate::plan::request::Request;
+use crate::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::run::begin::{RunContext, begin};
+use crate::run::consent::{self, Consent, NoConsent};
+use crate::run::driver::Ending;
+use crate::run::operator;
+use crate::run::prepare::prepare;
+use crate::run::present::Present;
+use crate::run::state::State;
+use crate::runbook::catalogue::Catalogue;
+use crate::runbook::check::check;
+use crate::transport::Transport;
+use crate::ui::live;
+use crate::ui::plan_view::{self, View};
+use crate::ui::prompt::Prompt;
+
+/// The largest width of a short plan, however wide the terminal is.
+const WIDEST: usize = 120;
+
+/// Those of these parameters that have a value. For nulls and empty lists the runbook has its defaults.
+pub(crate) fn given<'n>(all: impl IntoIterator<Item = (&'n str, Value)>) -> Parameters {
+    let is_given = |value: &Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
+    all.into_iter().filter(|(_, value)| is_given(value)).map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+/// Plans a runbook, asks for consent, and runs it.
+pub async fn act(
+    context: &Context,
+    options: &ActOptions,
+    runbook: &str,
+    parameters: Parameters,
+) -> Result<Exit, Failure> {
+    let (settings, transport) = context.connected().await?;
+    act_on(context, options, &settings, &transport, (runbook, &parameters)).await?;
+    Ok(Exit::Done)
+}
+
+/// The same for a known cluster. Returns the plan that was carried out, or only shown or saved if the options say so.
+pub(crate) async fn act_on(
+    context: &Context,
+    options: &ActOptions,
+    settings: &Settings,
+    transport: &dyn Transport,
+    what: (&str, &Parameters),
+) -> Result<Box<Plan>, Failure> {
+    context.ui.status(Some("looks at the cluster and makes the plan"));
+    let plan = make_plan(context, options, settings, transport, what).await?;
+    context.ui.status(None);
+    show(context, options, &plan, transport).await?;
+    if !options.only_shows() {
+        let ended = carry_out(context, options.yes, &plan, transport, begin).await;
+        run_retention::prune(context, settings);
+        ended?;
+    }
+    Ok(plan)
+}
+
+pub(crate) async fn make_plan(
+    context: &Context,
+    options: &ActOptions,
+    settings: &Settings,
+    transport: &dyn Transport,
+    (runbook, parameters): (&str, &Parameters),
+) -> Result<Box<Plan>, Failure> {
+    let mut catalogue = catalogue()?;
+    let name = catalogue.find(runbook)?.name.clone();
+    let document = load(context, &catalogue, &name)?;
+    let parameters = &secrets::load_for_runbook(context, &document, parameters).await?;
+    let includes =
+        |name: &str| catalogue.load(name).map(|found| found.runbook.clone()).map_err(|error| error.to_string());
+    let run = RunId::new(context.now());
+    let remembered = last_record(&settings.cluster.name).map(|record| record.remembered());
+    let remembered = remembered.unwrap_or_default();
+    let request = Request {
+        name: &name,
+        runbook: &document,
+        includes: &includes,
+        cluster: &settings.cluster,
+        parameters,
+        run: &run,
+        dead: &options.dead,
+        remembered: &remembered,
+        accept: &options.accept,
+    };
+    check_names(options, &settings.cluster)?;
+    prepare(&request, transport).await.map_err(|refusals| refusals_failure(&refusals))
+}
+
+/// Embedded runbooks, and the user's own.
+pub(crate) fn catalogue() -> Result<Catalogue, Failure> {
+    Ok(Catalogue::open(&folders::runbooks())?)
+}
+
+fn load(context: &Context, catalogue: &Catalogue, name: &str) -> Result<crate::runbook::types::Runbook, Failure> {
+    let entry = catalogue.entry(name)?;
+    if let Some(note) = entry.shadow_note() {
+        context.ui.say(&note);
+    }
+    let (colour, columns) = (context.ui.screen.color_talk, context.ui.screen.talk_columns);
+    let shown = |found: &[yaml::Diagnostic]| {
+        Failure::usage(format!("runbook {name} has mistakes"))
+            .exhibit(yaml::render(found, &entry.source, colour, columns))
+            .hint(format!("etcdops runbooks check {name}"))
+    };
+    let document = entry.document.as_ref().map_err(|found| shown(found))?;
+    let found = check(document, catalogue);
+    if !found.is_empty() {
+        return Err(shown(&found));
+    }
+    Ok(document.runbook.clone())
+}
+
+/// Shows the plan, and saves it if that is requested.
+pub(crate) async fn show(
+    context: &Context,
+    options: &ActOptions,
+    plan: &Plan,
+    transport: &dyn Transport,
+) -> Result<(), Failure> {
+    let ui = &context.ui;
+    let json = || serde_json::to_string_pretty(plan).map_err(|error| Failure::bug(error.to_string()));
+    if let Some(path) = &options.plan_out {
+        write_private(path, json()?.as_bytes()).map_err(|error| Failure::of(Exit::Usage, &error))?;
+        let file = quote(&path.to_string_lossy());
+        let apply = format!("The plan is in {}; carry it out with: etcdops apply {file}", path.display());
+        ui.say(&ui.with_cluster_flags(&apply));
+    }
+    let print = |view: &View<'_>| ui.data(&ui.with_cluster_flags(&plan_view::render(plan, view)));
+    let view = || View::new(ui.screen.prose_width(), ui.paint());
+    if options.manual {
+        let units = units(plan, transport).await;
+        let commands = |step: &PlannedStep, call: &PlannedCall| manual(plan, step, call, &units);
+        print(&View { commands: Some(&commands), ..view() });
+    } else if ui.is_json() {
+        if options.only_shows() {
+            ui.data(&json()?);
+        }
+    } else if options.plan {
+        print(&view());
+    } else if plan.changes_anything() && !options.only_shows() {
+        show_before_consent(context, plan, (&[], None), options.yes);
+    }
+    Ok(())
+}
+
+/// Adds the inventory's own commands to a plan: its file does not contain them.
+pub(crate) fn take_commands(plan: &mut Plan, settings: &Settings) -> Result<(), Failure> {
+    plan.cluster.take_commands(&settings.cluster).map_err(|why| {
+        Failure::refused(why)
+            .cause("the plan needs them, and holds none itself; nothing was changed")
+            .hint("etcdops config show")
+    })
+}
+
+/// Shows on stderr the plan that is about to be confirmed, or with `yes` carried out: in short, or with `-v` in full. Of a resumed run `done` has
+/// the paths of steps that are done already, and `now` the cluster as it was just seen.
+pub(crate) fn show_before_consent(context: &Context, plan: &Plan, (done, now): (&[String], Option<&Model>), yes: bool) {
+    let ui = &context.ui;
+    if yes && ui.manner.quiet {
+        return;
+    }
+    if ui.manner.verbose > 0 {
+        ui.talk(&full_plan(context, plan, done));
+        return;
+    }
+    let view = View { done, now, ..View::new(ui.screen.talk_width().min(WIDEST), ui.paint_talk()) };
+    ui.talk(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, !yes)));
+}
+
+/// The full plan, for stderr.
+fn full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
+    let view = View { done, ..View::new(context.ui.screen.talk_width(), context.ui.paint_talk()) };
+    context.ui.with_cluster_flags(&plan_view::render(plan, &view))
+}
+
+/// Begins a run: [`begin`], or of a kept plan [`crate::run::begin::begin_kept`].
+type Begin = for<'a> fn(&'a Consent<'a>, RunContext<'a>) -> LocalBoxFuture<'a, Ending>;
+
+/// Asks, then runs.
+pub(crate) async fn carry_out(
+    context: &Context,
+    yes: bool,
+    plan: &Plan,
+    transport: &dyn Transport,
+    begin: Begin,
+) -> Result<(), Failure> {
+    secrets::load_for_plan(context, plan, false).await?;
+    let consent = obtain_consent(context, yes, plan, &State::default()).await?;
+    let store = context.runs();
+    // A kept plan that was refused may be tried again, with a new record.
+    let refused = store.load(&plan.run).ok().filter(|earlier| earlier.state.ended == Some(RunOutcome::Refused));
+    let (known, record) = refused.map_or((0, None), |earlier| (earlier.bytes, Some("")));
+    let journal = store.open(&plan.run, known, record).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    super::visited_hosts::add(plan);
+    super::unfenced::add(plan);
+    let interrupt = super::signals::listen(&context.ui);
+    let run_context = RunContext {
+        transport,
+        journal: Box::new(journal),
+        renderer: renderer(context, &[], &plan.run),
+        interrupt: &interrupt,
+        operator: operator::here(),
+    };
+    let ending = begin(&consent, run_context).await;
+    if ending.outcome == RunOutcome::Refused {
+        super::unfenced::forget(plan);
+    }
+    report_ending(context, plan, transport, ending).await
+}
+
+/// Shows a run here, and to other sessions. `earlier`: events of a resumed run, not shown again.
+pub(crate) fn renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box<dyn Renderer> {
+    let folder = context.runs().folder_of(run);
+    Box::new(Present::new(live::renderer(&context.ui, earlier), &folder))
+}
+
+/// Fails if the run has not ended well. Warns if it has, and the cluster is not healthy.
+pub(crate) async fn report_ending(
+    context: &Context,
+    plan: &Plan,
+    transport: &dyn Transport,
+    ending: Ending,
+) -> Result<(), Failure> {
+    if ending.outcome == RunOutcome::Done {
+        super::visited_hosts::forget_departed(plan);
+        super::post_run_health::warn_if_unhealthy(context, plan, transport).await;
+        if let Some(failure) = super::restored_keys::skipped_keys(plan) {
+            return Err(failure);
+        }
+    }
+    fail_unless_done(ending)
+}
+
+/// Asks for consent to the remaining steps.
+pub(crate) async fn obtain_consent<'p>(
+    context: &Context,
+    yes: bool,
+    plan: &'p Plan,
+    state: &State,
+) -> Result<Consent<'p>, Failure> {
+    let mut asking = Prompt::new(&context.ui);
+    if !yes && context.ui.manner.verbose == 0 {
+        let steps = plan.steps.iter().map(|step| &step.path);
+        let done: Vec<String> = steps.filter(|path| state.is_done(path)).cloned().collect();
+        asking = asking.with_plan(full_plan(context, plan, &done));
+    }
+    consent::obtain(plan, state, &asking, yes).await.map_err(|error| match error {
+        NoConsent::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
+        NoConsent::Unanswered(question) => {
+            Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed").cause(question)
+        }
+        NoConsent::NoTerminal => Failure::refused("this needs confirmation, and there is no terminal to ask on")
+            .cause("nothing was changed")
+            .hint("`-v` shows the whole plan, `--yes` agrees to it"),
+    })
+}
+
+/// Every outcome but a good one is a failure, with an exit code of its own.
+fn fail_unless_done(ending: Ending) -> Result<(), Failure> {
+    if ending.bug {
+        return Err(Failure::bug(ending.text));
+    }
+    let exit = match ending.outcome {
+        RunOutcome::Done => return Ok(()),
+        RunOutcome::DoneUncleanly | RunOutcome::Failed => Exit::Failed,
+        RunOutcome::InDoubt => Exit::InDoubt,
+        RunOutcome::Stopped => Exit::Stopped,
+        RunOutcome::Refused => Exit::Refused,
+    };
+    Err(Failure::new(exit, ending.text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bug_ends_with_exit_code_70() {
+        let ending = Ending { bug: true, ..Ending::new(RunOutcome::Failed, "a mistake in etcdops: no such condition") };
+        assert_eq!(fail_unless_done(ending).unwrap_err().exit.code(), 70);
+        let failed = Ending::new(RunOutcome::Failed, "a step failed");
+        assert_eq!(fail_unless_done(failed).unwrap_err().exit.code(), 1);
+    }
+}

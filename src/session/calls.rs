@@ -1,0 +1,43 @@
+//! Calls that commands make themselves, outside of a run.
+
+use crate::base::duration::Span;
+use crate::op::{Call, CallError, HostOp, LibraryAnswer, LibraryOp, Reply, To, Unwatched, Watch};
+use crate::snapshot::Shelf;
+use crate::transport::Transport;
+
+/// An operation on a host that ends with this process.
+pub(crate) fn on_host(host: &str, op: impl Into<HostOp>, timeout: Span) -> Call {
+    let to = To::Host { host: host.to_owned(), op: op.into(), tag: None };
+    Call { to, timeout }
+}
+
+/// All backups of the library.
+pub(crate) async fn shelf(transport: &dyn Transport, timeout: Span) -> Result<Shelf, CallError> {
+    match library(transport, LibraryOp::List, timeout).await? {
+        LibraryAnswer::Shelf(found) => Ok(found),
+        _ => Ok(Shelf::default()),
+    }
+}
+
+/// Carries out an operation of the backup library.
+pub(crate) async fn library(
+    transport: &dyn Transport,
+    op: LibraryOp,
+    timeout: Span,
+) -> Result<LibraryAnswer, CallError> {
+    watched_library(transport, op, timeout, &Unwatched).await
+}
+
+/// The same with progress reports.
+pub(crate) async fn watched_library(
+    transport: &dyn Transport,
+    op: LibraryOp,
+    timeout: Span,
+    watch: &dyn Watch,
+) -> Result<LibraryAnswer, CallError> {
+    let call = Call { to: To::Library(op), timeout };
+    match transport.perform(&call, watch).await? {
+        Reply::Library(answer) => Ok(answer),
+        _ => Ok(LibraryAnswer::Done),
+    }
+}

@@ -1,0 +1,147 @@
+//! Lets the operator choose what a command needs and was not given. Never asks with `--plan` or `--yes`, nor without a terminal.
+
+use super::act::catalogue;
+use super::act_options::ActOptions;
+use super::settings::Settings;
+use super::{Context, Exit, Failure};
+use crate::cluster::member::Id;
+use crate::cluster::member_lookup;
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::look::{Depth, observe};
+use crate::transport::Transport;
+use crate::ui::prompt::Prompt;
+use crate::ui::runbook_view::short;
+
+pub(crate) fn declined() -> Failure {
+    Failure::new(Exit::Declined, "declined; nothing was changed")
+}
+
+/// No member gives the member list.
+pub(crate) fn unlisted() -> Failure {
+    Failure::refused("the members cannot be listed; nothing was changed").hint("etcdops health")
+}
+
+/// Asks for one of these (name, description), and returns its index. `missing`: the error without a terminal.
+pub(crate) async fn one(
+    context: &Context,
+    options: &ActOptions,
+    question: &str,
+    shown: &[(String, String)],
+    missing: Failure,
+) -> Result<usize, Failure> {
+    if options.only_shows() || options.yes {
+        return Err(missing);
+    }
+    match Prompt::new(&context.ui).choose(question, shown).await {
+        Ok(Some(place)) => Ok(place),
+        Ok(None) => Err(declined()),
+        Err(_) => Err(missing),
+    }
+}
+
+/// The members as they answer now.
+pub(crate) async fn members(settings: &Settings, transport: &dyn Transport) -> Observed {
+    observe(&settings.cluster, transport, settings.cluster.call_timeout, Depth::Brief).await
+}
+
+/// Asks for one of the wanted members, the unhealthy ones first. The only one is taken without a question.
+pub(crate) async fn member(
+    context: &Context,
+    options: &ActOptions,
+    observed: &Observed,
+    question: &str,
+    wanted: impl Fn(&MemberSeen) -> bool,
+) -> Result<String, Failure> {
+    if !observed.member_list_known {
+        return Err(unlisted());
+    }
+    let rows = rows(observed, wanted);
+    match rows.as_slice() {
+        [] => return Err(Failure::usage("there is no such member").hint("etcdops members")),
+        [(only, _)] => return Ok(only.to_string()),
+        _ => {}
+    }
+    let shown: Vec<(String, String)> = rows.iter().map(|(_, row)| row.clone()).collect();
+    let names: Vec<&str> = shown.iter().map(|(name, _)| name.as_str()).collect();
+    let missing = Failure::usage("name a member: none is named, and you are not asked here")
+        .cause(format!("the members: {}", names.join(", ")))
+        .hint("etcdops members");
+    // By ID: another member may have the same name.
+    let place = one(context, options, question, &shown, missing).await?;
+    Ok(rows[place].0.to_string())
+}
+
+/// Asks for one host of the inventory, or all of them.
+pub(crate) async fn hosts(context: &Context, options: &ActOptions, verb: &str) -> Result<Vec<String>, Failure> {
+    let settings = context.settings().await?;
+    let names: Vec<String> = settings.cluster.hosts.iter().map(|host| host.name.clone()).collect();
+    let missing = Failure::usage(format!("`{verb}` needs the name of a host"))
+        .cause(format!("the hosts of {}: {}", settings.cluster.name, names.join(", ")))
+        .hint(format!("etcdops {verb} {}", names.first().map_or("HOST", String::as_str)));
+    if options.only_shows() || options.yes || !crate::ui::can_ask() {
+        return Err(missing);
+    }
+    let transport = context.connect(&settings).await?;
+    let observed = members(&settings, &transport).await;
+    let state = |name: &str| observed.on_host(name).map_or_else(|| "no member".to_owned(), standing);
+    let mut shown: Vec<(String, String)> = names.iter().map(|name| (name.clone(), state(name))).collect();
+    // First the hosts on which the command has an effect.
+    let is_healthy = |row: &(String, String)| row.1 == "healthy";
+    shown.sort_by_key(|row| is_healthy(row) == (verb == "start"));
+    if shown.len() > 1 {
+        shown.push(("all".to_owned(), "one after another".to_owned()));
+    }
+    let question = format!("On which host? ({verb})");
+    let place = one(context, options, &question, &shown, missing).await?;
+    Ok(if place == names.len() { names } else { vec![shown[place].0.clone()] })
+}
+
+/// The named runbook, or one of all.
+pub(crate) async fn runbook(context: &Context, options: &ActOptions, given: Option<&str>) -> Result<String, Failure> {
+    if let Some(given) = given {
+        return Ok(given.to_owned());
+    }
+    let catalogue = catalogue()?;
+    let title = |entry: &crate::runbook::catalogue::CatalogueEntry| {
+        let title = entry.document.as_ref().map(|document| document.runbook.title.clone());
+        title.map_or_else(|_| "it has mistakes".to_owned(), |title| short(&title))
+    };
+    let shown: Vec<(String, String)> = catalogue.entries().map(|entry| (entry.name.clone(), title(entry))).collect();
+    let missing = Failure::usage("name a runbook").hint("`etcdops runbooks list` shows all");
+    let place = one(context, options, "Which runbook?", &shown, missing).await?;
+    Ok(shown[place].0.clone())
+}
+
+/// ID, name and state of each member; the unhealthy ones first, of which the first is proposed.
+fn rows(observed: &Observed, wanted: impl Fn(&MemberSeen) -> bool) -> Vec<(Id, (String, String))> {
+    let mut members: Vec<&MemberSeen> =
+        observed.members.iter().filter(|seen| seen.member.is_some() && wanted(seen)).collect();
+    members.sort_by_key(|seen| seen.standing == Standing::Healthy);
+    let mut rows: Vec<(Id, (String, String))> = members
+        .iter()
+        .filter_map(|seen| Some((seen.member.as_ref()?.id, (word(observed, seen)?, standing(seen)))))
+        .collect();
+    if let (Some(unhealthy), Some(first)) = (members.first(), rows.first_mut())
+        && unhealthy.standing != Standing::Healthy
+    {
+        first.1.1.push_str(" (proposed)");
+    }
+    rows
+}
+
+/// Its host, otherwise its name; its ID if that is ambiguous.
+fn word(observed: &Observed, seen: &MemberSeen) -> Option<String> {
+    let member = seen.member.as_ref()?;
+    let word = seen.host.as_ref().unwrap_or(&member.name);
+    let alone = matches!(member_lookup::find(&observed.members, word), Ok(Some(_)));
+    Some(if alone { word.clone() } else { member.id.to_string() })
+}
+
+fn standing(seen: &MemberSeen) -> String {
+    let cause = seen.cause.as_ref().map(|cause| format!(": {}", cause.message)).unwrap_or_default();
+    match seen.standing {
+        Standing::Healthy => "healthy".to_owned(),
+        Standing::Unhealthy => format!("unhealthy{cause}"),
+        Standing::Unreachable => format!("cannot be reached{cause}"),
+    }
+}

@@ -1,0 +1,35 @@
+//! The question of a command that has no plan to agree to.
+
+use super::{Context, Exit, Failure};
+use crate::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
+use crate::ui::prompt::Prompt;
+
+/// Asks for a yes or no, unless `yes` was given; see [`confirm`].
+pub(crate) async fn confirm_yes_no(
+    context: &Context,
+    text: String,
+    detail: Vec<String>,
+    yes: bool,
+    undone: &str,
+) -> Result<(), Failure> {
+    let kind = QuestionKind::YesNo;
+    confirm(context, &Question { text, detail, kind }, yes, undone).await
+}
+
+/// Asks, unless `yes` was given. `undone`: the message after a refusal, such as "nothing was changed".
+pub(crate) async fn confirm(context: &Context, question: &Question, yes: bool, undone: &str) -> Result<(), Failure> {
+    if yes {
+        return Ok(());
+    }
+    match Prompt::new(&context.ui).ask(question).await {
+        OperatorAnswer::Yes => Ok(()),
+        OperatorAnswer::No | OperatorAnswer::Unanswered => {
+            Err(Failure::new(Exit::Declined, format!("declined; {undone}")))
+        }
+        OperatorAnswer::NoTerminal => {
+            Err(Failure::refused("this needs confirmation, and there is no terminal to ask on")
+                .cause(undone)
+                .hint("`--yes` agrees without being asked"))
+        }
+    }
+}

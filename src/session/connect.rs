@@ -1,0 +1,99 @@
+//! Makes the transport of a command: certificates, credentials, hosts.
+
+use std::time::Instant;
+
+use super::settings::Settings;
+use super::{Context, Exit, Failure};
+use crate::base::duration::Span;
+use crate::base::secret::{Secret, SecretSource, keep, known};
+use crate::cluster::host::{Credentials, Route};
+use crate::transport::real::RealTransport;
+use crate::transport::tls::TlsError;
+use crate::ui::prompt::Prompt;
+
+/// The passwords of etcd and of sudo, as far as they are needed.
+pub(crate) struct Secrets {
+    pub(crate) credentials: Option<Credentials>,
+    pub(crate) sudo_password: Option<Secret<String>>,
+}
+
+fn unusable(error: &TlsError) -> Failure {
+    Failure::of(Exit::Usage, error).hint("`etcdops config show` shows where the file is named")
+}
+
+impl Context {
+    /// The settings of this command, and the transport to their cluster.
+    pub(crate) async fn connected(&self) -> Result<(Settings, RealTransport), Failure> {
+        let settings = self.settings().await?;
+        let transport = self.connect(&settings).await?;
+        Ok((settings, transport))
+    }
+
+    /// The same for a command that only reads, and the time that it has left: finding the endpoints is part of its limit.
+    pub(crate) async fn connected_to_look(&self) -> Result<(Settings, RealTransport, Span), Failure> {
+        let started = Instant::now();
+        let settings = self.settings().await?;
+        // Before passwords are asked for: the members must not lose the time that it takes to type them.
+        let left = Span(settings.look_timeout().0.saturating_sub(started.elapsed()));
+        let transport = self.connect(&settings).await?;
+        Ok((settings, transport, left))
+    }
+
+    /// The transport for one of many clusters: never asks for a password, and uses ssh only if the inventory says so.
+    pub(crate) async fn connect_unasked(&self, settings: &Settings) -> Result<RealTransport, Failure> {
+        let credentials = settings.credentials(async |_| None).await?;
+        let cluster = &settings.cluster;
+        let mut routes = cluster.hosts.iter().map(|host| host.route.unwrap_or(cluster.route));
+        let is_direct = cluster.route == Route::Direct && routes.all(|route| route == Route::Direct);
+        let transport = if is_direct || self.global.no_ssh {
+            RealTransport::new(cluster, credentials, None)
+        } else {
+            RealTransport::of_cluster(cluster, credentials, None)
+        };
+        transport.map_err(|error| unusable(&error))
+    }
+
+    /// Makes the transport of a command; asks for the passwords that are needed and not given. Connects nothing yet.
+    pub async fn connect(&self, settings: &Settings) -> Result<RealTransport, Failure> {
+        if self.global.no_ssh {
+            let credentials = self.credentials(settings).await?;
+            return RealTransport::new(&settings.cluster, credentials, None).map_err(|error| unusable(&error));
+        }
+        let Secrets { credentials, sudo_password } = self.secrets(settings).await?;
+        RealTransport::of_cluster(&settings.cluster, credentials, sudo_password).map_err(|error| unusable(&error))
+    }
+
+    pub(crate) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {
+        let credentials = self.credentials(settings).await?;
+        let sudo_password =
+            if self.global.ask_sudo_password { Some(self.ask_sudo_password(settings).await?) } else { None };
+        Ok(Secrets { credentials, sudo_password })
+    }
+
+    async fn credentials(&self, settings: &Settings) -> Result<Option<Credentials>, Failure> {
+        let ask = async |question: &str| self.ask_secret(question).await;
+        settings.credentials(ask).await
+    }
+
+    async fn ask_sudo_password(&self, settings: &Settings) -> Result<Secret<String>, Failure> {
+        let question = format!("Password of sudo on the hosts of {}", settings.cluster.name);
+        self.ask_secret(&question).await.ok_or_else(|| {
+            Failure::refused("the password of sudo is not known")
+                .cause("`-K` was given, and there is no terminal to ask on")
+                .hint("run it on a terminal, or allow the ssh user to use sudo without a password")
+        })
+    }
+
+    /// The same question is asked only once.
+    pub(super) async fn ask_secret(&self, question: &str) -> Option<Secret<String>> {
+        let source = SecretSource::Asked(question.to_owned());
+        if let Some(typed) = known(&source) {
+            return Some(typed);
+        }
+        let typed = Prompt::new(&self.ui).password(question).await.ok().flatten()?;
+        if !typed.expose().is_empty() {
+            keep(Some(source), &typed);
+        }
+        Some(typed)
+    }
+}

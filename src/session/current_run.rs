@@ -1,0 +1,103 @@
+//! What hosts know of a run beyond the record on this machine: another bastion has continued it, or its leftovers are gone.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::{join, join_all};
+
+use super::adopt::newer_record;
+use crate::action::Undone;
+use crate::base::duration::Span;
+use crate::cluster::host::ClusterConfig;
+use crate::engine::registry;
+use crate::event::RunOutcome;
+use crate::look;
+use crate::op::Observations;
+use crate::run::copies::{self, Relation};
+use crate::run::left::{self, Left};
+use crate::run::store::{Store, Stored};
+use crate::session::{Context, adopt, folders, visited_hosts};
+use crate::transport::Transport;
+use crate::transport::real::RealTransport;
+use crate::ui::runs_view::{self, RunRow, RunStanding};
+
+/// The longest that a list waits for hosts.
+const BRIEF: Span = Span::seconds(2);
+
+/// Connections to the clusters of the listed runs.
+#[derive(Default)]
+pub(crate) struct Connections(BTreeMap<String, Option<(ClusterConfig, RealTransport)>>);
+
+/// Whether hosts may know more about the run than its record.
+pub(crate) fn is_open(row: &RunRow) -> bool {
+    row.state.resumable() || row.state != RunStanding::Running && !row.left.is_empty()
+}
+
+impl Connections {
+    /// Connects to the clusters of runs about which hosts may know more. Never asks for a password.
+    pub(super) async fn of(context: &Context, runs: impl Iterator<Item = &Stored>) -> Self {
+        if context.global.no_ssh {
+            return Self::default();
+        }
+        let mut ways = BTreeMap::new();
+        for stored in runs.filter(|stored| is_open(&runs_view::row(stored))) {
+            let cluster = &stored.plan.cluster;
+            if !ways.contains_key(&cluster.name) {
+                let settings = context.settings_of(cluster).await.ok();
+                let way = settings.and_then(|settings| {
+                    let transport = RealTransport::of_cluster(&settings.cluster, None, None).ok()?;
+                    Some((settings.cluster, transport))
+                });
+                ways.insert(cluster.name.clone(), way);
+            }
+        }
+        Self(ways)
+    }
+
+    /// The row of a run, from its record and from what its hosts answer within `BRIEF`.
+    pub(super) async fn row(&self, stored: &Stored) -> RunRow {
+        let row = runs_view::row(stored);
+        let Some(Some((cluster, transport))) = self.0.get(&stored.plan.cluster.name).filter(|_| is_open(&row)) else {
+            return row;
+        };
+        let asked = join(newer_record(stored, transport), remaining_leftovers(stored, cluster, transport));
+        match tokio::time::timeout(BRIEF.0, asked).await {
+            Ok((Some(later), _)) => runs_view::row(&later),
+            Ok((None, left)) => RunRow { left, ..row },
+            Err(_) => row,
+        }
+    }
+}
+
+/// The run as its hosts know it: another bastion may have continued it. Waits for hosts no longer than a list does.
+pub(crate) async fn latest(context: &Context, stored: Stored) -> Stored {
+    let connections = Connections::of(context, std::iter::once(&stored)).await;
+    let Some((_, transport)) = connections.0.into_values().flatten().next() else {
+        return stored;
+    };
+    let asked = newer_record(&stored, &transport);
+    let later = tokio::time::timeout(BRIEF.0, asked).await.ok().flatten();
+    later.unwrap_or(stored)
+}
+
+/// What the run has left behind and is still there. A host that `health` has found clean is not asked.
+async fn remaining_leftovers(stored: &Stored, cluster: &ClusterConfig, transport: &dyn Transport) -> Vec<String> {
+    let visited = visited_hosts::hosts(&cluster.name);
+    let mut all = left::all(&stored.plan, &stored.state);
+    all.retain(|left| left.call.host.as_ref().is_none_or(|host| visited.contains(host)));
+    let asked = all.iter().map(async |left| is_left(stored, left, cluster, transport).await.then(|| left.text()));
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+async fn is_left(stored: &Stored, left: &Left<'_>, cluster: &ClusterConfig, transport: &dyn Transport) -> bool {
+    let (Some(_), Ok(action)) = (&left.call.host, registry::action(&left.proof.action)) else {
+        return true;
+    };
+    let site = stored.plan.site(left.step, left.proof);
+    let looks = Observations::wanted(|seen| action.probe(&site, None, seen));
+    let seen = join_all(looks.iter().map(|look| look::see(look, cluster, transport, BRIEF))).await;
+    match action.probe(&site, None, &looks.into_iter().zip(seen).collect()) {
+        Ok(_) => !left.proof_is_end,
+        Err(Undone::NotYet(_) | Undone::Conflict(_)) => left.proof_is_end,
+        Err(Undone::Unknown(_)) => true,
+    }
+}

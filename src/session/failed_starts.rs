@@ -1,0 +1,114 @@
+//! Keeps `health` from recommending a start that has just failed, according to the records of runs.
+
+use jiff::Timestamp;
+
+use super::Context;
+use crate::base::clock::rfc3339;
+use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::id::RunId;
+use crate::event::RunOutcome;
+use crate::look::verdict::Health;
+use crate::run::store::Stored;
+
+/// Runbooks that do no more than start etcd.
+const STARTS: [&str; 3] = ["start", "restart", "recover-start"];
+/// After this time another attempt may succeed.
+const RECENT: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
+/// The number of runs that are read, the newest first.
+const NEWEST: usize = 10;
+
+/// A recent run that changed something.
+struct RecentRun {
+    run: RunId,
+    runbook: String,
+    hosts: Vec<String>,
+    ended: Option<(Timestamp, RunOutcome)>,
+}
+
+impl RecentRun {
+    fn of(stored: &Stored) -> Self {
+        let last = stored.events.last().map(|event| event.at);
+        Self {
+            run: stored.id.clone(),
+            runbook: stored.plan.runbook.clone(),
+            hosts: stored.plan.hosts().into_iter().map(str::to_owned).collect(),
+            ended: last.zip(stored.state.ended),
+        }
+    }
+}
+
+/// Replaces the advice to start members whose start has just failed.
+pub(crate) fn replace_advice(context: &Context, cluster: &str, health: &mut Health) {
+    if !health.problems.iter().any(|problem| hosts_to_start(&problem.hint).is_some()) {
+        return;
+    }
+    let attempts: Vec<RecentRun> = recent_runs(context, cluster, NEWEST)
+        // A run that was refused has started nothing.
+        .filter(|run| run.state.changes_began)
+        .map(|run| RecentRun::of(&run))
+        .collect();
+    for problem in &mut health.problems {
+        if let Some(hint) = advice_after_failure(&problem.hint, &attempts) {
+            problem.hint = hint;
+        }
+    }
+}
+
+/// The recent runs of a cluster, the newest first. `most`: the number of runs that are read.
+pub(crate) fn recent_runs(context: &Context, cluster: &str, most: usize) -> impl Iterator<Item = Stored> {
+    let store = context.runs();
+    let runs = store.list().unwrap_or_default().into_iter().take(most);
+    runs.filter_map(move |run| store.load(&run).ok()).filter(move |run| {
+        let last = run.events.last().map(|event| event.at);
+        run.plan.cluster.name == cluster && last.is_some_and(|last| context.now().duration_since(last) < RECENT)
+    })
+}
+
+/// The hosts that the hint starts first and unconditionally.
+fn hosts_to_start(hint: &Hint) -> Option<&[String]> {
+    hint.first_step().filter(|command| command.name() == "start").map(Command::arguments)
+}
+
+/// `None`: the advice is not a start, or the newest run on these hosts did something else or succeeded.
+fn advice_after_failure(hint: &Hint, attempts: &[RecentRun]) -> Option<Hint> {
+    let hosts = hosts_to_start(hint)?;
+    let newest = attempts.iter().find(|attempt| hosts.iter().any(|host| attempt.hosts.contains(host)))?;
+    let (at, outcome) = newest.ended?;
+    if outcome == RunOutcome::Done || !STARTS.contains(&newest.runbook.as_str()) {
+        return None;
+    }
+    let failed = Hint::text(format!("starting did not help at {} (", rfc3339(at)))
+        + etcdops("runs show").arg(newest.run.to_string())
+        + "); why it ended:";
+    let logs = etcdops("logs").args(hosts).args(["--since", "10m"]);
+    Some(failed.line(logs).line(Hint::when("when that is corrected", etcdops("start").args(hosts))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn advice(runbook: &str, hosts: &[&str], outcome: RunOutcome) -> Option<String> {
+        let attempt = RecentRun {
+            run: RunId::new(Timestamp::UNIX_EPOCH),
+            runbook: runbook.to_owned(),
+            hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
+            ended: Some((Timestamp::UNIX_EPOCH, outcome)),
+        };
+        advice_after_failure(&etcdops("start").arg("etcd-1").into(), &[attempt]).map(|hint| hint.to_string())
+    }
+
+    #[test]
+    fn only_a_failed_start_is_not_recommended_again() {
+        let failed = advice("start", &["etcd-1"], RunOutcome::Failed).unwrap();
+        assert!(failed.contains("etcdops logs etcd-1 --since 10m"), "{failed}");
+        assert_eq!(advice("restart", &["etcd-1"], RunOutcome::Done), None, "it has been stopped since");
+        assert_eq!(advice("start", &["etcd-2"], RunOutcome::Failed), None, "another host");
+        assert_eq!(advice("backup-offline", &["etcd-1"], RunOutcome::Failed), None);
+    }
+
+    #[test]
+    fn a_start_that_only_removes_an_override_is_not_replaced() {
+        assert_eq!(hosts_to_start(&(etcdops("start").args(["etcd-1", "etcd-2"]) + ", which removes it")), None);
+    }
+}

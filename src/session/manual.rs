@@ -1,0 +1,67 @@
+//! `--manual`: the commands that a person would type for a call of a plan.
+
+use std::collections::BTreeMap;
+
+use crate::action::Risk;
+use crate::cluster::host::Host;
+use crate::cluster::url_policy::UrlPolicy;
+use crate::engine::registry;
+use crate::look::next_start::ask as ask_for_units;
+use crate::op::etcd::EtcdOp;
+use crate::op::{Call, To};
+use crate::plan::types::{CALL_BOUND, Plan, PlannedCall, PlannedStep};
+use crate::service::ServiceSeen;
+use crate::transport::Transport;
+
+/// The units of hosts as they were seen.
+pub(crate) type Units = BTreeMap<String, ServiceSeen>;
+
+/// The units with overridden settings: the commands to type depend on their places.
+pub(super) async fn units(plan: &Plan, transport: &dyn Transport) -> Units {
+    let calls = plan.steps.iter().flat_map(|step| &step.calls);
+    let calls = calls.filter(|call| call.action.name == "service.override");
+    let hosts: Vec<&Host> = calls.filter_map(|call| plan.cluster.host(call.host.as_deref()?)).collect();
+    ask_for_units(&hosts, transport, CALL_BOUND.0).await.into_iter().collect()
+}
+
+/// The commands to type for a call.
+pub(crate) fn manual(plan: &Plan, step: &PlannedStep, call: &PlannedCall, units: &Units) -> Vec<String> {
+    let Ok(action) = registry::action(&call.action) else {
+        return Vec::new();
+    };
+    let site = plan.site(step, call);
+    let unit = call.host.as_ref().and_then(|host| units.get(host));
+    let typed = action.by_hand(&site);
+    if let Some(line) = leader_move(plan, call) {
+        return vec![line];
+    }
+    if typed.is_empty() && action.risk() > Risk::Look {
+        // The command depends on the result of an earlier step or a look.
+        return vec![format!("# {}", plan.in_names(&action.describe(&site)))];
+    }
+    let lines = typed.iter();
+    lines
+        .map(|typed| crate::transport::host::manual(typed, &plan.cluster, unit))
+        .filter(|line| !line.is_empty())
+        .collect()
+}
+
+/// The command that moves the leadership. It names the present leader, which may be another member by then: etcd refuses the request to a
+/// member that does not lead.
+fn leader_move(plan: &Plan, call: &PlannedCall) -> Option<String> {
+    let away = call.action.with.get("away_from").filter(|_| call.action.name == "leader.move")?;
+    let model = &plan.baseline.model;
+    let leaving = model.find(away.as_str()?).ok()??;
+    let stays = |host: &Option<String>| !host.as_deref().is_some_and(|host| plan.hosts().contains(&host));
+    let heirs = model.voters().filter(|member| member.up && member.id != leaving.id);
+    let heir = heirs.min_by_key(|member| !stays(&member.host))?;
+    let host = leaving.host.as_deref().and_then(|host| plan.cluster.host(host));
+    let endpoint = host.and_then(|host| host.client_url.clone());
+    let to = To::Etcd {
+        endpoint: endpoint.or_else(|| UrlPolicy::of(&plan.cluster).pick(&leaving.client_urls).map(str::to_owned))?,
+        op: EtcdOp::MoveLeader { to: heir.id? },
+    };
+    let call = Call { to, timeout: CALL_BOUND };
+    let typed = crate::transport::host::manual(&call, &plan.cluster, None);
+    Some(format!("{typed}  # only if {} leads", leaving.name))
+}

@@ -1,0 +1,207 @@
+//! Runs whose markers are on hosts. While one of them is unfinished every change is refused, so it comes before all other cures.
+
+use super::{Context, Failure};
+use crate::base::hint::{Hint, etcdops};
+use crate::base::id::RunId;
+use crate::look::leftovers::{self, LeftOnHost};
+use crate::look::problem::{Code, Problem, Severity};
+use crate::look::verdict::Health;
+use crate::op::host::Marker;
+use crate::run::other::{OtherRun, RunProgress};
+use crate::runbook::command::COMMANDS;
+use crate::transport::Transport;
+
+/// Those of `changes` that are not made from a runbook's header.
+const CHANGES: &[&str] = &[
+    "add-member",
+    "alarms disarm",
+    "certs renew",
+    "certs replace-ca",
+    "certs retire-ca",
+    "converge",
+    "create-cluster",
+    "downgrade",
+    "promote-member",
+    "recover",
+    "remove-member",
+    "replace-member",
+    "restore-keys",
+    "run",
+    "update-member",
+    "upgrade",
+];
+
+/// Commands that are refused while another run has the hosts. A test compares them with the command line.
+pub(crate) fn changes() -> impl Iterator<Item = &'static str> {
+    let plain = COMMANDS.iter().map(|command| &command.header).filter(|header| !header.only_looks);
+    CHANGES.iter().copied().chain(plain.map(|header| header.name.as_str()))
+}
+
+/// Whether the hint names one of these commands.
+fn is_blocked(hint: &Hint) -> bool {
+    hint.commands().any(|command| changes().any(|name| name == command.name()))
+}
+
+/// A run with a marker, and the hosts that have it.
+pub(super) struct MarkedRun {
+    marker: Marker,
+    hosts: Vec<String>,
+    other: OtherRun,
+}
+
+/// The runs that have a marker on one of these hosts.
+pub(crate) async fn find(context: &Context, left: &[LeftOnHost], transport: &dyn Transport) -> Vec<MarkedRun> {
+    let store = context.runs();
+    let mut found = Vec::new();
+    for (marker, hosts) in leftovers::markers(left) {
+        let answers = left.iter().filter(|(_, left)| left.is_ok()).map(|(host, _)| host.as_str());
+        let others = answers.filter(|host| !hosts.contains(host));
+        let asked: Vec<&str> = hosts.iter().copied().chain(others).collect();
+        let other = OtherRun::find(marker, store.load(&marker.run).ok(), &asked, transport).await;
+        let hosts = hosts.into_iter().map(str::to_owned).collect();
+        found.push(MarkedRun { marker: marker.clone(), hosts, other });
+    }
+    found
+}
+
+/// The commands for this run, in one line.
+pub(crate) fn commands(runs: &[MarkedRun], run: &RunId) -> Hint {
+    let found = runs.iter().find(|marked| marked.other.run == *run);
+    found.map_or_else(|| etcdops("runs show").arg(run.to_string()).into(), |marked| marked.other.hint().on_one_line())
+}
+
+impl MarkedRun {
+    pub(super) fn run(&self) -> &RunId {
+        &self.marker.run
+    }
+
+    fn problem(&self, severity: Severity) -> Problem {
+        let Marker { run, who, since, doing, .. } = &self.marker;
+        let hosts = self.hosts.join(", ");
+        Problem {
+            severity,
+            code: if matches!(self.other.progress, RunProgress::Over) {
+                Code::RunMarkerStale
+            } else {
+                Code::RunUnfinished
+            },
+            text: format!("{hosts}: run {run} of {who} has been there since {since}: {doing}; {}", self.other.state()),
+            hint: self.other.hint(),
+        }
+    }
+}
+
+/// Names unfinished runs before every other cure, and replaces advice that they would block.
+pub(crate) fn put_first(health: &mut Health, runs: &[MarkedRun]) {
+    let is_over = |marked: &&MarkedRun| marked.other.progress.blocks_nothing();
+    // The next run takes such a marker away.
+    health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
+    let unfinished = |marked: &&MarkedRun| matches!(marked.other.progress, RunProgress::Unfinished(_));
+    if let Some(first) = runs.iter().find(unfinished) {
+        for problem in &mut health.problems {
+            if is_blocked(&problem.hint) {
+                problem.hint = Hint::when(format!("once run {} has ended", first.other.run), etcdops("health"));
+            }
+        }
+    }
+    // Problems stay in the order of their severity.
+    let severity = health.problems.first().map_or(Severity::Warning, |worst| worst.severity.min(Severity::Warning));
+    let open = runs.iter().filter(|marked| !is_over(marked)).map(|marked| marked.problem(severity));
+    health.problems.splice(..0, open.collect::<Vec<_>>());
+}
+
+/// Refuses what cannot begin before such a run has ended.
+pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
+    let Some(MarkedRun { marker, other, .. }) = runs.iter().find(|marked| !marked.other.is_over_here()) else {
+        return Ok(());
+    };
+    let text = format!("run {} has not ended, and none of this can begin before it has", marker.run);
+    Err(Failure::refused(text)
+        .cause(format!("{}, by {} since {}", marker.doing, marker.who, marker.since))
+        .cause(other.state())
+        .cause("nothing was changed")
+        .hint(other.hint().on_one_line().to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::look::verdict::{ClusterVerdict, Quorum};
+    use crate::look::writes::Writes;
+
+    fn marked(progress: RunProgress) -> MarkedRun {
+        let run: RunId = "2026-11-20-1304-k3f9".parse().unwrap();
+        let marker = Marker {
+            run: run.clone(),
+            who: "ada@bastion-1".to_owned(),
+            machine: "m".to_owned(),
+            pid: 1,
+            pid_started: 1,
+            since: "2026-11-20T13:04:00Z".to_owned(),
+            doing: "Bring lab back".to_owned(),
+            unit: None,
+        };
+        MarkedRun { marker, hosts: vec!["etcd-3".to_owned()], other: OtherRun { run, progress, from: None } }
+    }
+
+    fn hints(severity: Severity, progress: RunProgress) -> Vec<String> {
+        let problem = |name| Problem {
+            severity,
+            code: Code::MemberUnhealthy,
+            text: "etcd-1 is ill".to_owned(),
+            hint: etcdops(name).arg("etcd-1").into(),
+        };
+        let mut health = Health {
+            verdict: ClusterVerdict::Degraded,
+            quorum: Quorum::default(),
+            writes: Writes { accepted: Some(true), reason: None },
+            alert: None,
+            problems: vec![problem("stop"), problem("logs")],
+            rehearsed: None,
+        };
+        put_first(&mut health, &[marked(progress)]);
+        assert!(health.problems.is_sorted_by_key(|problem| problem.severity), "{health:?}");
+        health.problems.into_iter().map(|problem| problem.hint.to_string()).collect()
+    }
+
+    #[test]
+    fn an_unfinished_run_is_named_before_cures_that_it_would_block() {
+        let holds = vec!["not given back: etcd-3: etcd is stopped and fenced".to_owned()];
+        for severity in [Severity::Critical, Severity::Warning, Severity::Notice] {
+            let hints = hints(severity, RunProgress::Unfinished(holds.clone()));
+            assert_eq!(
+                hints,
+                [
+                    "etcdops resume 2026-11-20-1304-k3f9\nonly if that cannot help: etcdops runs abandon 2026-11-20-1304-k3f9",
+                    "once run 2026-11-20-1304-k3f9 has ended: etcdops health",
+                    "etcdops logs etcd-1",
+                ]
+            );
+        }
+    }
+
+    #[test]
+    fn only_whole_commands_are_blocked() {
+        for hint in [
+            etcdops("stop") + "; then look again",
+            Hint::when("if it is gone", etcdops("certs replace-ca")),
+            etcdops("debug-log off").into(),
+        ] {
+            assert!(is_blocked(&hint), "{hint}");
+        }
+        for hint in [etcdops("runs list").into(), Hint::text("start it there"), etcdops("logs").arg("start").into()] {
+            assert!(!is_blocked(&hint), "{hint}");
+        }
+    }
+
+    #[test]
+    fn a_run_that_is_over_needs_no_resume_and_blocks_no_cure() {
+        let hints = hints(Severity::Warning, RunProgress::Over);
+        assert_eq!(hints, ["etcdops stop etcd-1", "etcdops logs etcd-1", "etcdops runs abandon 2026-11-20-1304-k3f9"]);
+        let hints = self::hints(Severity::Warning, RunProgress::Resumable);
+        assert_eq!(hints[..2], ["etcdops stop etcd-1", "etcdops logs etcd-1"]);
+        assert!(hints[2].starts_with("etcdops resume 2026-11-20-1304-k3f9\n"), "resume comes first: {hints:?}");
+        assert_eq!(refuse_if_unfinished(&[marked(RunProgress::Over)]), Ok(()));
+        assert!(refuse_if_unfinished(&[marked(RunProgress::Unfinished(Vec::new()))]).is_err());
+    }
+}

@@ -1,0 +1,36 @@
+//! What all commands share: settings, credentials, the flow from plan to run, and the state kept on this machine.
+
+pub mod act;
+pub mod act_options;
+pub(crate) mod adopt;
+pub(crate) mod calls;
+pub(crate) mod choose;
+pub(crate) mod confirm;
+pub(crate) mod connect;
+pub mod context;
+pub(super) mod current_run;
+pub(crate) mod failed_starts;
+pub mod failure;
+pub(crate) mod find_unit;
+pub mod folders;
+pub(crate) mod inventory_change;
+pub(crate) mod manual;
+pub(crate) mod marked_runs;
+pub(crate) mod misplaced;
+mod post_run_health;
+mod private_key;
+mod refusal;
+pub(crate) mod remembered;
+pub mod restored_keys;
+pub(super) mod run_retention;
+pub(crate) mod secrets;
+pub mod settings;
+pub(crate) mod signals;
+pub(crate) mod stopped_run;
+pub mod timer;
+pub(crate) mod unfenced;
+pub(crate) mod visited_hosts;
+pub(crate) mod yaml_line;
+
+pub use context::Context;
+pub use failure::{Exit, Failure};

@@ -1,0 +1,33 @@
+//! Removes old records of runs from this machine.
+
+use crate::session::Context;
+use crate::session::settings::Settings;
+use crate::ui::runs_view::{self, RunRow, RunStanding};
+use crate::ui::text;
+
+/// Whether the record is no longer needed: the run is over, and has left nothing on any host.
+fn may_go(row: &RunRow) -> bool {
+    let over = matches!(row.state, RunStanding::Done | RunStanding::Refused | RunStanding::Abandoned);
+    over && row.left.is_empty() && row.data.is_empty()
+}
+
+/// Removes the oldest runs of a cluster, as its inventory says. Never fails: the next run tries again.
+pub(crate) fn prune(context: &Context, settings: &Settings) {
+    let store = context.runs();
+    let most = settings.keep_runs as usize;
+    if store.list().is_ok_and(|runs| runs.len() <= most) {
+        return;
+    }
+    let Ok(rows) = runs_view::rows(&store) else { return };
+    let name = &settings.cluster.name;
+    let own = rows.iter().filter(|row| row.cluster.as_ref() == Some(name));
+    let old = own.skip(most).filter(|row| may_go(row));
+    let gone = old.filter(|row| row.id.parse().is_ok_and(|run| store.forget(&run))).count();
+    if gone > 0 {
+        context.ui.say(&format!(
+            "{} of {name} removed from this machine: it keeps the newest {} (`runs.keep` of the inventory).",
+            text::count(gone, "old run"),
+            settings.keep_runs
+        ));
+    }
+}

@@ -1,0 +1,129 @@
+//! The secrets of a run: read from the sources in its parameters, or asked for. Records contain only the sources, and `resume` reads them
+//! again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::act_options::Parameters;
+use super::{Context, Exit, Failure};
+use crate::action::Named;
+use crate::base::files::read_private_secret;
+use crate::base::secret::{Secret, SecretSource, keep, known};
+use crate::plan::types::Plan;
+use crate::runbook::types::{ParameterType, Runbook};
+
+/// The parameters, with an absolute path for every file of a secret. Loads the secrets that can be read: facts may need them.
+pub(super) async fn load_for_runbook(
+    context: &Context,
+    runbook: &Runbook,
+    parameters: &Parameters,
+) -> Result<Parameters, Failure> {
+    let mut parameters = parameters.clone();
+    let secret = |kind: ParameterType| kind == ParameterType::Secret;
+    let declared = runbook.parameters.iter().filter(|(_, declared)| secret(declared.kind));
+    let mut sources = BTreeSet::new();
+    for (name, declared) in declared {
+        let given = parameters.get(name).or(declared.default.as_ref());
+        let source = match given.map(|value| value.as_str().unwrap_or_default().parse()) {
+            None => SecretSource::Asked(name.clone()),
+            Some(Ok(SecretSource::File(path))) => SecretSource::File(absolute(&path)?),
+            Some(Ok(source)) => source,
+            // The plan refuses it.
+            Some(Err(())) => continue,
+        };
+        if given.is_some() {
+            parameters.insert(name.clone(), Value::from(source.to_string()));
+        }
+        sources.insert(source);
+    }
+    let needed =
+        runbook.requires.iter().any(reads_secrets) || runbook.facts.values().any(|fact| reads_secrets(&fact.action));
+    for source in &sources {
+        if needed {
+            load(context, source, false).await?;
+        } else if let Ok(Some(secret)) = read(source) {
+            keep(Some(source.clone()), &secret);
+        }
+    }
+    Ok(parameters)
+}
+
+/// Reads or asks for everything that the steps of a plan need. `foreign`: the plan comes from a host, which must not choose what is read here:
+/// everything is asked for.
+pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, foreign: bool) -> Result<(), Failure> {
+    let calls = plan.steps.iter().flat_map(|step| &step.calls);
+    let parts = calls.flat_map(|call| {
+        let conditions = call.guard.iter().chain(&call.done_when).chain(&call.expect);
+        conditions.chain([&call.action])
+    });
+    let named = |part: &Named| -> Vec<SecretSource> {
+        let secrets = part.with.get("secrets").and_then(Value::as_object);
+        let texts = secrets.into_iter().flat_map(|secrets| secrets.values()).filter_map(Value::as_str);
+        texts.filter_map(|text| text.parse().ok()).collect()
+    };
+    let sources: BTreeSet<SecretSource> = parts.flat_map(named).collect();
+    for source in &sources {
+        load(context, source, foreign).await?;
+    }
+    Ok(())
+}
+
+fn reads_secrets(keyed: &BTreeMap<String, Value>) -> bool {
+    keyed.values().any(|with| with.get("secrets").is_some())
+}
+
+/// Reads the secret or asks for it, unless it is known already.
+async fn load(context: &Context, source: &SecretSource, foreign: bool) -> Result<(), Failure> {
+    if known(source).is_some() {
+        return Ok(());
+    }
+    let found = if foreign { None } else { read(source)? };
+    let secret = match found {
+        Some(secret) => secret,
+        None => {
+            let typed = context.ask_secret(&format!("The secret from {source}")).await;
+            let typed = typed.filter(|typed| !typed.expose().is_empty());
+            typed.ok_or_else(|| unknown_secret(source, foreign))?
+        }
+    };
+    keep(Some(source.clone()), &secret);
+    Ok(())
+}
+
+fn unknown_secret(source: &SecretSource, foreign: bool) -> Failure {
+    let failure = Failure::refused(format!("the secret from {source} is not known"));
+    let failure = failure.cause("there is no terminal to ask on; nothing was changed");
+    match source {
+        _ if foreign => failure.hint("run it on a terminal, or on the machine that started the run"),
+        SecretSource::Variable(name) => failure.hint(format!("set {name}, then run the same command again")),
+        SecretSource::Asked(name) => failure.hint(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH")),
+        SecretSource::File(_) => failure,
+    }
+}
+
+/// `None`: it has to be asked for.
+fn read(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
+    match source {
+        SecretSource::Asked(_) => Ok(None),
+        SecretSource::File(path) => {
+            let secret = read_private_secret(path).map_err(|error| Failure::of(Exit::Usage, &error))?;
+            Ok(Some(secret))
+        }
+        SecretSource::Variable(name) => {
+            let value = std::env::var(name).ok().filter(|value| !value.is_empty());
+            if value.as_ref().is_some_and(|value| value.contains('\n')) {
+                return Err(Failure::usage(format!("${name} has more than one line: a secret has one")));
+            }
+            Ok(value.map(Secret::new))
+        }
+    }
+}
+
+/// A run may be resumed in another folder.
+fn absolute(path: &Path) -> Result<PathBuf, Failure> {
+    let home = path.strip_prefix("~").ok().zip(std::env::home_dir());
+    let path = home.map_or_else(|| path.to_owned(), |(rest, home)| home.join(rest));
+    std::path::absolute(&path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
+}

@@ -1,0 +1,356 @@
+//! The settings of every command: flags win over `ETCDOPS_*`, these over `ETCDCTL_*`, these over the inventory, that over the defaults. The
+//! cluster is chosen first.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::{Context, Failure};
+use crate::base::duration::Span;
+use crate::cluster::discover;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::inventory::{ClusterEntry, Discovery, Inventory, Origin, Origins};
+use crate::cluster::upgrade::WantedVersion;
+use crate::cluster::url_policy::UrlPolicy;
+use crate::ui::cluster_flags::ClusterFlags;
+use crate::ui::screen::ColorWhen;
+use crate::ui::{Format, OutputOptions};
+
+/// Flags that every command has.
+#[derive(Clone, Debug, Default, clap::Args)]
+#[command(next_help_heading = "Global options")]
+pub struct GlobalOptions {
+    /// The inventory.
+    #[arg(
+        help = "The inventory (default: $ETCDOPS_CONFIG, or etcdops.yaml here, in ~/.config/etcdops/, in /etc/etcdops/)",
+        long,
+        global = true,
+        value_name = "FILE"
+    )]
+    pub config: Option<PathBuf>,
+
+    /// The cluster, if the inventory has several
+    #[arg(long, global = true, value_name = "NAME")]
+    pub cluster: Option<String>,
+
+    /// Client URLs, separated by commas
+    #[arg(long, global = true, value_name = "URLS", value_delimiter = ',')]
+    pub endpoints: Vec<String>,
+
+    /// Find the endpoints through the SRV records of this domain
+    #[arg(long, global = true, value_name = "DOMAIN")]
+    pub discovery_srv: Option<String>,
+
+    /// Suffix of the SRV service name
+    #[arg(long, global = true, value_name = "NAME")]
+    pub discovery_srv_name: Option<String>,
+
+    /// The trusted CA certificates
+    #[arg(long, global = true, value_name = "FILE")]
+    pub cacert: Option<PathBuf>,
+
+    /// The client certificate
+    #[arg(long, global = true, value_name = "FILE")]
+    pub cert: Option<PathBuf>,
+
+    /// The client certificate's key
+    #[arg(long, global = true, value_name = "FILE")]
+    pub key: Option<PathBuf>,
+
+    /// The etcd user.
+    #[arg(
+        help = "The etcd user; the password comes from --password-file, $ETCDOPS_PASSWORD or a question",
+        long,
+        global = true,
+        value_name = "NAME"
+    )]
+    pub user: Option<String>,
+
+    /// The file with the password, readable only by you
+    #[arg(long, global = true, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+
+    /// The private key (of age or ssh) that opens encrypted backups, readable only by you
+    #[arg(long, global = true, value_name = "FILE")]
+    pub identity: Option<PathBuf>,
+
+    /// Ask for the password of sudo on the hosts
+    #[arg(short = 'K', long, global = true)]
+    pub ask_sudo_password: bool,
+
+    /// Never start ssh (read-only commands only)
+    #[arg(long, global = true)]
+    pub no_ssh: bool,
+
+    /// The time limit.
+    #[arg(
+        help = "Time limit (500ms, 30s, 2m): the whole command if it only reads (default: 10s), each etcd call otherwise (default: 5s)",
+        long,
+        global = true,
+        value_name = "TIME"
+    )]
+    pub timeout: Option<Span>,
+
+    /// How results are printed: table or json; of `health` also nagios (one line and a plugin's exit codes) and prometheus
+    #[arg(short, long, global = true, value_name = "FORMAT", value_enum, default_value_t)]
+    #[arg(hide_possible_values = true, hide_default_value = true)]
+    pub output: Format,
+
+    /// When colours are used: auto, always or never
+    #[arg(long, global = true, value_name = "WHEN", value_enum, default_value_t)]
+    #[arg(hide_possible_values = true, hide_default_value = true)]
+    pub color: ColorWhen,
+
+    /// Only results, warnings and errors
+    #[arg(short, long, global = true, conflicts_with = "verbose")]
+    pub quiet: bool,
+
+    /// Show more; twice: even more
+    #[arg(short, long, global = true, action = clap::ArgAction::Count)]
+    pub verbose: u8,
+
+    /// The names of all subcommands, which `cli` fills in after parsing.
+    #[arg(skip)]
+    pub subcommands: Vec<String>,
+}
+
+impl GlobalOptions {
+    /// The amount and form of output.
+    pub fn manner(&self) -> OutputOptions {
+        OutputOptions { format: self.output, color: self.color, quiet: self.quiet, verbose: self.verbose }
+    }
+
+    /// The flags that selected this cluster and its connection, in the form for suggested commands.
+    pub fn flags(&self) -> ClusterFlags {
+        let [config, cluster, credentials] = self.words();
+        let access = [&config[..], &credentials].concat();
+        ClusterFlags { all: [config, cluster, credentials].concat(), access, subcommands: self.subcommands.clone() }
+    }
+
+    /// The same as words: those of the inventory, of the cluster, and of its credentials.
+    pub fn words(&self) -> [Vec<String>; 3] {
+        let path = |path: &PathBuf| path.to_string_lossy().into_owned();
+        let endpoints = (!self.endpoints.is_empty()).then(|| self.endpoints.join(","));
+        let config = vec![("--config", self.config.as_ref().map(path))];
+        let cluster = vec![
+            ("--cluster", self.cluster.clone()),
+            ("--endpoints", endpoints),
+            ("--discovery-srv", self.discovery_srv.clone()),
+            ("--discovery-srv-name", self.discovery_srv_name.clone()),
+        ];
+        let credentials = vec![
+            ("--cacert", self.cacert.as_ref().map(path)),
+            ("--cert", self.cert.as_ref().map(path)),
+            ("--key", self.key.as_ref().map(path)),
+            ("--user", self.user.clone()),
+            ("--password-file", self.password_file.as_ref().map(path)),
+            ("--identity", self.identity.as_ref().map(path)),
+        ];
+        [config, cluster, credentials].map(|flags| {
+            let given = flags.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
+            given.flatten().collect()
+        })
+    }
+}
+
+/// The default time limit of read-only commands.
+pub const DEFAULT_LOOK: Span = Span::seconds(10);
+/// The time limit for the DNS search for endpoints.
+const LONGEST_DISCOVERY: Duration = Duration::from_secs(5);
+
+mod choose;
+mod credentials;
+mod env_precedence;
+mod inventory_trust;
+mod overrides;
+mod surroundings;
+
+pub use choose::{Loaded, load};
+pub use credentials::PasswordSource;
+pub use surroundings::{Environment, Surroundings};
+
+/// One cluster with everything that flags, environment, inventory and DNS say about it.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub cluster: ClusterConfig,
+    /// The source of each value of the cluster.
+    pub origins: Origins,
+    /// The inventory with the cluster; none: it comes from flags or variables.
+    pub file: Option<String>,
+    /// `--timeout` or its variable.
+    pub timeout: Option<Span>,
+    pub password: PasswordSource,
+    /// The number of finished runs that are kept.
+    pub keep_runs: u32,
+    /// The number of members that the inventory declares.
+    pub want_members: Option<u32>,
+    /// The version that the inventory declares.
+    pub want_version: Option<WantedVersion>,
+    /// Notes for the operator.
+    pub notes: Vec<String>,
+}
+
+impl Settings {
+    /// The time limit of a whole command that only reads.
+    pub fn look_timeout(&self) -> Span {
+        self.timeout.unwrap_or(DEFAULT_LOOK)
+    }
+}
+
+/// What the command line and the environment say about a cluster and the connection to it.
+struct Inputs<'a> {
+    flags: &'a GlobalOptions,
+    variables: &'a Environment,
+}
+
+/// Assembles the settings of a command; asks DNS if the endpoints are to be discovered.
+pub async fn resolve(global: &GlobalOptions, surroundings: &Surroundings) -> Result<Settings, Failure> {
+    resolve_in(global, surroundings, &load(global, surroundings)?).await
+}
+
+/// The same with an inventory that was read before.
+pub(crate) async fn resolve_in(
+    global: &GlobalOptions,
+    surroundings: &Surroundings,
+    loaded: &Loaded,
+) -> Result<Settings, Failure> {
+    let inputs = Inputs { flags: global, variables: &surroundings.environment };
+    let (environment, ignored) = env_precedence::effective(&inputs, loaded)?;
+    let surroundings = &Surroundings { environment, ..surroundings.clone() };
+    let inputs = &Inputs { flags: global, variables: &surroundings.environment };
+    let given = overrides::endpoints(inputs)?;
+    let (mut entry, mut notes) = choose::cluster(global, surroundings, loaded, given.as_ref())?;
+    notes.extend(ignored);
+    notes.extend(overrides::ignored_variables(inputs));
+    overrides::tls(inputs, &mut entry)?;
+    overrides::identity(inputs, &mut entry);
+    if let Some(given) = given {
+        given.apply(&mut entry)?;
+    }
+    overrides::discovery_name(inputs, &mut entry)?;
+    let timeout = overrides::timeout(inputs)?;
+    if let Some((span, origin)) = &timeout {
+        entry.config.call_timeout = *span;
+        entry.origins.set("timeout", origin.clone());
+    }
+    let timeout = timeout.map(|(span, _)| span);
+    discover_endpoints(&mut entry, surroundings, timeout, &mut notes).await?;
+    let password = credentials::source(inputs, &mut entry)?;
+    entry.config.backups.store.get_or_insert_with(|| surroundings.backups.clone());
+    Ok(Settings {
+        file: (!entry.file.is_empty()).then_some(entry.file),
+        keep_runs: entry.keep_runs,
+        want_members: entry.want_members,
+        want_version: entry.want_version,
+        cluster: entry.config,
+        origins: entry.origins,
+        timeout,
+        password,
+        notes,
+    })
+}
+
+async fn discover_endpoints(
+    entry: &mut ClusterEntry,
+    surroundings: &Surroundings,
+    timeout: Option<Span>,
+    notes: &mut Vec<String>,
+) -> Result<(), Failure> {
+    let Some(discovery) = entry.discovery.clone() else {
+        return Ok(());
+    };
+    let resolver = surroundings.resolver()?;
+    let bound = timeout.map_or(LONGEST_DISCOVERY, |span| span.0.min(LONGEST_DISCOVERY));
+    let found = discover::endpoints(&discovery, resolver, bound).await.map_err(|error| {
+        let hint =
+            "check this machine's resolver (/etc/resolv.conf), or name the members: --endpoints https://HOST:2379";
+        Failure::refused("cannot find the endpoints").cause(error).hint(hint)
+    })?;
+    let is_plain = !found.endpoints.iter().any(|url| url.starts_with("https:"));
+    if is_plain && entry.config.tls.is_used() {
+        return Err(Failure::refused(format!(
+            "cannot use TLS: {} does not exist",
+            discovery.record_name("client", true)
+        ))
+        .cause(format!("TLS files are configured, so etcdops does not fall back to {}.", found.records))
+        .hint(format!("to connect without TLS: --endpoints {}", found.endpoints.join(","))));
+    }
+    notes.extend(found.note);
+    let how = format!("SRV records {}", found.records);
+    entry.set_endpoints(found.endpoints, Origin::Discovered(how));
+    entry.config.discovery = Some(discovery);
+    Ok(())
+}
+
+impl Context {
+    /// The settings of this command. Prints their notes.
+    pub async fn settings(&self) -> Result<Settings, Failure> {
+        let settings = resolve(&self.global, &self.surroundings()).await?;
+        for note in &settings.notes {
+            self.ui.say(note);
+        }
+        Ok(settings)
+    }
+
+    /// The settings for a run's cluster, from its plan: the cluster that the run names, unless the flags name another connection to it. The
+    /// connection (ssh, sudo, certificate and password files) and the place for backups come from this machine's present inventory.
+    pub async fn settings_of(&self, cluster: &ClusterConfig) -> Result<Settings, Failure> {
+        let surroundings = self.surroundings();
+        let loaded = load(&self.global, &surroundings)?;
+        let mut global = self.global.clone();
+        if global.cluster.is_none() && global.endpoints.is_empty() && global.discovery_srv.is_none() {
+            match loaded.inventory.cluster(&cluster.name) {
+                Some(_) => global.cluster = Some(cluster.name.clone()),
+                None => global.endpoints.clone_from(&cluster.endpoints),
+            }
+        }
+        let mut settings = resolve_in(&global, &surroundings, &loaded).await?;
+        settings.cluster = with_local_access(cluster, &settings.cluster);
+        Ok(settings)
+    }
+
+    pub fn surroundings(&self) -> Surroundings {
+        Surroundings::detect(self.ui.screen.color_talk, self.ui.screen.talk_columns)
+    }
+}
+
+/// The cluster of a plan, with the connections of this machine's inventory: it may have been corrected since, or the plan was made elsewhere.
+fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterConfig {
+    let mut cluster = planned.clone();
+    if planned.name != own.name {
+        let policy = UrlPolicy::of(&ClusterConfig { hosts: Vec::new(), ..planned.clone() });
+        drop_unaccepted_host_urls(&mut cluster, &policy);
+        return cluster;
+    }
+    let policy = UrlPolicy::of(own);
+    drop_unaccepted_host_urls(&mut cluster, &policy);
+    cluster.endpoints.retain(|url| policy.accepts(url) || own.endpoints.contains(url));
+    if cluster.endpoints.is_empty() {
+        cluster.endpoints.clone_from(&own.endpoints);
+    }
+    // Commands that need a missing one report it.
+    let _gone = cluster.take_commands(own);
+    cluster.tls = own.tls.clone();
+    cluster.auth = own.auth.clone();
+    cluster.route = own.route;
+    cluster.backups.store.clone_from(&own.backups.store);
+    for host in &mut cluster.hosts {
+        let Some(same) = own.host(&host.name) else { continue };
+        host.tls.clone_from(&same.tls);
+        host.shell.clone_from(&same.shell);
+        host.elevate = same.elevate;
+        host.route = same.route;
+        host.client_url = same.client_url.clone().or(host.client_url.take());
+        host.peer_url = same.peer_url.clone().or(host.peer_url.take());
+    }
+    cluster
+}
+
+/// A plan also stores client URLs that members advertised. They must not count as configured by the operator.
+fn drop_unaccepted_host_urls(cluster: &mut ClusterConfig, policy: &UrlPolicy) {
+    for host in &mut cluster.hosts {
+        host.client_url.take_if(|url| !policy.accepts(url));
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,219 @@
+//! Which inventory, and which of its clusters.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::inventory_trust::Trusted;
+use super::overrides::GivenEndpoints;
+use super::{ClusterEntry, GlobalOptions, Inventory, Surroundings};
+use crate::base::systemd::write::unescape_name_part;
+use crate::base::text::plain;
+use crate::base::yaml::{Diagnostic, SourceFile, render};
+use crate::cluster::inventory::address;
+use crate::playground::layout::CLUSTER as PLAYGROUND;
+use crate::session::Failure;
+use crate::session::failure::NoCluster;
+use crate::ui::text::count;
+
+/// The inventory that was found.
+#[derive(Clone, Debug, Default)]
+pub struct Loaded {
+    pub inventory: Inventory,
+    /// The file; none if there is no inventory.
+    pub file: Option<PathBuf>,
+    pub notes: Vec<String>,
+}
+
+/// Finds and reads the inventory: `--config`, `$ETCDOPS_CONFIG`, the usual places; then the playground's as one more
+/// cluster.
+pub fn load(global: &GlobalOptions, surroundings: &Surroundings) -> Result<Loaded, Failure> {
+    let named = global
+        .config
+        .clone()
+        .map(|path| (path, "--config"))
+        .or_else(|| Some((PathBuf::from(surroundings.environment.get("ETCDOPS_CONFIG")?), "$ETCDOPS_CONFIG")));
+    let mut loaded = match named {
+        Some((path, by)) => {
+            let bytes = fs::read(&path).map_err(|error| unreadable(&path, &error).hint(format!("{by} names it")))?;
+            parse(&path, &bytes, surroundings)?
+        }
+        None => first_place(surroundings)?,
+    };
+    add_playground(&mut loaded, surroundings);
+    Ok(loaded)
+}
+
+fn first_place(surroundings: &Surroundings) -> Result<Loaded, Failure> {
+    for path in &surroundings.places {
+        // Only the current folder may be another user's: the other places belong to this user or to root.
+        if path.is_relative()
+            && let Some(why) = Trusted::of_process(&surroundings.environment).reason_for_distrust(path)
+        {
+            if fs::symlink_metadata(path).is_ok() {
+                return Err(untrusted(path, &why));
+            }
+            continue;
+        }
+        if let Some(loaded) = read(path, surroundings)? {
+            return Ok(loaded);
+        }
+    }
+    Ok(Loaded::default())
+}
+
+/// `None`: there is no such file.
+fn read(path: &Path, surroundings: &Surroundings) -> Result<Option<Loaded>, Failure> {
+    match fs::read(path) {
+        Ok(bytes) => parse(path, &bytes, surroundings).map(Some),
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        Err(error) => Err(unreadable(path, &error)),
+    }
+}
+
+fn untrusted(path: &Path, why: &str) -> Failure {
+    let name = path.display();
+    Failure::usage(format!("the inventory {name} may belong to another user, and it names commands to run as you"))
+        .cause(why)
+        .hint(format!("if you know it: `--config {name}`; otherwise type the command in another folder"))
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> Failure {
+    Failure::usage(format!("cannot read the inventory {}", path.display())).cause(error.to_string())
+}
+
+fn parse(path: &Path, bytes: &[u8], surroundings: &Surroundings) -> Result<Loaded, Failure> {
+    let name = path.to_string_lossy();
+    let name = name.strip_prefix("./").unwrap_or(&name);
+    let wrong = |source: &SourceFile, problems: &[Diagnostic]| {
+        let count = count(problems.len(), "mistake");
+        Failure::usage(format!("the inventory {name} has {count}")).exhibit(render(
+            problems,
+            source,
+            surroundings.colour,
+            surroundings.columns,
+        ))
+    };
+    let source = SourceFile::from_bytes(name, bytes).map_err(|problem| {
+        let shown = plain(bytes);
+        let kept = shown.get(..problem.span.start).unwrap_or_default();
+        wrong(&SourceFile::new(name, String::from_utf8_lossy(kept)), &[*problem])
+    })?;
+    let inventory =
+        Inventory::load_with_home(&source, surroundings.home.clone()).map_err(|problems| wrong(&source, &problems))?;
+    Ok(Loaded { inventory, file: Some(path.to_owned()), notes: Vec::new() })
+}
+
+/// A playground is one more cluster. An unreadable one is reported and left out.
+fn add_playground(loaded: &mut Loaded, surroundings: &Surroundings) {
+    let Some(path) = &surroundings.playground else {
+        return;
+    };
+    if loaded.inventory.cluster(PLAYGROUND).is_some() {
+        return;
+    }
+    match read(path, surroundings) {
+        Ok(None) => {}
+        Ok(Some(playground)) => {
+            let clusters = playground.inventory.clusters.into_iter();
+            let ours = clusters.filter(|entry| entry.config.name == PLAYGROUND);
+            loaded.inventory.clusters.extend(ours);
+        }
+        Err(failure) => loaded.notes.push(format!("the playground is left out: {}", failure.what)),
+    }
+}
+
+/// The cluster that is meant: the named one; the one that the given endpoints belong to; the only one.
+pub(super) fn cluster(
+    global: &GlobalOptions,
+    surroundings: &Surroundings,
+    loaded: &Loaded,
+    given: Option<&GivenEndpoints>,
+) -> Result<(ClusterEntry, Vec<String>), Failure> {
+    let mut notes = loaded.notes.clone();
+    let variable = || surroundings.environment.get("ETCDOPS_CLUSTER");
+    if let Some(name) = global.cluster.as_deref().or_else(variable) {
+        // The packaged timer passes its instance name, which systemd may have escaped. No cluster name contains a backslash.
+        let name = &unescape_name_part(name);
+        let is_free = loaded.file.is_none() && given.is_some();
+        let named = || is_free.then(|| ClusterEntry::empty(name));
+        let found = loaded.inventory.cluster(name).cloned().or_else(named);
+        return found.map(|entry| (entry, notes)).ok_or_else(|| no_such(name, loaded));
+    }
+    if let Some(given) = given {
+        if let Some(entry) = owner(given, &loaded.inventory) {
+            return Ok((entry.clone(), notes));
+        }
+        if let Some(file) = loaded.file.as_ref().filter(|_| !given.is_flag()) {
+            let (by, file) = (given.origin(), file.display());
+            notes.push(format!("the endpoints of {by} belong to no cluster of {file}: nothing of that file is used"));
+        }
+        return Ok((ClusterEntry::empty(&given.name()), notes));
+    }
+    let clusters = &loaded.inventory.clusters;
+    let own: Vec<&ClusterEntry> = clusters.iter().filter(|entry| entry.config.name != PLAYGROUND).collect();
+    match (own.as_slice(), clusters.first()) {
+        ([only], _) => Ok(((*only).clone(), notes)),
+        ([], Some(playground)) => Ok((playground.clone(), notes)),
+        ([], None) => Err(none_configured(surroundings)),
+        _ => Err(several(loaded)),
+    }
+}
+
+/// The cluster of the inventory that has one of these endpoints, or the same SRV records.
+fn owner<'a>(given: &GivenEndpoints, inventory: &'a Inventory) -> Option<&'a ClusterEntry> {
+    inventory.clusters.iter().find(|entry| match given {
+        GivenEndpoints::Urls(urls, _) => urls.iter().any(|url| has_endpoint(entry, url)),
+        GivenEndpoints::Discovery(discovery, _) => entry.discovery.as_ref() == Some(discovery),
+    })
+}
+
+/// Whether all that is given belongs to this cluster.
+pub(super) fn leads_to(given: &GivenEndpoints, entry: &ClusterEntry) -> bool {
+    match given {
+        GivenEndpoints::Urls(urls, _) => urls.iter().all(|url| has_endpoint(entry, url)),
+        GivenEndpoints::Discovery(discovery, _) => entry.discovery.as_ref() == Some(discovery),
+    }
+}
+
+fn has_endpoint(entry: &ClusterEntry, given: &str) -> bool {
+    let same = |known: &str| {
+        let (Ok(known), Ok(given)) = (address::address(known, true), address::address(given, true)) else {
+            return false;
+        };
+        (known.host, known.port) == (given.host, given.port)
+    };
+    let clients = entry.config.hosts.iter().filter_map(|host| host.client_url.as_deref());
+    let endpoints = entry.config.endpoints.iter().map(String::as_str);
+    clients.chain(endpoints).any(same)
+}
+
+fn no_such(name: &str, loaded: &Loaded) -> Failure {
+    let failure = Failure::usage(format!("there is no cluster `{}`", name.escape_debug()));
+    let names = loaded.inventory.names();
+    if names.is_empty() {
+        return failure.cause("no inventory was found").hint("name one with `--config FILE`");
+    }
+    let place = loaded.file.as_ref().map_or_else(String::new, |file| format!(" of {}", file.display()));
+    let near = loaded.inventory.nearest(name);
+    failure
+        .cause(format!("the clusters{place}: {}", names.join(", ")))
+        .maybe_hint(near.map(|near| format!("did you mean `--cluster {near}`?")))
+}
+
+fn several(loaded: &Loaded) -> Failure {
+    let names = loaded.inventory.names();
+    let example = names.first().copied().unwrap_or_default();
+    Failure::no_cluster(NoCluster::Ambiguous)
+        .cause(format!("the clusters: {}", names.join(", ")))
+        .hint(format!("name one, for example `--cluster {example}`"))
+}
+
+fn none_configured(surroundings: &Surroundings) -> Failure {
+    let places: Vec<String> = surroundings.places.iter().map(|path| path.display().to_string()).collect();
+    Failure::no_cluster(NoCluster::NoneConfigured)
+        .cause(format!("no inventory was found in {}", places.join(", ")))
+        .hint(
+            "`etcdops init` finds a cluster and writes the inventory; without one: `--endpoints https://HOST:2379`; to try things out: `etcdops playground up`",
+        )
+}

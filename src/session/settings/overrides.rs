@@ -1,0 +1,231 @@
+//! Flags and variables that win over the inventory.
+
+use std::path::PathBuf;
+
+use super::{ClusterEntry, Discovery, Inputs, Origin};
+use crate::base::duration::Span;
+use crate::cluster::host::TlsFiles;
+use crate::cluster::inventory::address::{self, AddressError};
+use crate::cluster::url_policy::UrlPolicy;
+use crate::session::Failure;
+
+/// Endpoints, or their source, from a flag or a variable.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum GivenEndpoints {
+    Urls(Vec<String>, Origin),
+    Discovery(Discovery, Origin),
+}
+
+impl GivenEndpoints {
+    pub(super) fn origin(&self) -> &Origin {
+        match self {
+            Self::Urls(_, origin) | Self::Discovery(_, origin) => origin,
+        }
+    }
+
+    pub(super) fn is_flag(&self) -> bool {
+        matches!(self.origin(), Origin::Flag(_))
+    }
+
+    /// The name of a cluster of which only this is known.
+    pub(super) fn name(&self) -> String {
+        match self {
+            Self::Urls(urls, _) => {
+                let first = urls.first().map(String::as_str).unwrap_or_default();
+                address::address(first, true).map_or_else(|_| "unnamed".to_owned(), |at| at.host)
+            }
+            Self::Discovery(discovery, _) => discovery.name.as_ref().unwrap_or(&discovery.domain).clone(),
+        }
+    }
+
+    pub(super) fn apply(self, entry: &mut ClusterEntry) -> Result<(), Failure> {
+        match self {
+            Self::Urls(texts, origin) => {
+                // An inventory can use TLS without TLS files, through the system's CAs.
+                let is_https = entry.config.tls != TlsFiles::default() || UrlPolicy::of(&entry.config).expects_tls();
+                let mut urls = Vec::new();
+                for text in &texts {
+                    let url = address::address(text, is_https).map_err(|error| malformed(&origin, error))?.url();
+                    if !urls.contains(&url) {
+                        urls.push(url);
+                    }
+                }
+                entry.set_endpoints(urls, origin);
+            }
+            Self::Discovery(discovery, origin) => {
+                for part in [Some(&discovery.domain), discovery.name.as_ref()].into_iter().flatten() {
+                    address::host_name(part).map_err(|error| malformed(&origin, error))?;
+                }
+                entry.origins.set("discovery_srv", origin);
+                entry.discovery = Some(discovery);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn malformed(origin: &Origin, error: AddressError) -> Failure {
+    Failure::usage(format!("{origin}: {}", error.message)).maybe_hint(error.hint)
+}
+
+/// The highest level that gives endpoints or a discovery domain.
+pub(super) fn endpoints(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
+    if let Some(given) = endpoints_of_flags(inputs)? {
+        return Ok(Some(given));
+    }
+    match endpoints_of_variables("ETCDOPS", inputs)? {
+        Some(given) => Ok(Some(given)),
+        None => endpoints_of_variables("ETCDCTL", inputs),
+    }
+}
+
+pub(super) fn endpoints_of_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
+    let urls = inputs.flags.endpoints.iter().map(|url| url.trim().to_owned()).collect();
+    let urls = (!inputs.flags.endpoints.is_empty()).then_some(urls);
+    let domain = inputs.flags.discovery_srv.clone();
+    let origins = (Origin::Flag("--endpoints"), Origin::Flag("--discovery-srv"));
+    either(urls, domain, origins, || discovery_srv_name(inputs))
+}
+
+/// Those of the variables that begin with `prefix`.
+pub(super) fn endpoints_of_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
+    let (of_urls, of_domain) = (format!("{prefix}_ENDPOINTS"), format!("{prefix}_DISCOVERY_SRV"));
+    let split = |text: &str| text.split(',').map(|url| url.trim().to_owned()).collect();
+    let urls = inputs.variables.get(&of_urls).map(split);
+    let domain = inputs.variables.get(&of_domain).map(str::to_owned);
+    let origins = (Origin::Environment(of_urls), Origin::Environment(of_domain));
+    either(urls, domain, origins, || discovery_srv_name(inputs))
+}
+
+/// One level of precedence: it may give endpoints or a discovery domain, not both.
+fn either(
+    urls: Option<Vec<String>>,
+    domain: Option<String>,
+    (of_urls, of_domain): (Origin, Origin),
+    name: impl FnOnce() -> Option<(String, Origin)>,
+) -> Result<Option<GivenEndpoints>, Failure> {
+    match (urls, domain) {
+        (None, None) => Ok(None),
+        (Some(_), Some(_)) => {
+            let message = format!("{of_urls} and {of_domain} are both given");
+            Err(Failure::usage(message).hint("give one of them"))
+        }
+        (Some(urls), None) => {
+            // A malformed one is reported before it selects a cluster.
+            for url in &urls {
+                address::address(url, true).map_err(|error| malformed(&of_urls, error))?;
+            }
+            Ok(Some(GivenEndpoints::Urls(urls, of_urls)))
+        }
+        (None, Some(domain)) => {
+            let name = name().map(|(name, _)| name);
+            Ok(Some(GivenEndpoints::Discovery(Discovery { domain, name }, of_domain)))
+        }
+    }
+}
+
+fn discovery_srv_name(inputs: &Inputs<'_>) -> Option<(String, Origin)> {
+    if let Some(name) = &inputs.flags.discovery_srv_name {
+        return Some((name.clone(), Origin::Flag("--discovery-srv-name")));
+    }
+    let (variable, name) = inputs.variables.first(&["ETCDOPS_DISCOVERY_SRV_NAME", "ETCDCTL_DISCOVERY_SRV_NAME"])?;
+    Some((name.to_owned(), Origin::Environment(variable)))
+}
+
+/// `--discovery-srv-name` alone names another cluster of the domain that the inventory gives.
+pub(super) fn discovery_name(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
+    let Some((name, origin)) = discovery_srv_name(inputs) else {
+        return Ok(());
+    };
+    match &mut entry.discovery {
+        Some(discovery) => {
+            address::host_name(&name).map_err(|error| malformed(&origin, error))?;
+            discovery.name = Some(name);
+            Ok(())
+        }
+        None if matches!(origin, Origin::Flag(_)) => {
+            Err(Failure::usage(format!("{origin} is given without a domain")).hint("add `--discovery-srv DOMAIN`"))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Certificate files of flags and variables, for the cluster and every host.
+pub(super) fn tls(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
+    let given = |flag: &Option<PathBuf>, name: &'static str, variables: [&str; 2]| {
+        if let Some(path) = flag {
+            return Some((path.clone(), Origin::Flag(name)));
+        }
+        let (variable, path) = inputs.variables.first(&variables)?;
+        Some((PathBuf::from(path), Origin::Environment(variable)))
+    };
+    let ca = given(&inputs.flags.cacert, "--cacert", ["ETCDOPS_CACERT", "ETCDCTL_CACERT"]);
+    let cert = given(&inputs.flags.cert, "--cert", ["ETCDOPS_CERT", "ETCDCTL_CERT"]);
+    let key = given(&inputs.flags.key, "--key", ["ETCDOPS_KEY", "ETCDCTL_KEY"]);
+    let own = entry.config.hosts.iter_mut().filter_map(|host| host.tls.as_mut());
+    for files in own.chain([&mut entry.config.tls]) {
+        for (slot, given) in [(&mut files.ca, &ca), (&mut files.cert, &cert), (&mut files.key, &key)] {
+            if let Some((path, _)) = given {
+                *slot = Some(path.clone());
+            }
+        }
+    }
+    let names: Vec<String> = entry.config.hosts.iter().map(|host| format!("hosts.{}.", host.name)).collect();
+    for (key, given) in [("tls.ca", &ca), ("tls.cert", &cert), ("tls.key", &key)] {
+        if let Some((_, origin)) = given {
+            entry.origins.set(key, origin.clone());
+            for name in &names {
+                entry.origins.set(format!("{name}{key}"), origin.clone());
+            }
+        }
+    }
+    let files = &entry.config.tls;
+    match (&files.cert, &files.key) {
+        (Some(cert), None) => Err(incomplete_pair("certificate", cert, "--key")),
+        (None, Some(key)) => Err(incomplete_pair("key", key, "--cert")),
+        _ => Ok(()),
+    }
+}
+
+fn incomplete_pair(what: &str, path: &std::path::Path, missing: &str) -> Failure {
+    Failure::usage(format!("the {what} {} is given alone", path.display()))
+        .hint(format!("a certificate and its key belong together: add `{missing} FILE`"))
+}
+
+/// The private key that opens backups.
+pub(super) fn identity(inputs: &Inputs<'_>, entry: &mut ClusterEntry) {
+    let variable = "ETCDOPS_AGE_IDENTITY";
+    let given = match (&inputs.flags.identity, inputs.variables.get(variable)) {
+        (Some(path), _) => (path.clone(), Origin::Flag("--identity")),
+        (None, Some(path)) => (PathBuf::from(path), Origin::Environment(variable.to_owned())),
+        (None, None) => return,
+    };
+    entry.config.backups.encrypt.identity = Some(given.0);
+    entry.origins.set("backups.encrypt.identity", given.1);
+}
+
+/// `--timeout`, or its variable.
+pub(super) fn timeout(inputs: &Inputs<'_>) -> Result<Option<(Span, Origin)>, Failure> {
+    let given = match (inputs.flags.timeout, inputs.variables.get("ETCDOPS_TIMEOUT")) {
+        (Some(span), _) => Some((span, Origin::Flag("--timeout"))),
+        (None, Some(text)) => {
+            let span = text.parse::<Span>();
+            let span = span.map_err(|error| Failure::usage(format!("$ETCDOPS_TIMEOUT: {error}")))?;
+            Some((span, Origin::Environment("ETCDOPS_TIMEOUT".into())))
+        }
+        (None, None) => None,
+    };
+    match given {
+        Some((span, origin)) if span.0.is_zero() => {
+            Err(Failure::usage(format!("{origin} is zero: nothing could be asked in no time")))
+        }
+        given => Ok(given),
+    }
+}
+
+/// Variables of etcdctl that are not honoured, and why.
+pub(super) fn ignored_variables(inputs: &Inputs<'_>) -> Vec<String> {
+    let variable = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY";
+    let is_set = inputs.variables.get(variable).is_some_and(|value| value != "false");
+    is_set.then(|| format!("${variable} is not honoured: certificates are always verified")).into_iter().collect()
+}

@@ -1,0 +1,91 @@
+//! The environment of a command: variables and folders. A value, so that tests have their own.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use etcetera::BaseStrategy;
+
+use crate::playground::{layout, root_in};
+use crate::session::{Failure, folders};
+
+/// The environment variables. An empty one counts as not set.
+#[derive(Clone, Debug, Default)]
+pub struct Environment(BTreeMap<String, String>);
+
+impl Environment {
+    /// Those of this process.
+    pub fn of_process() -> Self {
+        Self::from_pairs(
+            std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?))),
+        )
+    }
+
+    pub fn from_pairs(pairs: impl IntoIterator<Item = (String, String)>) -> Self {
+        Self(pairs.into_iter().collect())
+    }
+
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// Returns whether it was set.
+    pub(super) fn remove(&mut self, name: &str) -> bool {
+        self.0.remove(name).is_some_and(|value| !value.is_empty())
+    }
+
+    /// The first of these variables that is set, with its name.
+    pub(super) fn first(&self, names: &[&str]) -> Option<(String, &str)> {
+        names.iter().find_map(|name| self.get(name).map(|value| ((*name).to_owned(), value)))
+    }
+}
+
+/// The environment of a command.
+#[derive(Clone, Debug)]
+pub struct Surroundings {
+    pub environment: Environment,
+    pub home: Option<PathBuf>,
+    /// The default places of an inventory, in order.
+    pub places: Vec<PathBuf>,
+    /// The inventory of the playground, if there is one.
+    pub playground: Option<PathBuf>,
+    /// The default place for backups.
+    pub backups: PathBuf,
+    /// Mistakes in files are shown in colour.
+    pub colour: bool,
+    /// The number of columns for them.
+    pub columns: Option<usize>,
+}
+
+impl Surroundings {
+    /// Those of this process.
+    pub fn detect(colour: bool, columns: Option<usize>) -> Self {
+        let folders = etcetera::choose_base_strategy().ok();
+        let user = folders.as_ref().map(|folders| folders.config_dir().join("etcdops").join("etcdops.yaml"));
+        let places = [Some("./etcdops.yaml".into()), user, Some("/etc/etcdops/etcdops.yaml".into())];
+        Self {
+            environment: Environment::of_process(),
+            home: folders.as_ref().map(|folders| folders.home_dir().to_owned()),
+            places: places.into_iter().flatten().collect(),
+            playground: folders.map(|folders| layout::inventory_path(&root_in(&folders.data_dir()))),
+            backups: folders::backups(),
+            colour,
+            columns,
+        }
+    }
+
+    /// `ETCDOPS_RESOLVER=ADDRESS:PORT`: the DNS server to ask instead of the system's, for split DNS and tests.
+    pub(crate) fn resolver(&self) -> Result<Option<SocketAddr>, Failure> {
+        let Some(text) = self.environment.get("ETCDOPS_RESOLVER") else {
+            return Ok(None);
+        };
+        text.parse().map(Some).map_err(|_| {
+            Failure::usage(format!("$ETCDOPS_RESOLVER is not an address with a port: `{text}`"))
+                .hint("write for example 10.0.0.53:53 or [2001:db8::53]:53")
+        })
+    }
+}

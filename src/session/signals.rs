@@ -1,0 +1,68 @@
+//! Ctrl-C during a run: once, stop after this call; twice, stop now. A closed terminal counts as once. Ctrl-C ends commands that repeat a
+//! query.
+
+use std::sync::{Arc, OnceLock};
+
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::run::interrupt::Interrupt;
+use crate::ui::Ui;
+
+/// Resolves when an endless command is to end: Ctrl-C, a termination signal, a closed terminal.
+pub(crate) async fn stop() {
+    let wait = |kind: SignalKind| async move {
+        match signal(kind) {
+            Ok(mut signals) => {
+                signals.recv().await;
+            }
+            Err(_) => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        () = wait(SignalKind::interrupt()) => {}
+        () = wait(SignalKind::terminate()) => {}
+        () = wait(SignalKind::hangup()) => {}
+    }
+}
+
+/// Listens from now on, in the background. All runs of a command share the result: a Ctrl-C between two of them stops the second one.
+pub(crate) fn listen(ui: &Arc<Ui>) -> Arc<Interrupt> {
+    static SHARED: OnceLock<Arc<Interrupt>> = OnceLock::new();
+    Arc::clone(SHARED.get_or_init(|| begin(ui)))
+}
+
+fn begin(ui: &Arc<Ui>) -> Arc<Interrupt> {
+    let interrupt = Arc::new(Interrupt::default());
+    for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
+        let Ok(mut signals) = signal(kind) else { continue };
+        let (interrupt, ui) = (Arc::clone(&interrupt), Arc::clone(ui));
+        tokio::spawn(async move {
+            while signals.recv().await.is_some() {
+                if kind == SignalKind::hangup() {
+                    // The terminal is gone; a change under way is completed.
+                    if !interrupt.stop_after_this() {
+                        interrupt.press();
+                    }
+                    continue;
+                }
+                if interrupt.press() == 1 {
+                    ui.warn("stopping after this call; once more: stop now (the call is then in doubt)");
+                }
+            }
+        });
+    }
+    interrupt
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ui::OutputOptions;
+
+    #[tokio::test]
+    async fn a_ctrl_c_between_two_runs_stops_the_second_one() {
+        let ui = Ui::new(OutputOptions::default());
+        listen(&ui).press();
+        assert!(listen(&ui).stop_after_this());
+    }
+}

@@ -1,0 +1,277 @@
+//! `--install-timer TIME` and `--remove-timer` of `backup` and `rehearse`: this machine's systemd runs them at an interval.
+
+mod unattended;
+mod units;
+mod work;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use etcetera::BaseStrategy;
+
+use super::act_options::ActOptions;
+use super::confirm::confirm_yes_no;
+use super::settings::{GlobalOptions, Settings};
+use super::{Context, Exit, Failure};
+use crate::base::duration::Span;
+use crate::base::quote::quote;
+use units::Job;
+use work::{UnitFile, Work};
+
+const BOUND: Duration = Duration::from_secs(60);
+/// The folder that exists if systemd runs this machine.
+const BOOTED: &str = "/run/systemd/system";
+const FOLDER: &str = "/etc/systemd/system";
+/// The variables with etcdops' own paths.
+const FOLDER_VARIABLES: [&str; 5] = ["HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"];
+
+/// Variables of the AWS tools that hold no secret, for off-site copies.
+const AWS_VARIABLES: [&str; 11] = [
+    "AWS_PROFILE",
+    "AWS_CONFIG_FILE",
+    "AWS_SHARED_CREDENTIALS_FILE",
+    "AWS_REGION",
+    "AWS_DEFAULT_REGION",
+    "AWS_ENDPOINT_URL",
+    "AWS_ENDPOINT_URL_S3",
+    "AWS_REQUEST_CHECKSUM_CALCULATION",
+    "AWS_EC2_METADATA_SERVICE_ENDPOINT",
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
+];
+
+/// The variables that select a proxy for off-site copies.
+const PROXY_VARIABLES: [&str; 8] =
+    ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy", "NO_PROXY", "no_proxy"];
+
+/// What a timer can do. Each cluster has one for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimerTask {
+    Backup,
+    Rehearse,
+}
+
+impl TimerTask {
+    const fn command(self) -> &'static str {
+        match self {
+            Self::Backup => "backup",
+            Self::Rehearse => "rehearse",
+        }
+    }
+
+    const fn plural(self) -> &'static str {
+        match self {
+            Self::Backup => "backups",
+            Self::Rehearse => "rehearsals",
+        }
+    }
+}
+
+/// `words`: the command and its flags.
+pub async fn install(
+    context: &Context,
+    task: TimerTask,
+    (every, words): (Span, Vec<String>),
+    options: &ActOptions,
+) -> Result<Exit, Failure> {
+    let settings = context.settings().await?;
+    if task == TimerTask::Backup {
+        unattended::check_password(&settings)?;
+    }
+    unattended::check_settings(&settings)?;
+    if task == TimerTask::Backup {
+        unattended::check_copy_credentials(context, &settings)?;
+        // Files that cannot be read now would also fail at night, unnoticed.
+        let _ = context.connect(&settings).await?;
+    }
+    let of_user = !rustix::process::geteuid().is_root();
+    let job = job(context, &settings, task, (every, words), of_user)?;
+    if task == TimerTask::Backup {
+        unattended::check_without_agent(context, &settings, &job.argv).await?;
+    }
+    let units = job.units().map_err(|why| Failure::usage(why).cause("nothing was changed"))?;
+    let name = units::name(task, &settings.cluster.name);
+    let timer = format!("{name}.timer");
+    let work = Work {
+        task,
+        files: files(&name, of_user, units.map(Some))?,
+        commands: vec![
+            systemctl(of_user, &["daemon-reload"]),
+            systemctl(of_user, &["enable", "--quiet", &timer]),
+            systemctl(of_user, &["restart", &timer]),
+        ],
+        name,
+        of_user,
+    };
+    let cluster = &settings.cluster.name;
+    let question = match task {
+        TimerTask::Backup => format!("Back up {cluster} every {every} by this timer?"),
+        TimerTask::Rehearse => format!("Rehearse a recovery of {cluster} every {every} by this timer?"),
+    };
+    if !show_and_confirm(context, &work, options, question).await? {
+        return Ok(Exit::Done);
+    }
+    work.carry_out().await?;
+    work.tell_installed(context, every, &settings.cluster.name).await;
+    Ok(Exit::Done)
+}
+
+pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) -> Result<Exit, Failure> {
+    let settings = context.settings().await?;
+    let cluster = &settings.cluster.name;
+    let of_user = !rustix::process::geteuid().is_root();
+    let name = units::name(task, cluster);
+    let files = files(&name, of_user, [None, None])?;
+    let timer = format!("{name}.timer");
+    // systemd knows nothing of a timer whose file is gone already.
+    let words: &[&str] = if files.iter().all(|file| file.now.is_some()) {
+        &["disable", "--quiet", "--now", &timer]
+    } else {
+        &["daemon-reload"]
+    };
+    // Otherwise a service whose last run failed would stay in the list of failed units.
+    let all = format!("{name}.*");
+    let work = Work {
+        task,
+        commands: vec![
+            systemctl(of_user, words),
+            systemctl(of_user, &["daemon-reload"]),
+            systemctl(of_user, &["reset-failed", &all]),
+        ],
+        files,
+        name,
+        of_user,
+    };
+    let plural = task.plural();
+    if work.files.iter().all(|file| file.now.is_none()) {
+        context.ui.say(&format!("There is no timer for {plural} of {cluster}."));
+        return Ok(Exit::Done);
+    }
+    let question = format!("Remove the timer for {plural} of {cluster}?");
+    if !show_and_confirm(context, &work, options, question).await? {
+        return Ok(Exit::Done);
+    }
+    work.carry_out().await?;
+    let by_hand = match task {
+        TimerTask::Backup => "taken",
+        TimerTask::Rehearse => "made",
+    };
+    context.ui.say(&format!("{}.timer is removed; {plural} of {cluster} are {by_hand} only by hand now.", work.name));
+    Ok(Exit::Done)
+}
+
+/// An absolute path, as a unit can contain it.
+pub(crate) fn absolute(path: &Path) -> Result<String, Failure> {
+    let whole = std::path::absolute(path)
+        .map_err(|error| Failure::usage(format!("cannot find {}", path.display())).cause(error.to_string()))?;
+    whole
+        .to_str()
+        .map(str::to_owned)
+        .ok_or_else(|| Failure::usage(format!("{} is not UTF-8, and units of systemd must be", whole.display())))
+}
+
+/// The command that the timer runs: this command line's global flags, and `words`.
+fn job(
+    context: &Context,
+    settings: &Settings,
+    task: TimerTask,
+    (every, words): (Span, Vec<String>),
+    of_user: bool,
+) -> Result<Job, Failure> {
+    let program = std::env::current_exe()
+        .map_err(|error| Failure::refused("cannot find the program of etcdops").cause(error.to_string()))?;
+    let global = &context.global;
+    let path = |given: Option<&Path>| given.map(absolute).transpose().map(|path| path.map(PathBuf::from));
+    let flags = GlobalOptions {
+        config: path(settings.file.as_deref().map(Path::new))?,
+        // The library and the records are found by this name.
+        cluster: (settings.file.is_some() || global.cluster.is_some()).then(|| settings.cluster.name.clone()),
+        cacert: path(global.cacert.as_deref())?,
+        cert: path(global.cert.as_deref())?,
+        key: path(global.key.as_deref())?,
+        password_file: path(global.password_file.as_deref())?,
+        identity: path(global.identity.as_deref())?,
+        ..global.clone()
+    };
+    let mut argv = vec![absolute(&program)?];
+    argv.extend(flags.words().into_iter().flatten());
+    if let Some(bound) = global.timeout {
+        argv.extend(["--timeout".to_owned(), bound.to_string()]);
+    }
+    argv.extend(words);
+    let surroundings = context.surroundings().environment;
+    let mut kept = FOLDER_VARIABLES.to_vec();
+    // etcd's own programs are found there.
+    if task == TimerTask::Rehearse || argv.iter().any(|word| word == "--boot") {
+        kept.push("PATH");
+    }
+    if task == TimerTask::Backup && !settings.cluster.backups.copies.is_empty() {
+        kept.extend(AWS_VARIABLES);
+        for name in PROXY_VARIABLES {
+            // Every user can read the environment of a unit.
+            if surroundings.get(name).is_some_and(|url| url.contains('@')) {
+                let service = quote(&format!("{}.service", units::name(task, &settings.cluster.name)));
+                let edit = systemctl(of_user, &["edit", &service]).join(" ");
+                context.ui.warn(&format!("the timer will not use ${name}, because it contains credentials"));
+                context
+                    .ui
+                    .hint(&format!("put it into a file with mode 600, and add `EnvironmentFile=FILE` with: {edit}"));
+            } else {
+                kept.push(name);
+            }
+        }
+    }
+    let environment = kept.into_iter().filter_map(|name| Some((name.to_owned(), surroundings.get(name)?.to_owned())));
+    Ok(Job { task, cluster: settings.cluster.name.clone(), every, argv, environment: environment.collect(), of_user })
+}
+
+/// The unit files of service and timer, with their present and their wanted content.
+fn files(name: &str, of_user: bool, wanted: [Option<String>; 2]) -> Result<Vec<UnitFile>, Failure> {
+    let folder = if of_user {
+        etcetera::choose_base_strategy()
+            .map_err(|error| Failure::refused("cannot find your home folder").cause(error.to_string()))?
+            .config_dir()
+            .join("systemd/user")
+    } else {
+        PathBuf::from(FOLDER)
+    };
+    let endings = ["service", "timer"].into_iter().zip(wanted);
+    endings.map(|(ending, wanted)| UnitFile::at(folder.join(format!("{name}.{ending}")), wanted)).collect()
+}
+
+fn systemctl(of_user: bool, words: &[&str]) -> Vec<String> {
+    let user = if of_user { &["--user"][..] } else { &[] };
+    [&["systemctl"], user, words].concat().into_iter().map(str::to_owned).collect()
+}
+
+/// Shows the changes and asks for consent. `false`: they were only to be shown.
+async fn show_and_confirm(
+    context: &Context,
+    work: &Work,
+    options: &ActOptions,
+    question: String,
+) -> Result<bool, Failure> {
+    if options.plan_out.is_some() || !options.accept.is_empty() || !options.dead.is_empty() {
+        return Err(Failure::usage("timers support only --plan and --yes"));
+    }
+    let ui = &context.ui;
+    let only = options.plan || options.manual;
+    if ui.is_json() {
+        ui.json(&work.json());
+    } else if only {
+        ui.data(&work.text());
+    } else {
+        ui.talk(&work.text());
+    }
+    if only {
+        return Ok(false);
+    }
+    if !Path::new(BOOTED).exists() {
+        return Err(Failure::refused("systemd does not run this machine; nothing was changed").hint(match work.task {
+            TimerTask::Backup => "let cron call `etcdops backup --yes`: its exit code and its output show the result",
+            TimerTask::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
+        }));
+    }
+    confirm_yes_no(context, question, Vec::new(), options.yes, "nothing was changed").await?;
+    Ok(true)
+}

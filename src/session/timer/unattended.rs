@@ -1,0 +1,85 @@
+//! Whether a timer's command can run without questions, and without anything that only this shell has.
+
+use super::BOUND;
+use crate::base::files;
+use crate::cluster::host::Route;
+use crate::session::settings::{PasswordSource, Settings};
+use crate::session::{Context, Exit, Failure};
+use crate::transport::process;
+
+/// The variable with ssh's agent.
+const AGENT: &str = "SSH_AUTH_SOCK";
+
+fn refused(what: String) -> Failure {
+    Failure::usage(what).cause("a timer cannot ask questions; nothing was changed")
+}
+
+/// Refuses a password that the timer could not read.
+pub(super) fn check_password(settings: &Settings) -> Result<(), Failure> {
+    let what = match &settings.password {
+        PasswordSource::NotNeeded => return Ok(()),
+        PasswordSource::File(path, _) => {
+            return files::read_private_secret(path).map(drop).map_err(|error| Failure::of(Exit::Usage, &error));
+        }
+        PasswordSource::Known(_, origin) => format!("the password comes from {origin}, which the timer will not have"),
+        PasswordSource::Ask => {
+            let user = settings.cluster.auth.user.as_deref().unwrap_or_default();
+            format!("the password of the etcd user {user} would have to be asked for")
+        }
+    };
+    Err(refused(what).hint("put it into a file of mode 600, and give `--password-file FILE`"))
+}
+
+/// Refuses settings that come from variables of this shell.
+pub(super) fn check_settings(settings: &Settings) -> Result<(), Failure> {
+    match settings.origins.variables().next() {
+        None => Ok(()),
+        Some((path, variable)) => {
+            Err(refused(format!("`{path}` comes from ${variable}, which the timer will not have"))
+                .hint("put it into the inventory, or give it as a flag"))
+        }
+    }
+}
+
+/// Refuses credentials for off-site copies that come from variables of this shell.
+pub(super) fn check_copy_credentials(context: &Context, settings: &Settings) -> Result<(), Failure> {
+    const KEY: &str = "AWS_ACCESS_KEY_ID";
+    let mut places = settings.cluster.backups.copies.iter();
+    let uses_variables = places.any(|place| place.profile.is_none() && !place.instance_role);
+    if !uses_variables || context.surroundings().environment.get(KEY).is_none() {
+        return Ok(());
+    }
+    let what = format!("the credentials for copies of backups come from ${KEY}, which the timer will not have");
+    Err(Failure::usage(what)
+        .cause("nothing was changed")
+        .hint(format!("put them into ~/.aws/credentials (`aws configure` does), then: unset {KEY}")))
+}
+
+/// Refuses if the members are reached through ssh, and none answers without this shell's agent. `backup`: the timer's command.
+pub(super) async fn check_without_agent(
+    context: &Context,
+    settings: &Settings,
+    backup: &[String],
+) -> Result<(), Failure> {
+    let ui = &context.ui;
+    let cluster = &settings.cluster;
+    let mut routes = cluster.hosts.iter().filter_map(|host| host.route).chain([cluster.route]);
+    let has_agent = context.surroundings().environment.get(AGENT).is_some();
+    if !has_agent || routes.all(|route| route == Route::Direct) {
+        return Ok(());
+    }
+    let flags = backup.iter().rposition(|word| word == "backup").unwrap_or(backup.len());
+    let mut words = vec!["env", "-u", AGENT];
+    words.extend(backup[..flags].iter().map(String::as_str));
+    words.push("members");
+    ui.status(Some("asks the members without this shell's ssh agent"));
+    let ended = process::run(&words, &[], BOUND).await;
+    ui.status(None);
+    if ended.is_ok_and(|ended| ended.code == Some(0)) {
+        return Ok(());
+    }
+    let what = "no member answers without this shell's ssh agent, which the timer will not have";
+    Err(Failure::refused(what).cause("nothing was changed").hint(format!(
+        "give ssh a key without a passphrase (`IdentityFile` in ~/.ssh/config) until this works: env -u {AGENT} etcdops members"
+    )))
+}

@@ -1,0 +1,215 @@
+//! Hosts that a recovery on this machine assumed dead on the operator's word, and did not fence. `health` warns about each until it is fenced,
+//! or carries a new member of the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::folders;
+use super::remembered::last_record;
+use super::settings::Settings;
+use crate::base::hint::{Hint, etcdops};
+use crate::base::id::RunId;
+use crate::cluster::member::{Id, Member};
+use crate::cluster::observed::{Observed, OwnList, Standing};
+use crate::look::leftovers::LeftOnHost;
+use crate::look::problem::{Code, Problem, Severity};
+use crate::plan::types::Plan;
+use crate::run::left;
+use crate::run::store::Store;
+
+/// Runbooks after which an old member that returns does harm: one that is replaced or removed is expelled by etcd itself.
+const RECOVERIES: [&str; 3] = ["recover-from-backup", "recover-from-v2-backup", "recover-from-survivor"];
+
+/// A host that is not fenced.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Unfenced {
+    run: String,
+    /// The members that it carried. If it serves as one of them, it has its old data.
+    members: BTreeSet<Id>,
+}
+
+impl Unfenced {
+    /// Whether an old member serves on this host.
+    fn is_back(&self, host: &str, observed: &Observed) -> bool {
+        serving(host, observed).is_some_and(|member| self.members.contains(&member.id))
+    }
+}
+
+/// The member that serves on this host.
+fn serving<'a>(host: &str, observed: &'a Observed) -> Option<&'a Member> {
+    let member = observed.on_host(host)?.member.as_ref()?;
+    (member.started() && observed.quorum_proved).then_some(member)
+}
+
+/// Whether members of another cluster answer as well.
+fn is_split(observed: &Observed) -> bool {
+    observed.members.iter().any(|row| match row.member {
+        Some(_) => matches!(row.own_list, OwnList::Other(_)),
+        None => row.standing == Standing::Unhealthy,
+    })
+}
+
+/// Whether all members are healthy: the recovery was then given up before it made another cluster of some of them.
+fn is_whole(observed: &Observed) -> bool {
+    let mut members = observed.members.iter().filter(|row| row.member.is_some());
+    !is_split(observed) && members.all(|row| row.standing == Standing::Healthy)
+}
+
+fn path(cluster: &str) -> PathBuf {
+    folders::file_of(&format!("{cluster}.json"), &folders::state().join("unfenced"))
+}
+
+/// The unfenced hosts by name.
+fn read(cluster: &str) -> BTreeMap<String, Unfenced> {
+    let text = std::fs::read(path(cluster)).unwrap_or_default();
+    serde_json::from_slice(&text).unwrap_or_default()
+}
+
+/// A failure only keeps `health` from repeating the warning: the run has shown it, and its record has it.
+fn write(cluster: &str, hosts: &BTreeMap<String, Unfenced>) {
+    let text = serde_json::to_vec_pretty(hosts).unwrap_or_default();
+    folders::try_replace(&path(cluster), (!hosts.is_empty()).then_some(text.as_slice()));
+}
+
+/// Adds the dead hosts of a recovery that is about to be carried out.
+pub(crate) fn add(plan: &Plan) {
+    if !RECOVERIES.contains(&plan.runbook.as_str()) || plan.dead.is_empty() {
+        return;
+    }
+    let mut hosts = read(&plan.cluster.name);
+    let known = last_record(&plan.cluster.name).map(|record| record.members);
+    for host in &plan.dead {
+        // A host keeps the first run that left it unfenced.
+        let entry = hosts
+            .entry(host.clone())
+            .or_insert_with(|| Unfenced { run: plan.run.to_string(), members: BTreeSet::new() });
+        let there = |member: &&Member| plan.cluster.host_of_member(member).is_some_and(|home| home.name == *host);
+        let planned = plan.baseline.model.members.iter();
+        let planned = planned.filter(|member| member.host.as_ref() == Some(host));
+        entry.members.extend(planned.filter_map(|member| member.id));
+        let known = known.iter().flatten().filter(there);
+        entry.members.extend(known.map(|member| member.id));
+    }
+    write(&plan.cluster.name, &hosts);
+}
+
+/// Removes the hosts of a run that was refused before it changed anything.
+pub(super) fn forget(plan: &Plan) {
+    let mut hosts = read(&plan.cluster.name);
+    hosts.retain(|_, unfenced| unfenced.run != plan.run.as_str());
+    write(&plan.cluster.name, &hosts);
+}
+
+/// The hosts to ask whether they have been fenced since.
+pub(crate) fn hosts(cluster: &str) -> Vec<String> {
+    read(cluster).into_keys().collect()
+}
+
+/// The remaining warnings; settled ones are deleted. A host that was removed from the inventory is permanently lost.
+pub(crate) fn problems(settings: &Settings, observed: &Observed, left: &[LeftOnHost]) -> Vec<Problem> {
+    let cluster = settings.cluster.name.as_str();
+    let before = read(cluster);
+    let whole = is_whole(observed);
+    let settled = |host: &String, unfenced: &Unfenced| {
+        let fenced = left.iter().any(|(name, left)| name == host && left.as_ref().is_ok_and(|left| left.fenced));
+        let serves = serving(host, observed).is_some();
+        fenced || serves && (whole || !unfenced.is_back(host, observed) || has_replaced_nothing(&unfenced.run))
+    };
+    let mut open = before.clone();
+    open.retain(|host, unfenced| !settled(host, unfenced));
+    if open != before {
+        write(cluster, &open);
+    }
+    if settings.file.is_some() {
+        open.retain(|host, _| settings.cluster.host(host).is_some());
+    }
+    warnings(&open, observed)
+}
+
+/// Whether the recovery was given up before it made another cluster: then the old one is the only one.
+fn has_replaced_nothing(run: &str) -> bool {
+    let stored = run.parse().ok().and_then(|run: RunId| Store::new(folders::runs()).load(&run).ok());
+    stored.is_some_and(|stored| stored.state.abandoned && !left::has_replaced_cluster(&stored.plan, &stored.state))
+}
+
+fn warnings(open: &BTreeMap<String, Unfenced>, observed: &Observed) -> Vec<Problem> {
+    let split = is_split(observed);
+    let (back, away): (Vec<_>, Vec<_>) =
+        open.iter().partition(|(host, unfenced)| split && unfenced.is_back(host, observed));
+    let away = away.iter().map(|(host, unfenced)| absent_warning(host, &unfenced.run));
+    let returned = back.first().map(|(_, first)| {
+        let hosts: Vec<&str> = back.iter().map(|(host, _)| host.as_str()).collect();
+        Problem {
+            severity: Severity::Critical, code: Code::DeadHostServing,
+            text: format!(
+                "{}: declared dead in run {}, and serving again with old data: this is the cluster from before that recovery, not what it brought back",
+                hosts.join(", "),
+                first.run
+            ),
+            hint: Hint::text("before anything else: ") + etcdops("stop").args(&hosts).args(["--accept", "quorum"]) + ", then " + etcdops("health"),
+        }
+    });
+    returned.into_iter().chain(away).collect()
+}
+
+fn absent_warning(host: &str, run: &str) -> Problem {
+    Problem {
+        severity: Severity::Warning,
+        code: Code::DeadHostUnfenced,
+        text: format!(
+            "{host} was declared dead in run {run} and is not fenced: with others of its kind it may serve clients with old data when it returns"
+        ),
+        hint: Hint::text("keep it off the network; when it is back: ")
+            + etcdops("stop").arg(host)
+            + ", then "
+            + etcdops("add-member").arg(host)
+            + ", which keeps its old data next to the new",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::observed::MemberSeen;
+
+    #[test]
+    fn the_warning_names_the_host_and_the_commands() {
+        let problem = absent_warning("etcd 2", "2026-11-20-1304-k3f9");
+        assert!(problem.text.contains("2026-11-20-1304-k3f9") && problem.text.contains("not fenced"));
+        assert!(problem.hint.to_string().contains("add-member 'etcd 2'"), "{}", problem.hint);
+    }
+
+    fn row(host: &str, id: Option<u64>, standing: Standing) -> MemberSeen {
+        let member = id.map(|id| Member {
+            id: Id(id),
+            name: host.to_owned(),
+            peer_urls: Vec::new(),
+            client_urls: Vec::new(),
+            learner: false,
+        });
+        MemberSeen { member, host: Some(host.to_owned()), standing, ..MemberSeen::without_answer("http://h:2379") }
+    }
+
+    #[test]
+    fn returned_old_members_are_distinguished_from_new_ones() {
+        use Standing::{Healthy, Unhealthy, Unreachable};
+        let unfenced = Unfenced { run: "2026-11-20-1304-k3f9".to_owned(), members: BTreeSet::from([Id(2)]) };
+        let open = BTreeMap::from([("etcd-2".to_owned(), unfenced)]);
+        let seen = |members| Observed { quorum_proved: true, members, ..Observed::default() };
+        let old =
+            [row("etcd-1", Some(1), Unreachable), row("etcd-2", Some(2), Healthy), row("etcd-3", Some(3), Healthy)];
+        let beside = seen([&old[..], &[row("etcd-1", None, Unhealthy)]].concat());
+        assert!(is_split(&beside) && !is_whole(&beside));
+        let told = warnings(&open, &beside);
+        assert_eq!(told.len(), 1);
+        assert_eq!(told[0].severity, Severity::Critical);
+        assert!(told[0].hint.to_string().contains("etcdops stop etcd-2 --accept quorum"), "{}", told[0].hint);
+        // The recovered cluster is down: the warning stays.
+        let alone = seen(old.to_vec());
+        assert!(!is_split(&alone) && !is_whole(&alone) && open["etcd-2"].is_back("etcd-2", &alone));
+        let anew = seen(vec![row("etcd-1", Some(1), Healthy), row("etcd-2", Some(9), Healthy)]);
+        assert!(serving("etcd-2", &anew).is_some() && !open["etcd-2"].is_back("etcd-2", &anew));
+    }
+}

@@ -1,0 +1,44 @@
+//! Values of the inventory on one line, for commands that write or suggest lines.
+
+use serde_json::Value;
+
+/// The value, with quotes only where YAML needs them.
+pub(crate) fn on_one_line(value: &Value) -> String {
+    match value {
+        Value::Object(entries) => {
+            let entries = entries.iter().map(|(key, value)| format!("{key}: {}", on_one_line(value)));
+            format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
+        }
+        Value::Array(items) => format!("[{}]", items.iter().map(on_one_line).collect::<Vec<_>>().join(", ")),
+        Value::String(text) => scalar(text),
+        other => other.to_string(),
+    }
+}
+
+/// The text, in quotes if YAML would otherwise read something else.
+pub(crate) fn scalar(text: &str) -> String {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:@".contains(letter);
+    // Older readers take these for booleans.
+    let is_word = matches!(text.to_ascii_lowercase().as_str(), "yes" | "no" | "on" | "off" | "y" | "n");
+    let is_read_back = || serde_yaml::from_str::<Value>(text).is_ok_and(|read| read == text);
+    if !is_word && !text.ends_with(':') && text.chars().all(is_plain) && is_read_back() {
+        text.to_owned()
+    } else {
+        Value::from(text).to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::scalar;
+
+    #[test]
+    fn only_what_yaml_would_misread_has_quotes() {
+        for plain in ["etcd-1", "10.0.0.1", "https://etcd-1:2379", "ops@etcd-1", "/srv/etcd"] {
+            assert_eq!(scalar(plain), plain);
+        }
+        for quoted in ["", "on", "No", "true", "null", "7", "1.5", "a b", "a:", "x #y", "@a"] {
+            assert_eq!(scalar(quoted), format!("\"{quoted}\""));
+        }
+    }
+}
