@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use etcdops::cluster::version::Version;
-use etcdops::config::flag_check::FlagReport;
-use etcdops::config::writer::WantedSettings;
-use etcdops::config::{ConfigSeen, Setting, SettingFrom, file_keys, renamed};
+use etcdops::host::settings::flag_check::FlagReport;
+use etcdops::host::settings::writer::WantedSettings;
+use etcdops::host::settings::{ConfigSeen, Setting, SettingFrom, file_keys, renamed};
 use etcdops::op::host::check_flags;
 
 use crate::support::etcd::{USUAL, programs};

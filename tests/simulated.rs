@@ -9,12 +9,12 @@ use std::time::Duration;
 use crate::world::{Mishap, When, World};
 use etcdops::base::duration::Span;
 use etcdops::cluster::version::Version;
+use etcdops::host::service::ServiceSeen;
 use etcdops::op::etcd::StatusAnswer;
 use etcdops::op::host::FileState;
 use etcdops::op::{
     self, Call, CallError, EtcdAnswer, EtcdOp, Fault, HostAnswer, HostOp, HttpRequest, Reply, To, Unwatched,
 };
-use etcdops::service::ServiceSeen;
 use etcdops::transport::Transport;
 
 const V33: Version = Version::new(3, 3, 25);

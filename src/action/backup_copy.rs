@@ -7,9 +7,9 @@ use super::backup_take::name;
 use super::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::size::bytes;
 use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
+use crate::host::service::cold_copy::copies_v2_data;
 use crate::op::{self, Call, Observations};
-use crate::service::ServiceSeen;
-use crate::service::cold_copy::copies_v2_data;
 
 /// Copies the data directory of a stopped member, with its log, into an archive on its host; `backup.fetch` brings it into the library.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -77,10 +77,10 @@ mod tests {
     use crate::action::membership::tests::{WithAnswers, site_on};
     use crate::action::service_stop::ServiceStop;
     use crate::action::{Deferred, Undone};
+    use crate::host::service::ServiceSeen;
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, StatSeen};
     use crate::op::library::LibraryAnswer;
-    use crate::service::ServiceSeen;
 
     #[test]
     fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {

@@ -5,9 +5,9 @@ use serde_json::Value;
 
 use super::backup_take::{name, output};
 use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet};
+use crate::host::service::ServiceSeen;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
-use crate::service::ServiceSeen;
 use crate::snapshot::BackupSource;
 
 /// Makes a backup of what can still be read of damaged data directories, and says what is missing.

@@ -9,9 +9,9 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
+use crate::host::service::ServiceSeen;
 use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Renewed};
 use crate::op::{self, Observations};
-use crate::service::ServiceSeen;
 
 /// Finds the certificates of etcd on a host that are to be renewed, and the key of their authority. A look: for `facts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -10,13 +10,12 @@ use serde_json::{Value, json};
 use super::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, etcd_swap, not_yet, observation};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
-use crate::config::ConfigSeen;
-use crate::config::next_start::SharedPort;
-use crate::config::writer::{self, Edit, Refused};
+use crate::host::service::{self, NO_UNIT};
+use crate::host::settings::ConfigSeen;
+use crate::host::settings::next_start::SharedPort;
+use crate::host::settings::writer::{self, Edit, Refused};
 use crate::op::host::{Command, FileState};
 use crate::op::{self, Call, Observations};
-use crate::service;
-use crate::service::NO_UNIT;
 
 pub(super) use wanted::only_loopback;
 
@@ -193,7 +192,7 @@ impl Action for EtcdConfigure {
 mod tests {
     use super::*;
     use crate::action::membership::tests::site_on;
-    use crate::config::{Setting, SettingFrom};
+    use crate::host::settings::{Setting, SettingFrom};
 
     #[test]
     fn settings_with_which_etcd_would_open_a_port_twice_are_not_written() {

@@ -11,8 +11,8 @@ use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::host::service::ServiceSeen;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
-use crate::service::ServiceSeen;
 
 /// Rewrites the database of a member without its free pages. The member answers nothing meanwhile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -153,9 +153,9 @@ mod tests {
     use crate::action::Undone;
     use crate::action::membership::tests::{WithAnswers, answering, site_of};
     use crate::cluster::member::{Id, Member};
+    use crate::host::service::ServiceSeen;
     use crate::op::host::HostAnswer;
     use crate::op::{Fault, Look, Observation};
-    use crate::service::ServiceSeen;
 
     /// Skips members that would gain less than this percentage.
     fn action(min_gain: u64) -> EtcdDefragment {

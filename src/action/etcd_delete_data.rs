@@ -135,9 +135,9 @@ mod tests {
     use super::*;
     use crate::action::Undone;
     use crate::action::membership::tests::{WithAnswers, site_of};
+    use crate::host::service::ServiceSeen;
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, OldDataSeen};
-    use crate::service::ServiceSeen;
 
     fn seen(holds: bool, service: ServiceSeen, stat: StatSeen) -> Vec<Observation> {
         let left = OldDataSeen { holds, ..OldDataSeen::default() };

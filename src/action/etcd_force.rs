@@ -11,8 +11,8 @@ use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
+use crate::host::service::ServiceSeen;
 use crate::op::{self, Call, CallError, EtcdOp, Observations};
-use crate::service::ServiceSeen;
 
 /// The name of the setting, and of the override with it.
 const SETTING: &str = "force-new-cluster";

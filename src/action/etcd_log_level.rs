@@ -12,11 +12,11 @@ use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
+use crate::host::service::log_level::{impossible, old_name, to_set};
 use crate::op::host::LogSeen;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, Call, Observations, To};
-use crate::service::ServiceSeen;
-use crate::service::log_level::{impossible, old_name, to_set};
 
 /// The name of the host's timer, and of the override that newer versions need.
 const LEASE: &str = "debug-log";

@@ -11,9 +11,9 @@ use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
 use crate::op::host::Restore;
 use crate::op::{Call, Observations};
-use crate::service::ServiceSeen;
 
 /// Makes a data directory from a backup, next to the old one, with a fresh cluster token; nothing has to be stopped for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

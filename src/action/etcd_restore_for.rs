@@ -9,9 +9,9 @@ use super::{Action, ActionKind, Deferred, Output, Probe, Site, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::cluster::model::Model;
+use crate::host::service::ServiceSeen;
 use crate::op::host::Restore;
 use crate::op::{Call, Observations};
-use crate::service::ServiceSeen;
 
 /// Makes the data directory of another host, which lacks the tool, in an archive in the run's folder: carry it there with `file.carry`, and
 /// unpack it with `etcd.restore`.

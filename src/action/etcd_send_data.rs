@@ -8,9 +8,9 @@ use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
 use crate::cluster::model::Model;
+use crate::host::service::ServiceSeen;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, CallError, Observations};
-use crate::service::ServiceSeen;
 
 /// Sends the data directory of a stopped and fenced member, with its log, into an archive on another host, through the bastion, which keeps
 /// nothing of it; the archive gets its name when it is whole. Nothing is deleted.

@@ -8,9 +8,9 @@ use super::restoring::{parse_initial_cluster, proof};
 use super::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
+use crate::host::service::inside;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
-use crate::service::inside;
 
 /// Puts a restored data directory in the place of the old one, which is renamed; for mount points, the contents. This starts a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -9,9 +9,9 @@ use super::{Action, ActionKind, Output, Probe, Site, Undone, not_yet, observatio
 use crate::base::duration::Span;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::WantedVersion;
-use crate::config::flag_check::{FlagReport, RequiredFlags};
-use crate::config::renamed;
-use crate::config::writer::{self, WantedSettings};
+use crate::host::settings::flag_check::{FlagReport, RequiredFlags};
+use crate::host::settings::renamed;
+use crate::host::settings::writer::{self, WantedSettings};
 use crate::op::host::upgrade::{OFTEN, SettingsEdit};
 use crate::op::{self, Call, Observations};
 

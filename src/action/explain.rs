@@ -4,8 +4,8 @@ mod signs;
 
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::quote::quote;
-use crate::config::next_start::SharedPort;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::next_start::SharedPort;
 
 use self::signs::{ID_MISMATCH, PORT_IN_USE, REFUSED, SIGNS, Sign};
 

@@ -2,11 +2,11 @@
 
 use super::Site;
 use crate::base::clock::rfc3339;
+use crate::host::service::ServiceSeen;
+use crate::host::service::log_level::to_set;
 use crate::op;
 use crate::op::host::LogSeen;
 use crate::op::{Answered, Observations};
-use crate::service::ServiceSeen;
-use crate::service::log_level::to_set;
 
 /// The log line of etcd 2.3 to 3.4 after the level is set.
 const PROOF: &str = "globalLogLevel set to";

@@ -80,8 +80,8 @@ use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
+use crate::host::service::ServiceSeen;
 use crate::op::{Call, CallError, Observations, Reply, To};
-use crate::service::ServiceSeen;
 use crate::snapshot::shelf::Upcoming;
 
 pub use deferred::Deferred;

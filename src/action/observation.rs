@@ -4,9 +4,9 @@ use crate::base::duration::Span;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::{self, Ambiguous};
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::host::service::ServiceSeen;
 use crate::op::host::{DetachedState, HostOp};
 use crate::op::{self, Answered, Call, Observations, Tag, To};
-use crate::service::ServiceSeen;
 
 use super::{Site, Undone};
 

@@ -9,7 +9,7 @@ use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::WantedVersion;
-use crate::config::flag_check::FlagReport;
+use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::HostOp;
 use crate::op::host::check_flags::EtcdBinary;
 use crate::op::{self, Call, Observations};

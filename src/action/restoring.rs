@@ -3,8 +3,8 @@
 use super::Site;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
 use crate::op::host::Restore;
-use crate::service::ServiceSeen;
 
 /// The names and peer URLs of the members, in the order of the text.
 pub(super) fn parse_initial_cluster(initial_cluster: &str) -> Result<Vec<(String, Vec<String>)>, String> {

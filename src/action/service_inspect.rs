@@ -9,10 +9,10 @@ use super::restoring::tool;
 use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
-use crate::config::manifest;
+use crate::host::service::{ServiceSeen, cold_copy, log_level};
+use crate::host::settings::manifest;
 use crate::op::host::LogSeen;
 use crate::op::{Answered, Observations};
-use crate::service::{ServiceSeen, cold_copy, log_level};
 
 pub(crate) use member::name;
 use member::{advertised, as_member};

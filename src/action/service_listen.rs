@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use super::{Action, ActionKind, Output, Probe, Risk, Site, Undone, unknown};
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::config::called::{FOR_PEERS, hears, reaches};
-use crate::config::next_start::{LISTENERS, excludes};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::called::{FOR_PEERS, hears, reaches};
+use crate::host::settings::next_start::{LISTENERS, excludes};
 use crate::op::Observations;
-use crate::service::ServiceSeen;
 
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";
@@ -123,8 +123,8 @@ mod tests {
     use std::net::IpAddr;
 
     use super::other_listeners;
-    use crate::config::{Setting, SettingFrom};
-    use crate::service::ServiceSeen;
+    use crate::host::service::ServiceSeen;
+    use crate::host::settings::{Setting, SettingFrom};
 
     fn listen_urls(now: &str, peer_url: &str) -> Result<Option<(String, String)>, String> {
         super::listen_urls(now, peer_url, None, &[])

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation, service_start};
+use crate::host::service::ServiceSeen;
 use crate::op::host::upgrade::OFTEN;
 use crate::op::{self, Call, Observations};
-use crate::service::ServiceSeen;
 
 /// Restarts etcd on the host once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

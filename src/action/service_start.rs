@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::explain::how_it_ended;
 use super::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 use crate::cluster::model::Model;
+use crate::host::service::ServiceSeen;
 use crate::op::{self, Call, Observations};
-use crate::service::ServiceSeen;
 
 /// Starts etcd on the host, without waiting for quorum; state in `expect` what must hold afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

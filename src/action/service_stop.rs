@@ -7,9 +7,9 @@ use super::explain::killed;
 use super::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, SAYS, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
+use crate::host::service::ServiceSeen;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
-use crate::service::ServiceSeen;
 
 /// Stops etcd on the host and proves it: unit inactive, nothing holds its directories, ports closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -168,10 +168,10 @@ mod tests {
     use crate::action::membership::tests::{WithAnswers, site_of, site_on};
     use crate::action::{Deferred, Site, Undone};
     use crate::base::duration::Span;
+    use crate::host::service::ServiceSeen;
     use crate::op::host::{HostAnswer, HostOp, StatSeen};
     use crate::op::library::LibraryAnswer;
     use crate::op::{self, Observation, To};
-    use crate::service::ServiceSeen;
 
     #[test]
     fn what_stopped_by_itself_is_disabled_all_the_same() {

@@ -15,10 +15,10 @@ use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::cluster::upgrade::{WantedVersion, path_down, path_up};
 use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
 use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, CopySeen, Observations};
-use crate::service::ServiceSeen;
 
 /// Finds the versions on the way to another one, and checks everything that would keep etcd from starting. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

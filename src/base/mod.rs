@@ -19,6 +19,5 @@ pub mod printable;
 pub mod quote;
 pub mod secret;
 pub mod size;
-pub mod systemd;
 pub mod text;
 pub mod yaml;

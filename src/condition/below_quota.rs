@@ -8,7 +8,7 @@ use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
-use crate::config::quota::{self, DEFAULT};
+use crate::host::settings::quota::{self, DEFAULT};
 use crate::op::Observations;
 
 /// Every member's database is below its quota.

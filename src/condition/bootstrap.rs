@@ -69,10 +69,10 @@ mod tests {
     use crate::action::membership::tests::{member, site_of, three};
     use crate::cluster::observed::MemberSeen;
     use crate::condition::tests::WithAnswers;
-    use crate::config::{Setting, SettingFrom};
+    use crate::host::service::ServiceSeen;
+    use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
-    use crate::service::ServiceSeen;
 
     fn service(empty: bool, exists: bool, state: &str) -> ServiceSeen {
         let setting = Setting { value: state.to_owned(), from: SettingFrom::Flag };

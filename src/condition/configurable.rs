@@ -11,7 +11,7 @@ use crate::action::membership::{listed, named_urls};
 use crate::action::{Deferred, Site};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
-use crate::config::ConfigSeen;
+use crate::host::settings::ConfigSeen;
 use crate::op::{self, Observations};
 
 /// The settings for joining, founding or continuing a cluster can be written in their places; otherwise shows the lines to change by hand.

@@ -77,9 +77,9 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::{seen, site_of, three};
     use crate::condition::tests::WithAnswers;
+    use crate::host::service::{DiskSeen, ServiceSeen};
     use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault, Observation};
-    use crate::service::{DiskSeen, ServiceSeen};
 
     fn unit(free: Option<u64>) -> Observation {
         let data_disk = free.map(|free| DiskSeen { free, total: 1 << 40, device: None });

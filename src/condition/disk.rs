@@ -9,9 +9,9 @@ use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, old_
 use crate::action::Site;
 use crate::base::size;
 use crate::cluster::host::Host;
+use crate::host::service::DiskSeen;
 use crate::op::host::OldDataSeen;
 use crate::op::{self, Answered, CallError, LibraryOp, Look, Observations};
-use crate::service::DiskSeen;
 
 const DEFAULT_PATH: &str = "/var/lib/etcd";
 const DEFAULT_PROGRAM_DIR: &str = "/usr/bin";

@@ -71,9 +71,9 @@ mod tests {
     use crate::action::membership::tests::site_of;
     use crate::condition::tests::WithAnswers;
     use crate::condition::{Condition, Unmet};
+    use crate::host::service::ServiceSeen;
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
-    use crate::service::ServiceSeen;
 
     fn service(fenced: bool, active: &str) -> Observation {
         Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, ConditionKind, HostParameter, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::host::Route;
-use crate::config::called::AdvertisedUrl;
+use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
 
 /// etcd on a host is configured to listen at the addresses that its peers and clients use.
@@ -75,7 +75,7 @@ mod tests {
     use crate::cluster::host::Route;
     use crate::condition::tests::WithAnswers;
     use crate::condition::{Unmet, Verdict};
-    use crate::config::{ConfigSeen, Setting, SettingFrom};
+    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
 

@@ -8,10 +8,10 @@ use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refu
 use crate::action::Site;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
-use crate::config::Setting;
-use crate::config::tls::known_by_key;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::Setting;
+use crate::host::settings::tls::known_by_key;
 use crate::op::{self, Observations};
-use crate::service::ServiceSeen;
 
 /// Hosts have the programs that they need to turn debug logging off again without the bastion, such as curl.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::tests::WithAnswers;
-    use crate::config::SettingFrom;
+    use crate::host::settings::SettingFrom;
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
-use crate::config::called::AdvertisedUrl;
+use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
 
 /// The members of a new cluster are configured to listen at the addresses that they will use for each other.

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::{Named, Site};
 use crate::cluster::observed::{MemberSeen, Observed};
-use crate::config::Place;
-use crate::config::next_start::{KnownCluster, StartOutcome, StartTrouble};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::Place;
+use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
 use crate::op::{self, Observations};
-use crate::service::ServiceSeen;
 
 /// The name of the condition, and of the refusal that it gives.
 pub const NEXT_START: &str = "next_start";
@@ -113,7 +113,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::config::{ConfigKind, ConfigSeen, ConfigText, Setting, SettingFrom};
+    use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText, Setting, SettingFrom};
 
     /// A unit whose next start is forced by a line in this file, in addition to our own override.
     fn forced_by(path: &str) -> ServiceSeen {

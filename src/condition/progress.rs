@@ -4,8 +4,7 @@ use crate::action::Site;
 use crate::action::explain::{self, how_it_ended};
 use crate::base::duration::Span;
 use crate::base::size::bytes;
-use crate::service;
-use crate::service::ServiceSeen;
+use crate::host::service::{self, ServiceSeen};
 
 /// The longest time without growth.
 const SILENCE: Span = Span::seconds(120);

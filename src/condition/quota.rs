@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
-use crate::config::quota::{SETTING, in_force};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::quota::{SETTING, in_force};
 use crate::op::{self, Observations};
-use crate::service::ServiceSeen;
 
 /// A database of this size is below the hosts' quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -63,7 +63,7 @@ mod tests {
     use crate::action::membership::tests::site_of;
     use crate::condition::Unmet;
     use crate::condition::tests::WithAnswers;
-    use crate::config::{Setting, SettingFrom};
+    use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
 

@@ -8,9 +8,9 @@ use crate::action::etcd_restore::fitting;
 use crate::action::restoring::tool;
 use crate::assess::text::UNIT_HINT;
 use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
 use crate::op::library::LocalTool;
 use crate::op::{self, CallError, Observations};
-use crate::service::ServiceSeen;
 
 /// Hosts have the tool that restores a backup, and an etcd that can run on its data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -7,7 +7,7 @@ use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
-use crate::config::quota::DEFAULT;
+use crate::host::settings::quota::DEFAULT;
 use crate::op::Observations;
 
 /// So many more bytes can be written before a database reaches its quota, according to the members.
@@ -74,11 +74,11 @@ mod tests {
     use crate::action::membership::tests::{member, seen, site_of};
     use crate::condition::Unmet;
     use crate::condition::tests::WithAnswers;
-    use crate::config::quota::SETTING;
-    use crate::config::{Setting, SettingFrom};
+    use crate::host::service::ServiceSeen;
+    use crate::host::settings::quota::SETTING;
+    use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
-    use crate::service::ServiceSeen;
 
     #[test]
     fn writing_more_than_the_quota_takes_is_refused() {

@@ -8,8 +8,8 @@ use crate::action::explain::how_it_ended;
 use crate::action::{Site, observation};
 use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::host::service::ServiceSeen;
 use crate::op::Observations;
-use crate::service::ServiceSeen;
 
 /// etcd on hosts serves: a read through the quorum is answered, and each running member there is healthy. If too few members run for a quorum,
 /// this is reported and accepted.

@@ -8,9 +8,9 @@ use super::progress::WaitProgress;
 use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::action::Site;
 use crate::cluster::model::Model;
-use crate::config::ConfigSeen;
+use crate::host::service::{ServiceSeen, override_conflict};
+use crate::host::settings::ConfigSeen;
 use crate::op::Observations;
-use crate::service::{ServiceSeen, override_conflict};
 
 /// The unit on a host: there, running, proved stopped, fenced, without data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -225,7 +225,7 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::site_of;
     use crate::condition::tests::WithAnswers;
-    use crate::config::{Setting, SettingFrom};
+    use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
 

@@ -104,8 +104,8 @@ mod tests {
     use super::*;
     use crate::action::membership::tests::{seen, site_of, three};
     use crate::condition::tests::WithAnswers;
+    use crate::host::service::ServiceSeen;
     use crate::op::{HostAnswer, Observation};
-    use crate::service::ServiceSeen;
 
     /// The message about a joining member with this etcd among voters with these.
     fn judged(joiner: Option<&str>, voters: [&str; 3]) -> Verdict {

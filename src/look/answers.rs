@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::member::{Id, Member};
+use crate::host::service::ServiceSeen;
 use crate::op::etcd::{MemberList, StatusAnswer};
 use crate::op::{CallError, EtcdAnswer, HttpAnswer};
-use crate::service::ServiceSeen;
 
 /// A question to one endpoint, or about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

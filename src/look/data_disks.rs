@@ -3,8 +3,8 @@
 use super::next_start::UnitOnHost;
 use crate::action::etcd_defragment::remove_left;
 use crate::base::size::bytes;
+use crate::host::service::{DiskSeen, ServiceSeen};
 use crate::look::problem::{Code, Problem, warning};
-use crate::service::{DiskSeen, ServiceSeen};
 
 /// A disk with less free space than this, in percent, is nearly full.
 const LEAST: u64 = 10;

@@ -38,10 +38,10 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::host::service::ServiceSeen;
 use crate::op::host::HostOp;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{Call, CallError, Look, Observation, Query, To, Unwatched};
-use crate::service::ServiceSeen;
 use crate::transport::{Transport, ask_host};
 
 use self::alarms::Alarm;

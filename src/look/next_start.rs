@@ -10,11 +10,11 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::version::Version;
 use crate::condition::next_start::around;
-use crate::config::next_start::{KnownCluster, StartOutcome, StartTrouble};
+use crate::host::misplaced::{Homes, Misplaced};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
 use crate::look::problem::{Code, Problem, notice, warning};
 use crate::op::{self, CallError};
-use crate::plan::misplaced::{Homes, Misplaced};
-use crate::service::ServiceSeen;
 use crate::transport::Transport;
 
 /// A host and its unit.
@@ -142,7 +142,7 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Member;
     use crate::cluster::observed::MemberSeen;
-    use crate::config::{ConfigSeen, Setting, SettingFrom};
+    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
     use crate::look::sample;
 
     fn running(config: ConfigSeen) -> ServiceSeen {

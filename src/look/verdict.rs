@@ -11,7 +11,7 @@ use super::{Evidence, problems};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 use crate::snapshot::Shelf;
 
 /// The state of the cluster as a whole.

@@ -15,9 +15,9 @@ use super::keys::KeysCompared;
 use super::library::{LibraryAnswer, LocalTool};
 use super::look::{Observation, StoresSeen};
 use crate::cluster::observed::Observed;
-use crate::config::ConfigSeen;
+use crate::host::service::{DiskSeen, ServiceSeen};
+use crate::host::settings::ConfigSeen;
 use crate::op::THIS_MACHINE;
-use crate::service::{DiskSeen, ServiceSeen};
 use crate::snapshot::off_site::{OffSiteCopies, Sent};
 use crate::snapshot::{Shelf, StoredBackup};
 

@@ -69,7 +69,7 @@ pub mod write_marker;
 use crate::base::frame::Frame;
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
-use crate::service::{Intent, ServiceSeen, manager};
+use crate::host::service::{Intent, ServiceSeen, manager};
 
 use self::script::{Script, Values};
 use super::Answer;

@@ -13,7 +13,7 @@ use super::{
     StoresSeen, THIS_MACHINE,
 };
 use crate::cluster::observed::Observed;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 use crate::snapshot::{Shelf, StoredBackup};
 
 /// An answer, or why there is none.

@@ -26,13 +26,13 @@ use crate::runbook::types::Runbook;
 use crate::snapshot::Shelf;
 
 use super::bind::{Roots, Scope};
-use super::misplaced::Homes;
 use super::scope::{ExpressionCache, NO_LIBRARY, ValueSources};
 use super::types::{CALL_BOUND, Checked, Plan, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
+use crate::host::misplaced::Homes;
+use crate::host::service::ServiceSeen;
 use crate::op::{Answered, LibraryOp, Observations};
 use crate::runbook::scope::plain;
-use crate::service::ServiceSeen;
 
 #[derive(Debug)]
 pub enum Built {

@@ -2,7 +2,7 @@
 
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 
 use super::types::Baseline;
 use crate::op::Observations;

@@ -10,8 +10,8 @@ use crate::cluster::member::Member;
 use crate::cluster::member_lookup::host_of;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
+use crate::host::service::ServiceSeen;
 use crate::op::{self, CopySeen, Fault, Look, Observation, Observations};
-use crate::service::ServiceSeen;
 
 /// The cluster as a plan needs it, and the hosts that are left out.
 pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observations) -> (ClusterConfig, Vec<String>) {
@@ -125,12 +125,12 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::{Id, Member};
     use crate::cluster::observed::{MemberSeen, Observed, Remembered};
-    use crate::config::{Setting, SettingFrom};
+    use crate::host::service::ServiceSeen;
+    use crate::host::settings::{Setting, SettingFrom};
     use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault, Look, Observation, Observations};
     use crate::plan::request::Request;
     use crate::runbook::types::Runbook;
-    use crate::service::ServiceSeen;
 
     fn member(number: u64, peer: &str) -> Member {
         Member {

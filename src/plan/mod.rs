@@ -4,7 +4,6 @@ pub mod bind;
 pub mod build;
 pub mod drift;
 mod hosts;
-pub mod misplaced;
 pub mod parameters;
 pub mod quorum;
 mod redescribe;

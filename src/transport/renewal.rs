@@ -12,12 +12,12 @@ use super::host::Hosts;
 use super::host_access::HostAccess;
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::{Certificate, Terms, pem};
+use crate::host::service::ServiceSeen;
 use crate::op::host::{
     AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issuer, Renewed, ShownSeen, StatSeen,
     certificate_mismatch,
 };
 use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Query, THIS_MACHINE, Tag, Watch};
-use crate::service::ServiceSeen;
 
 /// New connections must get the new certificates within this time.
 const PROOF: Duration = Duration::from_secs(10);

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use etcdops::base::systemd::{env_file, unit_file, words};
 use etcdops::base::yaml::SourceFile;
 use etcdops::cluster::inventory::Inventory;
+use etcdops::host::systemd::{env_file, unit_file, words};
 use etcdops::snapshot::summary::ReadingDepth;
 use etcdops::snapshot::wal::{Demand, SegmentName, SegmentReader, read_snap};
 use etcdops::snapshot::{archive, data_dir, file, summary};

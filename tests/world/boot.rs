@@ -8,7 +8,7 @@ use super::state::{FileEntry, Process, State};
 use etcdops::base::hash::Sha256;
 use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::version::Version;
-use etcdops::config::Setting;
+use etcdops::host::settings::Setting;
 
 /// Why etcd does not start: exit status and last words.
 pub(super) type Refusal = (i32, String);

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::hostops::no_freeze;
 use super::state::{FileEntry, Later, State};
+use etcdops::host::service::override_conflict;
 use etcdops::op::host::{HostAnswer, HostOp, Marker};
 use etcdops::op::{self, Fault};
-use etcdops::service::override_conflict;
 
 /// The time in which a host reboots.
 const BOOT: u64 = 40_000;

@@ -3,9 +3,9 @@
 use super::build::DATA_DIR;
 use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
+use etcdops::host::service::DiskSeen;
 use etcdops::op::Fault;
 use etcdops::op::host::{BOOT_ID, FileState, HostAnswer, Restore, StatSeen};
-use etcdops::service::DiskSeen;
 
 /// Bytes that a data directory weighs.
 const DATA_BYTES: u64 = 20 << 20;

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::shared::Shared;
 use super::state::FileEntry;
-use etcdops::config::ConfigSeen;
+use etcdops::host::settings::ConfigSeen;
 
 /// By path.
 #[derive(Clone, Debug)]

@@ -5,10 +5,10 @@ use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::version::Version;
-use etcdops::config::{ConfigKind, ConfigSeen};
+use etcdops::host::service::ServiceSeen;
+use etcdops::host::service::static_pod::{self, KubeletState};
+use etcdops::host::settings::{ConfigKind, ConfigSeen};
 use etcdops::op::library::LocalTool;
-use etcdops::service::ServiceSeen;
-use etcdops::service::static_pod::{self, KubeletState};
 
 const FOLDER: &str = "/etc/kubernetes/manifests";
 const ASIDE: &str = "/etc/kubernetes/manifests.etcdops";

@@ -10,12 +10,12 @@ use super::upgrade::PROGRAM_SIZE;
 use etcdops::base::clock::rfc3339;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::version::Version;
-use etcdops::config::next_start::{Ground, ResolvedFolder};
-use etcdops::config::overriding::{OverridePath, draft};
-use etcdops::config::reader::{self, Sources};
-use etcdops::config::{self, ConfigKind, ConfigSeen, ConfigText, Setting};
+use etcdops::host::service::ServiceSeen;
+use etcdops::host::settings::next_start::{Ground, ResolvedFolder};
+use etcdops::host::settings::overriding::{OverridePath, draft};
+use etcdops::host::settings::reader::{self, Sources};
+use etcdops::host::settings::{self, ConfigKind, ConfigSeen, ConfigText, Setting};
 use etcdops::op::host::LogSeen;
-use etcdops::service::ServiceSeen;
 
 /// Debug logging fills in so many milliseconds all that is searched of a log.
 const FLOOD: u64 = 1_000_000;
@@ -250,7 +250,7 @@ impl State {
             starts_again: target.start_again.is_some(),
             last_log: self.last_lines(host),
             exit_status: if process.is_some() { None } else { target.unit.exit_status },
-            at_next_start: config::changes(settings, &configured),
+            at_next_start: settings::changes(settings, &configured),
             config: Arc::clone(self.configured(host)),
             ground: self.ground(host),
             settings: settings.clone(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::Member;
 use etcdops::cluster::version::Version;
-use etcdops::config::Setting;
+use etcdops::host::settings::Setting;
 use etcdops::op::host::{CertificateSeen, DetachedState, Marker};
 use etcdops::snapshot::StoredBackup;
 use etcdops::snapshot::off_site::Sent;

@@ -3,7 +3,7 @@
 use super::machine::refused;
 use super::state::State;
 use etcdops::cluster::version::Version;
-use etcdops::config::quota;
+use etcdops::host::settings::quota;
 use etcdops::op::{CallError, Fault, HttpAnswer, HttpRequest};
 
 /// The levels of capnslog.

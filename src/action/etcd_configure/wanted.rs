@@ -8,9 +8,9 @@ use crate::action::Site;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::upgrade;
 use crate::cluster::version::NoVersion;
-use crate::config::called::AdvertisedUrl;
-use crate::config::writer::WantedSettings;
-use crate::config::{ConfigSeen, renamed, variable_of};
+use crate::host::settings::called::AdvertisedUrl;
+use crate::host::settings::writer::WantedSettings;
+use crate::host::settings::{ConfigSeen, renamed, variable_of};
 
 /// The setting with which etcd finds the members of a new cluster through DNS.
 pub(super) const BY_DNS: &str = "discovery-srv";
@@ -193,7 +193,7 @@ mod tests {
     use crate::action::Deferred;
     use crate::action::membership::tests::{site_of, site_on};
     use crate::cluster::host::Host;
-    use crate::config::{Setting, SettingFrom};
+    use crate::host::settings::{Setting, SettingFrom};
 
     /// The new URLs of a member that has this client URL in the inventory, and these settings.
     fn urls(client_url: &str, set: &[(&str, &str)], urls_of_inventory: bool) -> BTreeMap<String, String> {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::action::membership::tests::{WithAnswers, site_of};
 use crate::cluster::host::Host;
-use crate::config::{Setting, SettingFrom};
+use crate::host::settings::{Setting, SettingFrom};
 use crate::op::Observation;
 use crate::op::host::{HostAnswer, LogSeen};
 

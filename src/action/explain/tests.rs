@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::config::{ConfigSeen, Setting, SettingFrom};
+use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
 
 /// With the names filled in.
 fn explained(service: &ServiceSeen, host: &str, member: &str, is_new: bool) -> Option<Explanation> {

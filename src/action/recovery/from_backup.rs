@@ -12,9 +12,9 @@ use crate::action::service_inspect::member::{advertised, as_member};
 use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Remembered;
-use crate::config::renamed::has_gate;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
-use crate::service::ServiceSeen;
 use crate::snapshot::StoredBackup;
 
 /// Finds the part of each host in a restore, and says what the restore loses. A look: for `facts`.

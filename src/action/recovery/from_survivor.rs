@@ -9,8 +9,8 @@ use super::sentences::Sentences;
 use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::assess::Assessment;
 use crate::cluster::observed::Remembered;
+use crate::host::service::cold_copy;
 use crate::op::{CopySeen, Observations};
-use crate::service::cold_copy;
 
 /// The room for what a run notes on a host, in bytes.
 const NOTES: u64 = 1 << 20;

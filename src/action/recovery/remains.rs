@@ -5,8 +5,8 @@ use crate::assess::{Assessment, History};
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
 use crate::cluster::observed::Remembered;
+use crate::host::service::ServiceSeen;
 use crate::op::{self, Answered, CopySeen, Observations};
-use crate::service::ServiceSeen;
 use crate::snapshot::{Shelf, StoredBackup};
 
 /// The last look at the cluster and its backups. `library`: `None` if it cannot be read.

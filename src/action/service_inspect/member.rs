@@ -2,8 +2,8 @@
 
 use crate::action::etcd_configure::only_loopback;
 use crate::action::{Site, membership};
-use crate::config::called::{AdvertisedUrl, FOR_PEERS};
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::called::{AdvertisedUrl, FOR_PEERS};
 
 /// The member's name in the unit, or else the host's name.
 pub(in crate::action) fn name(service: &ServiceSeen, site: &Site<'_>) -> String {

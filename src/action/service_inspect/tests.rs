@@ -2,8 +2,7 @@ use super::*;
 use crate::action::Undone;
 use crate::action::membership::tests::{WithAnswers, site_of};
 use crate::cluster::host::Host;
-use crate::config;
-use crate::config::{Setting, SettingFrom};
+use crate::host::settings::{self, Setting, SettingFrom};
 use crate::op::Observation;
 use crate::op::host::{HostAnswer, LogSeen};
 
@@ -46,7 +45,7 @@ fn a_level_from_an_override_that_is_gone_lasts_until_the_restart() {
         let configured = configured.iter().map(set).collect();
         let mut service =
             ServiceSeen { main_pid: Some(1), settings: runs_with.iter().map(set).collect(), ..ServiceSeen::default() };
-        service.at_next_start = config::changes(&service.settings, &configured);
+        service.at_next_start = settings::changes(&service.settings, &configured);
         assert_eq!(debug_until_restart(&service), left, "{runs_with:?} {configured:?}");
         service.exists = true;
         assert_eq!(summary(&service, "etcd-1", "debug").contains("until etcd restarts"), left);

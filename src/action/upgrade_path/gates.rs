@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use crate::cluster::member::Id;
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
-use crate::config::next_start::{self, Ground, KnownCluster, StartOutcome, StartTrouble};
-use crate::config::writer::{self, Edit, WantedSettings};
-use crate::config::{self, ConfigSeen, renamed};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::next_start::{self, Ground, KnownCluster, StartOutcome, StartTrouble};
+use crate::host::settings::writer::{self, Edit, WantedSettings};
+use crate::host::settings::{self, ConfigSeen, renamed};
 use crate::op::CopySeen;
-use crate::service::ServiceSeen;
 
 const V3_4: Version = Version::new(3, 4, 0);
 const V3_5: Version = Version::new(3, 5, 0);
@@ -207,7 +207,7 @@ impl VersionPath<'_> {
 
 impl<'a> PlannedHost<'a> {
     fn serves_v2(&self) -> bool {
-        self.config.settings.get(ENABLE_V2).is_some_and(|setting| config::is_true(&setting.value, &setting.from))
+        self.config.settings.get(ENABLE_V2).is_some_and(|setting| settings::is_true(&setting.value, &setting.from))
     }
 
     /// Applies the edits that this version needs to the planned settings, and records them. Returns whether a setting is replaced.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::base::quote::quote;
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 
 /// etcd keeps the next file of its log ready, and makes it again at a start.
 const LOG_FILE: u64 = 64 << 20;

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::gates::PlannedSettings;
 use crate::action::programs_send::in_directory_of;
 use crate::cluster::host::Install;
-use crate::config::flag_check::{FlagReport, RequiredFlags};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::flag_check::{FlagReport, RequiredFlags};
 use crate::op::host::check_flags;
 use crate::op::{self, Observations};
-use crate::service::ServiceSeen;
 
 pub(super) struct Validator<'a> {
     pub(super) source: Option<&'a Install>,

@@ -6,7 +6,7 @@ use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 
 /// `services`: the units of the hosts, in their order, as far as they answered.
 pub(super) fn missing_lines(

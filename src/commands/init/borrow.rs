@@ -8,8 +8,8 @@ use super::{InitArgs, Secrets, hosts};
 use crate::base::files::{create_private_dir, safe_name, write_private};
 use crate::cluster::certificate::{all, chains_to};
 use crate::cluster::host::TlsFiles;
-use crate::config::Setting;
-use crate::config::tls::tls_file;
+use crate::host::settings::Setting;
+use crate::host::settings::tls::tls_file;
 use crate::look::see;
 use crate::op::host::FilePart;
 use crate::op::look::HOST_LOOK_BOUND;
@@ -117,7 +117,7 @@ mod tests {
     use crate::base::clock::now;
     use crate::base::duration::Span;
     use crate::cluster::certificate::{Authority, Terms, new_authority};
-    use crate::config::SettingFrom;
+    use crate::host::settings::SettingFrom;
 
     /// A CA certificate, and a client certificate that it issued.
     fn ca_and_client() -> (String, String) {

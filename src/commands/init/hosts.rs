@@ -13,11 +13,11 @@ use crate::cluster::inventory::address::{host_name, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
+use crate::host::misplaced::{ports_in, runs_another};
+use crate::host::service::ServiceSeen;
 use crate::look::see;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look};
-use crate::plan::misplaced::{ports_in, runs_another};
-use crate::service::ServiceSeen;
 use crate::session::{Failure, find_unit};
 
 /// The host of a member, or one for a later member.

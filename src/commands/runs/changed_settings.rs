@@ -2,8 +2,8 @@
 
 use crate::base::diff;
 use crate::base::quote::{join, quote};
-use crate::config::ConfigSeen;
-use crate::config::manifest::runs_etcd;
+use crate::host::settings::ConfigSeen;
+use crate::host::settings::manifest::runs_etcd;
 use crate::look::next_start;
 use crate::op::host::StatSeen;
 use crate::op::{self};
@@ -73,7 +73,7 @@ async fn file(host: &str, path: &str, transport: &dyn Transport) -> Option<StatS
 #[cfg(test)]
 mod tests {
     use super::{manifest, put_back};
-    use crate::config::{ConfigKind, ConfigSeen, ConfigText, Later};
+    use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText, Later};
 
     #[test]
     fn an_old_manifest_is_put_where_the_next_restart_finds_it() {

@@ -5,10 +5,10 @@ use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Symptom};
+use crate::host::service::ServiceSeen;
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, critical};
 use crate::look::verdict::{Quorum, answers_without_leader, voters};
-use crate::service::ServiceSeen;
 
 /// `None`: enough members are at the expected addresses, or too few run to decide.
 pub(super) fn problem(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quorum) -> Option<Problem> {

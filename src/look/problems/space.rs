@@ -4,7 +4,7 @@ use super::name;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
-use crate::config::quota::{self, DEFAULT};
+use crate::host::settings::quota::{self, DEFAULT};
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, critical, warning};
 

@@ -6,7 +6,7 @@ use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
-use crate::config::quota::DEFAULT;
+use crate::host::settings::quota::DEFAULT;
 use crate::look::Depth;
 use crate::look::answers::{EndpointAnswers, EndpointQuestion};
 use crate::look::separate::have_same_ids;

@@ -1,11 +1,11 @@
 use super::*;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, Observed, OwnList, Symptom};
-use crate::config::{Setting, SettingFrom};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::{Setting, SettingFrom};
 use crate::look::problem::{Code, Severity};
 use crate::look::sample::assert_contains;
 use crate::op::{CallError, Fault};
-use crate::service::ServiceSeen;
 
 mod causes;
 mod codes;

@@ -9,8 +9,8 @@ use super::{HostPrompt, Op, Query};
 use crate::base::frame::Frame;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::Host;
-use crate::config::Setting;
-use crate::service::{ServiceSeen, titled};
+use crate::host::service::{ServiceSeen, titled};
+use crate::host::settings::Setting;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Certificates;
@@ -160,7 +160,7 @@ fn relevant_validity(text: &str, authorities: bool, now: Timestamp) -> Option<(T
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::SettingFrom;
+    use crate::host::settings::SettingFrom;
 
     fn certificate(years: std::ops::Range<i32>) -> String {
         let mut params = rcgen::CertificateParams::default();

@@ -5,9 +5,9 @@ use super::{HostPrompt, Op, Query, RunOutput, inspect_service, upgrade};
 use crate::base::frame::Frame;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
-use crate::config::ConfigSeen;
-use crate::config::flag_check::RequiredFlags;
-use crate::service::manager;
+use crate::host::service::manager;
+use crate::host::settings::ConfigSeen;
+use crate::host::settings::flag_check::RequiredFlags;
 
 /// The shell functions that this machine runs too.
 const PORTABLE: &str = include_str!("check_flags_probe.sh");

@@ -5,7 +5,7 @@ use super::script::{RECORD, Script};
 use super::{Life, Op};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
-use crate::service::manager;
+use crate::host::service::manager;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClearMarker {

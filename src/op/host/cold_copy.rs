@@ -4,7 +4,7 @@ use super::script::Script;
 use super::{HostPrompt, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::service::manager;
+use crate::host::service::manager;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ColdCopy {

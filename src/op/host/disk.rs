@@ -5,7 +5,7 @@ use super::{HostPrompt, Op, Query};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::service::DiskSeen;
+use crate::host::service::DiskSeen;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Disk {

@@ -3,7 +3,7 @@
 use super::script::Script;
 use super::{HostPrompt, Op};
 use crate::cluster::host::Host;
-use crate::service::Intent;
+use crate::host::service::Intent;
 
 /// etcd's default port for peers.
 const PEER_PORT: u16 = 2380;

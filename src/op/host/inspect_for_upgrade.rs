@@ -4,7 +4,7 @@
 //! the next start.
 
 use super::{HostPrompt, InspectService, Op, Query};
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectForUpgrade;

@@ -1,8 +1,8 @@
 //! Inspects the unit, its settings, process and data directory, the proof that it is stopped, fence and overrides.
 
 use super::{HostPrompt, Op, Query};
+use crate::host::service::{Intent, ServiceSeen};
 use crate::op::Fault;
-use crate::service::{Intent, ServiceSeen};
 
 pub const FUNCTIONS: &str = include_str!("inspect_service.sh");
 

@@ -7,7 +7,7 @@ use super::{Marker, Op, Query};
 use super::{ReadMarker, freeze_check, read_marker};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-use crate::service::{leases, manager};
+use crate::host::service::{leases, manager};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Leftovers;

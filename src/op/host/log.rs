@@ -9,7 +9,7 @@ use super::{HostPrompt, Op, Query};
 use crate::base::duration::Span;
 use crate::base::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
-use crate::service::Intent;
+use crate::host::service::Intent;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Log {

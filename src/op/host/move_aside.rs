@@ -5,7 +5,7 @@ use super::script::{FILE, Script, Values};
 use super::{HostPrompt, Inspection, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 
 pub(super) const FUNCTIONS: &str = include_str!("move_aside.sh");
 

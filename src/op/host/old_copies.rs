@@ -5,8 +5,8 @@ use super::script::{COPIES, FILE, OWNER, Script, Values};
 use super::{Inspection, Op, Query};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
+use crate::host::service::{ServiceSeen, manager};
 use crate::op::CopySeen;
-use crate::service::{ServiceSeen, manager};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct OldCopies {

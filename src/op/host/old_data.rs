@@ -6,7 +6,7 @@ use super::{HostPrompt, Op, Query};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::service::manager;
+use crate::host::service::manager;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct OldData {

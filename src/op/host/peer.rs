@@ -2,7 +2,7 @@
 
 use super::script::Values;
 use crate::base::frame::Frame;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 
 /// How far a connection between two peers was proved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,7 +68,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::config::{ConfigSeen, Setting, SettingFrom};
+    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
 
     /// Whether the listener asks for certificates.
     fn asks(settings: &[(&str, &str)]) -> bool {

@@ -6,8 +6,8 @@ use super::{Inspection, Op, PeerSeen, Query, peer};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::config::next_start::{LISTENERS, excludes};
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::next_start::{LISTENERS, excludes};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeerListen {
@@ -61,7 +61,7 @@ fn free_address(PeerListen { address, port, .. }: &PeerListen, seen: &ServiceSee
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Setting, SettingFrom};
+    use crate::host::settings::{Setting, SettingFrom};
 
     fn listen(address: &str, port: u16) -> PeerListen {
         PeerListen { address: address.to_owned(), port, connections: None, tls: true }

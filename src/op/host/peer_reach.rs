@@ -8,8 +8,8 @@ use super::{Inspection, Op, PeerSeen, Query};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
-use crate::config::called::FOR_PEERS;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::called::FOR_PEERS;
 
 pub const FUNCTIONS: &str = include_str!("peer_reach.sh");
 
@@ -78,7 +78,7 @@ fn own_addresses(op: &PeerReach, seen: &ServiceSeen) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Setting, SettingFrom};
+    use crate::host::settings::{Setting, SettingFrom};
 
     #[test]
     fn a_host_knows_where_its_own_etcd_answers() {

@@ -4,8 +4,8 @@ use super::inspect_service;
 use super::script::Script;
 use super::{HostPrompt, Op, Query};
 use crate::cluster::host::Host;
-use crate::config::ConfigSeen;
-use crate::service::{Intent, manager};
+use crate::host::service::{Intent, manager};
+use crate::host::settings::ConfigSeen;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReadConfig;

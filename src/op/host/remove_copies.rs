@@ -4,7 +4,7 @@ use super::old_copies::{folders, on_copies};
 use super::script::{Script, Values};
 use super::{Inspection, Op};
 use crate::cluster::host::Host;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct RemoveCopies {

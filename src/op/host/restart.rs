@@ -3,7 +3,7 @@
 use super::script::Script;
 use super::{HostPrompt, Op};
 use crate::cluster::host::Host;
-use crate::service::Intent;
+use crate::host::service::Intent;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Restart;

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use crate::cluster::host::Host;
-use crate::service::manager;
+use crate::host::service::manager;
 
 pub const COMMAND: &str = include_str!("script/command.sh");
 pub const COPIES: &str = include_str!("script/copies.sh");

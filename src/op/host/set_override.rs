@@ -6,8 +6,8 @@ use super::script::{Script, Values};
 use super::{HostPrompt, Inspection, Op};
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
-use crate::config::overriding::draft;
-use crate::service::{Intent, ServiceSeen, override_conflict, override_target};
+use crate::host::service::{Intent, ServiceSeen, override_conflict, override_target};
+use crate::host::settings::overriding::draft;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct SetOverride {
@@ -58,7 +58,7 @@ mod tests {
 
     use super::*;
     use crate::base::frame::decode_base64;
-    use crate::config::{ConfigSeen, Setting, SettingFrom};
+    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
 
     #[test]
     fn an_override_that_would_be_overruled_is_refused() {

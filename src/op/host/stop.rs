@@ -4,7 +4,7 @@ use super::script::Script;
 use super::{HostPrompt, Op};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
-use crate::service::Intent;
+use crate::host::service::Intent;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stop {

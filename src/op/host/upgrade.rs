@@ -6,9 +6,9 @@ use super::{HostPrompt, Op};
 use crate::base::frame::encode_base64;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Host, Install};
-use crate::config::ConfigSeen;
-use crate::config::writer::Edit;
-use crate::service::manager;
+use crate::host::service::manager;
+use crate::host::settings::ConfigSeen;
+use crate::host::settings::writer::Edit;
 
 pub const FUNCTIONS: &str = include_str!("upgrade.sh");
 pub const SETTINGS: &str = include_str!("upgrade_settings.sh");

@@ -5,7 +5,7 @@ use super::{HostPrompt, Op};
 use crate::base::hash::sha256_hex;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
-use crate::service::static_pod;
+use crate::host::service::static_pod;
 
 pub const FUNCTIONS: &str = include_str!("write_file.sh");
 

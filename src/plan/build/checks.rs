@@ -10,11 +10,11 @@ use crate::cluster::member::Id;
 use crate::condition::Unmet;
 
 use crate::condition::next_start::{NEXT_START, prepares};
-use crate::config::next_start::uses_certificates;
 use crate::engine::registry::condition;
+use crate::host::service;
+use crate::host::settings::next_start::uses_certificates;
 use crate::op;
 use crate::plan::types::{Checked, PlannedCall, PlannedStep};
-use crate::service;
 
 use super::Builder;
 use crate::plan::request::Refusal;

@@ -12,16 +12,16 @@ use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::condition::next_start::{self, NEXT_START};
-use crate::config::next_start::StartOutcome;
 use crate::engine::registry::{action_kind, is_acceptable};
 use crate::event::{CallEnd, EventKind};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::next_start::StartOutcome;
 use crate::op::{Look, Observation, Observations};
 use crate::plan::types::{HoldRole, PlannedCall};
 use crate::run::driver::{Driver, Halt};
 use crate::run::guard;
 use crate::run::lock::LockLost;
 use crate::run::state::CallState;
-use crate::service::ServiceSeen;
 
 /// The time limit for a guard to become true, for example after a leader change or the start of a member.
 const PATIENCE: Span = Span::seconds(15);

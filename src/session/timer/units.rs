@@ -2,7 +2,7 @@
 
 use super::TimerTask;
 use crate::base::duration::Span;
-use crate::base::systemd::write::{argument, assignment, name_part, prose};
+use crate::host::systemd::write::{argument, assignment, name_part, prose};
 
 /// The shortest interval, in seconds: more would only be a load.
 const SHORTEST: u64 = 300;

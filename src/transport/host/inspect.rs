@@ -11,8 +11,8 @@ use std::sync::Arc;
 use super::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
-use crate::config::{self, ConfigSeen, Doubt};
-use crate::service::{self, ServiceSeen, leases, titled};
+use crate::host::service::{self, ServiceSeen, leases, titled};
+use crate::host::settings::{self, ConfigSeen, Doubt};
 
 /// Reads the records of `inspect_service.sh`.
 pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
@@ -22,7 +22,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
     config.exists = service.exists || service.masked.is_some();
     service.exec_start.clone_from(&config.arguments);
     process::read(&mut service, &config, frame);
-    service.at_next_start = config::changes(&service.settings, &config.settings);
+    service.at_next_start = settings::changes(&service.settings, &config.settings);
     service.unreadable = config.unreadable();
     service.config = Arc::new(config);
     folders::read(host, &mut service, frame);

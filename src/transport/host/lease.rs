@@ -9,11 +9,11 @@ use super::shell::{Feed, Scripts};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
-use crate::config::Setting;
-use crate::config::tls::{known_by_key, tls_file};
+use crate::host::service::log_level::to_set;
+use crate::host::service::{ServiceSeen, manager};
+use crate::host::settings::Setting;
+use crate::host::settings::tls::{known_by_key, tls_file};
 use crate::op::host::script::Script;
-use crate::service::log_level::to_set;
-use crate::service::{ServiceSeen, manager};
 
 /// etcd's settings for the authority, the certificate and its key; those for peers begin with `peer-`.
 const FILES: [&str; 3] = ["trusted-ca-file", "cert-file", "key-file"];
@@ -99,7 +99,7 @@ mod tests {
     use super::super::frame::decode_base64;
     use super::*;
     use crate::cluster::host::Host;
-    use crate::config::SettingFrom;
+    use crate::host::settings::SettingFrom;
 
     const ALONE: (Span, Span) = (Span::seconds(0), Span::seconds(15));
 

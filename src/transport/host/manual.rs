@@ -7,11 +7,11 @@ use std::path::Path;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell, TlsFiles, cluster_word};
 use crate::cluster::url_policy::UrlPolicy;
+use crate::host::service::ServiceSeen;
 use crate::op::etcd::EtcdOp;
 use crate::op::host::{HostOp, HostPrompt};
 use crate::op::http::HttpRequest;
 use crate::op::{self, Call, To};
-use crate::service::ServiceSeen;
 
 /// The call as shell commands, one per line. A line with `#` describes a step without a short command. `seen`: the service on the host,
 /// if it was inspected; it decides the form of an override.

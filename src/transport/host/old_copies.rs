@@ -1,9 +1,9 @@
 //! Copies of data that runs have left on a host, and what each contains.
 
 use super::HostCall;
+use crate::host::service::ServiceSeen;
 use crate::op::CallError;
 use crate::op::host::{HostAnswer, HostOp};
-use crate::service::ServiceSeen;
 
 /// Lists the copies, and reads the content of each data directory among them.
 pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<HostAnswer, CallError> {

@@ -14,13 +14,13 @@ use super::wire::{Exchange, ExchangeError, Flow, Sudo};
 use super::{HostCall, Values, inspect, lease, local, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
-use crate::config::ConfigSeen;
+use crate::host::service::{ServiceSeen, manager};
+use crate::host::settings::ConfigSeen;
 use crate::op::host::script::{FILE, Script};
 use crate::op::host::{
     ClockSeen, DetachedState, HostAnswer, HostOp, Inspection, RunOutput, Tag, certificates, inspect_service, marker,
 };
 use crate::op::{self, CallError, Fault, Query};
-use crate::service::{ServiceSeen, manager};
 use crate::transport::lock;
 
 /// Queries that start within this time share one inspection of the service.

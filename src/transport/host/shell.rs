@@ -23,10 +23,10 @@ use crate::base::hash::sha256_hex;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::cluster::host::{Host, cluster_word};
+use crate::host::service;
 use crate::op;
 use crate::op::host::script::{Script, Values};
 use crate::op::host::{HostOp, Tag, detached};
-use crate::service;
 
 /// The program that checks a data directory on its host; empty if it could not be built for this target.
 pub(super) const READER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/reader"));

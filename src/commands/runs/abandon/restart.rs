@@ -5,13 +5,13 @@ use serde_json::json;
 
 use crate::base::quote::{join, quote};
 use crate::event::CallEnd;
+use crate::host::service::ServiceSeen;
 use crate::look;
 use crate::op::Look;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::plan::types::PlannedStep;
 use crate::run::left;
 use crate::run::store::Stored;
-use crate::service::ServiceSeen;
 use crate::session::act::{self, given};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;

@@ -4,11 +4,11 @@ use std::net::IpAddr;
 
 use super::HostCall;
 use crate::cluster::inventory::address::{Address, parse_url};
+use crate::host::service::ServiceSeen;
 use crate::op::CallError;
 use crate::op::copy::CopySeen;
 use crate::op::host::read_copy;
 use crate::op::host::script::Script;
-use crate::service::ServiceSeen;
 
 impl HostCall<'_> {
     /// The peer URL at which the others look for this member, if it no longer leads here. The host is asked only if the settings or the

@@ -12,11 +12,11 @@ mod verdict;
 mod tests;
 
 use super::HostCall;
+use crate::host::service::{ServiceSeen, manager};
 use crate::op::copy::CopySeen;
 use crate::op::host::read_copy;
 use crate::op::host::script::Script;
 use crate::op::{CallError, Fault};
-use crate::service::{ServiceSeen, manager};
 use crate::snapshot::voters::Voters;
 use crate::snapshot::wal::{self, Position, Snap};
 

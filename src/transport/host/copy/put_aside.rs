@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use super::HostCall;
 use crate::base::printable::one_line;
 use crate::cluster::inventory::address::parse_url;
+use crate::host::service::{ServiceSeen, titled};
 use crate::op::CallError;
 use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::host::read_copy;
 use crate::op::host::script::{OWNER, Script};
-use crate::service::{ServiceSeen, titled};
 use crate::transport::host::frame::Frame;
 
 /// The most folders that are read.

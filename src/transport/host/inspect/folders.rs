@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use super::super::frame::Frame;
 use super::v2_log;
 use crate::cluster::host::Host;
-use crate::config::next_start::{Ground, ResolvedFolder};
-use crate::service::{DiskSeen, ServiceSeen, titled};
+use crate::host::service::{DiskSeen, ServiceSeen, titled};
+use crate::host::settings::next_start::{Ground, ResolvedFolder};
 
 /// The path without trailing slashes: names next to it are derived from it.
 fn without_slashes(path: &str) -> &str {

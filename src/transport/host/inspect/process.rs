@@ -1,8 +1,8 @@
 //! The command line and environment of the running process.
 
 use super::super::frame::Frame;
-use crate::config::{ConfigSeen, running};
-use crate::service::{Files, ServiceSeen};
+use crate::host::service::{Files, ServiceSeen};
+use crate::host::settings::{ConfigSeen, running};
 
 /// The settings in force: those of the running process, or else those of the unit. If the process cannot be read, that is reported, and
 /// the unit's settings are used.
@@ -38,7 +38,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::config::{self, Setting, SettingFrom};
+    use crate::host::settings::{self, Setting, SettingFrom};
 
     /// A unit that sets the log level, with a process that has these records.
     fn seen(records: &str) -> ServiceSeen {
@@ -48,7 +48,7 @@ mod tests {
             ConfigSeen { settings: BTreeMap::from([("log-level".to_owned(), setting)]), ..ConfigSeen::default() };
         let mut service = ServiceSeen { main_pid: Some(41), ..ServiceSeen::default() };
         read(&mut service, &unit, &frame);
-        service.at_next_start = config::changes(&service.settings, &unit.settings);
+        service.at_next_start = settings::changes(&service.settings, &unit.settings);
         service
     }
 

@@ -2,7 +2,7 @@
 
 use super::super::frame::Frame;
 use crate::cluster::version::Version;
-use crate::service::ServiceSeen;
+use crate::host::service::ServiceSeen;
 
 /// A request in the log.
 #[derive(Debug, PartialEq, Eq)]

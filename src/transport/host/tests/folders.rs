@@ -8,8 +8,8 @@ use super::super::inspect;
 use super::*;
 use crate::base::hash::sha256_hex;
 use crate::base::quote::quote;
+use crate::host::service::ServiceSeen;
 use crate::op;
-use crate::service::ServiceSeen;
 
 /// The inspection of an etcd with these flags.
 async fn seen(world: &World, flags: &[String]) -> ServiceSeen {

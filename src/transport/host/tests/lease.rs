@@ -12,9 +12,9 @@ use super::super::shell::Scripts;
 use super::*;
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
-use crate::config::{Setting, SettingFrom};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::{Setting, SettingFrom};
 use crate::op;
-use crate::service::ServiceSeen;
 
 /// Writes programs that the host finds before its own.
 fn programs(world: &World, all: &[(&str, &str)]) {

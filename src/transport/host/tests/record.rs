@@ -1,8 +1,8 @@
 //! Files on a host besides etcd's: the marker, the journal, the freeze, and leftovers.
 
 use super::*;
+use crate::host::service::DiskSeen;
 use crate::op;
-use crate::service::DiskSeen;
 
 #[tokio::test]
 async fn exactly_one_of_two_operators_gets_the_marker() {

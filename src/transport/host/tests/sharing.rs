@@ -3,8 +3,8 @@
 use super::super::Values;
 use super::super::shell::Scripts;
 use super::*;
+use crate::host::service;
 use crate::op;
-use crate::service;
 
 /// Names that are similar once characters that a file name must not have are replaced.
 const NAMES: [&str; 4] = ["tools.k8s", "tools_k8s", "tools", "tools:k8s"];

@@ -1,0 +1,292 @@
+//! Finds hosts whose ssh or unit leads to another etcd than that of their member. A plan for such a host would change the wrong one.
+
+mod ports;
+
+use std::collections::BTreeSet;
+
+use ports::unit_line;
+pub use ports::{NAME, ports_in, runs_another};
+
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::host::{ClusterConfig, Host, Shell};
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::member::Member;
+use crate::cluster::member_lookup::host_of;
+use crate::cluster::observed::{Observed, Remembered};
+use crate::host::service::ServiceSeen;
+
+/// The settings with the URLs of a member. Others find it there.
+const ADVERTISED: [&str; 2] = ["initial-advertise-peer-urls", "advertise-client-urls"];
+
+/// A host of the inventory that leads to another etcd.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Misplaced {
+    pub host: String,
+    pub text: String,
+    /// The correct line below `hosts:` of the inventory.
+    pub line: String,
+    /// The ports of the host's member, if its line lacks the unit: they lead to it. Empty: ssh leads to the wrong host.
+    pub ports: BTreeSet<u16>,
+}
+
+impl Misplaced {
+    /// What to do.
+    pub fn hint(&self, cluster: &str) -> Hint {
+        let check = etcdops("config check");
+        if self.ports.is_empty() {
+            Hint::text(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
+                .line(Hint::when("then", check))
+        } else {
+            check + ", which looks for the unit and prints the line to correct"
+        }
+    }
+
+    /// The hint as text. `between`: separates the steps.
+    pub fn remedy(&self, cluster: &str, between: &str) -> String {
+        self.hint(cluster).to_string().replace('\n', between)
+    }
+}
+
+/// The members, each with its host in the inventory, if known.
+pub struct Homes<'a> {
+    cluster: &'a ClusterConfig,
+    observed: &'a Observed,
+    members: Vec<(&'a Member, Option<&'a str>)>,
+}
+
+impl<'a> Homes<'a> {
+    /// From the member list, or the last known one if no member reports it.
+    pub fn new(cluster: &'a ClusterConfig, observed: &'a Observed, before: &'a Remembered) -> Self {
+        let members = observed.members_or(before).into_iter();
+        let members = members.map(|member| (member, host_of(cluster, member, observed))).collect();
+        Self { cluster, observed, members }
+    }
+
+    /// Whether ssh to this host, or its unit, clearly leads to another etcd. `units`: the units of hosts, as far as they answer.
+    pub fn misplaced<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceSeen>) -> Option<Misplaced> {
+        self.on_another_host(host, units).or_else(|| self.in_another_unit(host, units(&host.name)?))
+    }
+
+    /// ssh to the host leads to the etcd of another one.
+    fn on_another_host<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceSeen>) -> Option<Misplaced> {
+        let service = units(&host.name)?;
+        let Shell::Ssh { destination, .. } = &host.shell else {
+            return None;
+        };
+        let (owner, url) = self.owner(host, service)?;
+        if owner.name == host.name {
+            return None;
+        }
+        let there = units(&owner.name);
+        let owner_there = there.and_then(|there| self.owner(owner, there)).map(|(host, _)| host.name.as_str());
+        let is_same_unit = there.is_some_and(|there| is_same_unit((host, service), (owner, there)));
+        // Settings that were copied from another host name that host's URLs.
+        if owner_there == Some(owner.name.as_str()) && !is_same_unit {
+            return None;
+        }
+        let has_data = service.data_dir_exists && !service.data_dir_empty;
+        if !service.is_active() && !has_data && self.member_on(&host.name).is_none() {
+            return None;
+        }
+        let right = match &owner.shell {
+            Shell::Ssh { destination, .. } if owner_there == Some(host.name.as_str()) => destination.clone(),
+            _ => self.machine_of(host),
+        };
+        let (name, of) = (&host.name, &owner.name);
+        let (line, ports) = if right == *destination {
+            (unit_line(name), self.ports(host))
+        } else {
+            (format!("{name}: {{ssh: {right}}}"), BTreeSet::new())
+        };
+        let text = format!("ssh to {name} (`ssh {destination}`) leads to the etcd of {of}, which advertises {url}");
+        Some(Misplaced { host: name.clone(), text, line, ports })
+    }
+
+    /// The host to which the etcd belongs that was found at `place`, and the URL that shows it. `None`: it is unclear.
+    fn owner(&self, place: &Host, service: &ServiceSeen) -> Option<(&'a Host, String)> {
+        let values = ADVERTISED.iter().filter_map(|key| service.setting(key));
+        let urls = values.flat_map(|urls| urls.split(',')).map(|url| url.trim().trim_end_matches('/'));
+        let mut owners = urls.filter_map(|url| Some((self.host_of(url, place)?, url)));
+        let (owner, url) = owners.next()?;
+        let is_owner = |host: &Host| host.name == owner.name;
+        // After a change of addresses, a member may have the former one of another. Its name has not changed.
+        let named = service.setting("name").and_then(|name| self.host_called(name));
+        (owners.all(|(host, _)| is_owner(host)) && named.is_none_or(is_owner)).then(|| (owner, url.to_owned()))
+    }
+
+    /// The only host to which this URL belongs.
+    fn host_of(&self, url: &str, place: &Host) -> Option<&'a Host> {
+        let at = parse_url(url).filter(|at| !at.is_loopback())?;
+        let is_it = |known: &String| known.trim_end_matches('/') == url;
+        let has_url = |member: &Member| member.peer_urls.iter().chain(&member.client_urls).any(is_it);
+        let mut members = self.members.iter().filter(|(member, _)| has_url(member));
+        if let Some((_, home)) = members.next() {
+            if members.next().is_some() {
+                // The name of a load balancer, for example.
+                return None;
+            }
+            if let Some(home) =
+                home.filter(|home| self.members.iter().filter(|(_, other)| *other == Some(*home)).count() == 1)
+            {
+                return self.cluster.host(home);
+            }
+        }
+        let is_written = |host: &&Host| [&host.peer_url, &host.client_url].into_iter().flatten().any(is_it);
+        let mut written = self.cluster.hosts.iter().filter(is_written);
+        if let Some(host) = written.next() {
+            return written.next().is_none().then_some(host);
+        }
+        // Several units on one machine share its name, and another cluster may have an etcd there.
+        let named = self.cluster.host(&at.host)?;
+        let ports = self.ports(named);
+        let is_its_port = ports.is_empty() || ports.contains(&at.port);
+        (is_its_port && (named.name == place.name || named.service.unit == place.service.unit)).then_some(named)
+    }
+
+    /// The host of the only member with this name, or else the host with this name.
+    fn host_called(&self, name: &str) -> Option<&'a Host> {
+        let mut members = self.members.iter().filter(|(member, _)| member.name == name);
+        match (members.next(), members.next()) {
+            (None, _) => self.cluster.host(name),
+            (Some((_, home)), None) => self.cluster.host((*home)?),
+            (Some(_), Some(_)) => None,
+        }
+    }
+
+    fn member_on(&self, host: &str) -> Option<&'a Member> {
+        self.members.iter().find(|(_, home)| *home == Some(host)).map(|(member, _)| *member)
+    }
+
+    /// The name or address in the host's own URLs, or else the host's name.
+    fn machine_of(&self, host: &Host) -> String {
+        let listed = self.member_on(&host.name).and_then(|member| member.peer_urls.first());
+        let url = listed.or(host.peer_url.as_ref()).or(host.client_url.as_ref());
+        url.and_then(|url| parse_url(url)).map_or_else(|| host.name.clone(), |at| at.host)
+    }
+}
+
+/// Whether two hosts of the inventory lead to one unit on one machine.
+fn is_same_unit((one, found): (&Host, &ServiceSeen), (other, there): (&Host, &ServiceSeen)) -> bool {
+    let same_way = one.shell == other.shell && one.service.unit == other.service.unit;
+    same_way || found.invocation.is_some() && found.invocation == there.invocation
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::cluster::inventory::ClusterEntry;
+    use crate::cluster::member::Id;
+    use crate::cluster::observed::MemberSeen;
+    use crate::host::settings::{Setting, SettingFrom};
+
+    /// A running etcd with these settings: name, peer URL, client URL.
+    pub(super) fn etcd(name: &str, peer: &str, client: &str) -> ServiceSeen {
+        let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Flag };
+        let settings = [("name", name), (ADVERTISED[0], peer), (ADVERTISED[1], client)];
+        ServiceSeen {
+            exists: true,
+            active: "active".to_owned(),
+            invocation: Some(format!("{name} {peer}")),
+            settings: settings.into_iter().map(|(key, value)| (key.to_owned(), setting(value))).collect(),
+            ..ServiceSeen::default()
+        }
+    }
+
+    /// The etcd of machine `number`, whose URLs contain the machine's name.
+    pub(super) fn usual(number: u64) -> ServiceSeen {
+        let at = |port: u16| format!("http://etcd-{number}:{port}");
+        etcd(&format!("etcd-{number}"), &at(2380), &at(2379))
+    }
+
+    /// A host of the inventory, with the destination of its ssh.
+    fn host(name: &str, destination: &str) -> Host {
+        let shell = Shell::Ssh { destination: destination.to_owned(), user: None, port: None, config: None };
+        Host { shell, ..Host::named(name) }
+    }
+
+    /// The member that such an etcd is.
+    pub(super) fn member(id: u64, service: &ServiceSeen) -> Member {
+        let urls = |key: &str| vec![service.setting(key).unwrap().to_owned()];
+        let (peer_urls, client_urls) = (urls(ADVERTISED[0]), urls(ADVERTISED[1]));
+        let name = service.setting("name").unwrap().to_owned();
+        Member { id: Id(id), name, peer_urls, client_urls, learner: false }
+    }
+
+    /// The lines to correct. `machines`: the etcds by ssh destination; the first `voters` of them are the members of the cluster.
+    fn lines(hosts: &[Host], machines: &[(&str, ServiceSeen)], voters: usize) -> Vec<String> {
+        let cluster = ClusterConfig { hosts: hosts.to_vec(), ..ClusterEntry::empty("c").config };
+        let members = machines[..voters].iter().zip(1..).map(|((_, service), id)| member(id, service));
+        let seen = |member: Member| MemberSeen {
+            host: cluster.host_of_member(&member).map(|host| host.name.clone()),
+            member: Some(member),
+            ..MemberSeen::without_answer("")
+        };
+        let observed = Observed { members: members.map(seen).collect(), ..Observed::default() };
+        let before = Remembered::default();
+        let homes = Homes::new(&cluster, &observed, &before);
+        let services: BTreeMap<&str, &ServiceSeen> = machines.iter().map(|(at, service)| (*at, service)).collect();
+        let units = |name: &str| match &cluster.host(name)?.shell {
+            Shell::Ssh { destination, .. } => services.get(destination.as_str()).copied(),
+            Shell::Local => None,
+        };
+        let found = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
+        found.map(|misplaced| misplaced.line).collect()
+    }
+
+    fn three() -> Vec<(&'static str, ServiceSeen)> {
+        vec![("etcd-1", usual(1)), ("etcd-2", usual(2)), ("etcd-3", usual(3))]
+    }
+
+    #[test]
+    fn swapped_ssh_lines_are_found_with_the_lines_to_correct() {
+        let swapped = [host("etcd-1", "etcd-1"), host("etcd-2", "etcd-3"), host("etcd-3", "etcd-2")];
+        let right = ["etcd-2: {ssh: etcd-2}", "etcd-3: {ssh: etcd-3}"];
+        assert_eq!(lines(&swapped, &three(), 3), right);
+        assert_eq!(lines(&swapped, &three(), 0), right, "without a member list");
+        // Only one of them answers.
+        assert_eq!(lines(&swapped, &three()[..2], 2), [right[1]]);
+        let twice = [host("etcd-2", "etcd-3"), host("etcd-3", "etcd-3")];
+        assert_eq!(lines(&twice, &three(), 3), right[..1]);
+        let in_order = ["etcd-1", "etcd-2", "etcd-3"].map(|name| host(name, name));
+        assert_eq!(lines(&in_order, &three(), 3), [""; 0]);
+    }
+
+    #[test]
+    fn a_spare_host_that_leads_to_a_member_is_found_and_one_with_copied_settings_is_not() {
+        let hosts = [host("etcd-1", "etcd-1"), host("etcd-4", "etcd-1")];
+        assert_eq!(lines(&hosts, &three(), 3), ["etcd-4: {ssh: etcd-4}"]);
+        let hosts = [host("etcd-1", "etcd-1"), host("etcd-4", "etcd-4")];
+        let copy = ServiceSeen { active: "inactive".to_owned(), invocation: None, ..usual(1) };
+        let with = |spare: ServiceSeen| [three(), vec![("etcd-4", spare)]].concat();
+        assert_eq!(lines(&hosts, &with(copy.clone()), 3), [""; 0]);
+        assert_eq!(lines(&hosts, &with(copy)[1..], 2), [""; 0], "the other one does not answer");
+        assert_eq!(lines(&hosts, &with(ServiceSeen::default()), 3), [""; 0], "it has no settings");
+    }
+
+    #[test]
+    fn shared_names_and_new_addresses_are_no_mistake() {
+        let hosts = ["a", "b", "c"].map(|name| host(name, name));
+        // One name for the clients of all, and etcd's default name for each.
+        let behind_one = |at: &str| etcd("default", &format!("http://{at}:2380"), "http://etcd:2379");
+        let machines = [("a", behind_one("10.0.0.1")), ("b", behind_one("10.0.0.2")), ("c", behind_one("10.0.0.3"))];
+        assert_eq!(lines(&hosts, &machines, 3), [""; 0]);
+        let with_url = hosts.clone().map(|host| Host { client_url: Some("http://etcd:2379".to_owned()), ..host });
+        assert_eq!(lines(&with_url, &machines, 3), [""; 0]);
+        // The first two have exchanged their addresses since the list was made.
+        let at = |name: &str, number: u8| {
+            etcd(name, &format!("http://10.0.0.{number}:2380"), &format!("http://10.0.0.{number}:2379"))
+        };
+        let before = [("x", at("a", 1)), ("y", at("b", 2)), ("a", at("a", 2)), ("b", at("b", 1))];
+        assert_eq!(lines(&hosts, &before, 2), [""; 0]);
+        // Several on one machine.
+        let unit = |name: &str, unit: &str| {
+            let mut host = host(name, "box");
+            host.service.unit = unit.to_owned();
+            host
+        };
+        let second = etcd("second", "http://box:12380", "http://box:12379");
+        assert_eq!(lines(&[unit("box", "etcd"), unit("second", "etcd-2")], &[("box", second)], 0), [""; 0]);
+    }
+}

@@ -1,0 +1,146 @@
+//! Judges by ports whether a unit runs another etcd than the member of its host.
+
+use std::collections::BTreeSet;
+
+use super::{ADVERTISED, Homes, Misplaced};
+use crate::cluster::host::Host;
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::observed::Standing;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::next_start::LISTENERS;
+
+/// The placeholder for a unit whose name is not known yet, in a line to correct.
+pub const NAME: &str = "NAME";
+
+/// The ports in these URLs.
+pub fn ports_in<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> BTreeSet<u16> {
+    urls.into_iter().filter_map(|url| Some(parse_url(url.as_ref())?.port)).collect()
+}
+
+/// The ports at which the etcd of this unit listens, or at which others find it. Empty: they are not known.
+fn ports_of(service: &ServiceSeen) -> BTreeSet<u16> {
+    let unread = if service.main_pid.is_some() { &service.process_unread } else { &service.unreadable };
+    if service.settings.is_empty() || unread.is_some() {
+        return BTreeSet::new();
+    }
+    // No member is found by its port for metrics.
+    let listens = LISTENERS
+        .iter()
+        .filter(|(key, _)| *key != "listen-metrics-urls")
+        .map(|(key, default)| service.setting(key).unwrap_or(default));
+    let advertised = ADVERTISED.iter().filter_map(|key| service.setting(key));
+    ports_in(listens.chain(advertised).flat_map(|urls| urls.split(',')))
+}
+
+/// Whether the unit clearly belongs to another etcd than the member with these ports.
+fn has_other_ports(service: &ServiceSeen, member: &BTreeSet<u16>) -> bool {
+    let own = ports_of(service);
+    !own.is_empty() && !member.is_empty() && own.is_disjoint(member)
+}
+
+/// Whether another etcd than the member with these ports runs in the unit. Ports in a file that was changed after the start are not open yet.
+pub fn runs_another(service: &ServiceSeen, member: &BTreeSet<u16>) -> bool {
+    service.main_pid.is_some() && !service.ports_open.is_empty() && has_other_ports(service, member)
+}
+
+impl Homes<'_> {
+    /// The unit runs another etcd than the host's member, or does not run although that member answers.
+    pub(super) fn in_another_unit(&self, host: &Host, service: &ServiceSeen) -> Option<Misplaced> {
+        let ports = self.ports(host);
+        let answers = || self.observed.on_host(&host.name).is_some_and(|seen| seen.standing != Standing::Unreachable);
+        let is_stopped = service.main_pid.is_none() && matches!(service.active.as_str(), "inactive" | "failed");
+        // A member that was stopped a moment ago may have answered before.
+        let is_elsewhere = || !service.ports_open.is_empty() || has_other_ports(service, &ports);
+        let does = if runs_another(service, &ports) {
+            format!("has port {}", listed(&ports_of(service)))
+        } else if service.exists && is_stopped && answers() && is_elsewhere() {
+            format!("is {}", service.active)
+        } else {
+            return None;
+        };
+        let (name, unit) = (&host.name, &host.service.unit);
+        Some(Misplaced {
+            host: name.clone(),
+            text: format!(
+                "the unit `{unit}` on {name} {does}, and the member there has port {}: it runs in another unit",
+                listed(&ports)
+            ),
+            line: unit_line(name),
+            ports,
+        })
+    }
+
+    /// The ports of the host's members, and of its URLs in the inventory. A loopback address there may be the end of a tunnel.
+    pub(super) fn ports(&self, host: &Host) -> BTreeSet<u16> {
+        let here = self.members.iter().filter(|(_, home)| *home == Some(host.name.as_str()));
+        let listed = ports_in(here.flat_map(|(member, _)| member.peer_urls.iter().chain(&member.client_urls)));
+        let is_remote = |url: &&String| parse_url(url).is_some_and(|at| !at.is_loopback());
+        let written = ports_in([&host.peer_url, &host.client_url].into_iter().flatten().filter(is_remote));
+        &listed | &written
+    }
+}
+
+/// The line that names the unit of a host.
+pub(super) fn unit_line(host: &str) -> String {
+    format!("{host}: {{service: {{unit: {NAME}}}}}")
+}
+
+fn listed(ports: &BTreeSet<u16>) -> String {
+    let ports: Vec<String> = ports.iter().map(u16::to_string).collect();
+    ports.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{etcd, member, usual};
+    use super::*;
+    use crate::cluster::host::{ClusterConfig, Shell};
+    use crate::cluster::inventory::ClusterEntry;
+    use crate::cluster::observed::{MemberSeen, Observed, Remembered};
+
+    /// The wrong unit of a host that carries this member. `there`: what runs in the unit.
+    fn wrong_unit(there: &ServiceSeen, listed: &ServiceSeen, standing: Standing) -> Option<Misplaced> {
+        let host = Host { shell: Shell::Local, ..Host::named("etcd-1") };
+        let cluster = ClusterConfig { hosts: vec![host], ..ClusterEntry::empty("events").config };
+        let seen = MemberSeen {
+            member: Some(member(1, listed)),
+            host: Some("etcd-1".to_owned()),
+            standing,
+            ..MemberSeen::without_answer("")
+        };
+        let observed = Observed { members: vec![seen], ..Observed::default() };
+        let before = Remembered::default();
+        Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &|_| Some(there))
+    }
+
+    /// Kubernetes often has a second cluster, for its events, on the same hosts.
+    #[test]
+    fn the_unit_of_another_cluster_on_the_same_host_is_found() {
+        let main = ServiceSeen { main_pid: Some(7), ports_open: vec![2379, 2380], ..usual(1) };
+        let off = ServiceSeen { active: "inactive".to_owned(), ..usual(1) };
+        let events = etcd("events-1", "http://etcd-1:2480", "http://etcd-1:2479");
+        let found = wrong_unit(&main, &events, Standing::Healthy).unwrap();
+        assert_eq!(
+            found.text,
+            "the unit `etcd` on etcd-1 has port 2379, 2380, and the member there has port 2479, 2480: it runs in another unit"
+        );
+        assert_eq!(
+            (found.line.as_str(), found.ports),
+            ("etcd-1: {service: {unit: NAME}}", BTreeSet::from([2479, 2480]))
+        );
+        assert!(wrong_unit(&main, &events, Standing::Unreachable).is_some(), "the member is stopped");
+        assert!(wrong_unit(&off, &events, Standing::Healthy).is_some(), "only the other one is stopped");
+        let held = ServiceSeen { ports_open: vec![2379], ..off.clone() };
+        assert!(wrong_unit(&held, &usual(1), Standing::Healthy).is_some(), "a second unit has the same ports");
+
+        assert_eq!(wrong_unit(&main, &usual(1), Standing::Healthy), None);
+        assert_eq!(wrong_unit(&off, &events, Standing::Unreachable), None, "both are stopped");
+        assert_eq!(wrong_unit(&off, &usual(1), Standing::Healthy), None, "it was stopped after it had answered");
+        let mapped = ServiceSeen { settings: events.settings.clone(), ..main.clone() };
+        assert_eq!(wrong_unit(&mapped, &events, Standing::Healthy), None, "a container maps the ports");
+        let changed = ServiceSeen { ports_open: Vec::new(), ..main };
+        assert_eq!(wrong_unit(&changed, &events, Standing::Healthy), None, "not in force yet");
+        let balanced = etcd("etcd-1", "http://etcd-1:2380", "https://etcd:443");
+        assert_eq!(wrong_unit(&changed, &balanced, Standing::Healthy), None);
+    }
+}

@@ -1,0 +1,6 @@
+//! How a host runs etcd: its settings, its service manager, and systemd's file formats. Pure.
+
+pub mod misplaced;
+pub mod service;
+pub mod settings;
+pub mod systemd;

@@ -1,0 +1,42 @@
+//! Detects the service kind on the host if the inventory does not name it. If etcd does not run in its unit, it is a part of k3s or rke2 if
+//! one of them has etcd's data, and a static pod if kubelet has a manifest of etcd, or had one until etcd was stopped. Otherwise it is the
+//! unit.
+
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen, of_kind};
+use crate::cluster::host::ServiceKind;
+use crate::host::settings::ConfigSeen;
+
+pub(super) struct Detected;
+
+impl ServiceManager for Detected {
+    fn script(&self) -> &'static str {
+        // Manifests are searched only on hosts with Kubernetes.
+        concat!(
+            include_str!("timers.sh"),
+            "if [ -d /var/lib/rancher/k3s/server/db/etcd ] || [ -d /var/lib/rancher/rke2/server/db/etcd ]; then\n",
+            "systemctl -q is-active \"$unit.service\" 2>/dev/null || is_other=yes\n",
+            include_str!("k3s.sh"),
+            "elif [ -d /etc/kubernetes ] || [ -d /var/lib/kubelet ]; then\n",
+            include_str!("static_pod.sh"),
+            "find_manifests\n! has_pod || systemctl -q is-active \"$unit.service\" 2>/dev/null || is_other=yes\nfi\n",
+            "if [ -z \"${is_other:-}\" ]; then\n",
+            include_str!("container.sh"),
+            include_str!("systemd.sh"),
+            "fi\n"
+        )
+    }
+
+    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
+        let kind = records.text("kind").as_deref().and_then(ServiceKind::named);
+        of_kind(kind.unwrap_or_default()).read(host, records, seen)
+    }
+
+    fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+        // A host that was not queried yet counts as one with a systemd unit.
+        of_kind(seen.map(|seen| seen.kind).unwrap_or_default()).typed(host, fence, intent, seen)
+    }
+
+    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+        of_kind(ServiceKind::default()).settings_by_hand()
+    }
+}

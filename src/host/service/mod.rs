@@ -1,0 +1,103 @@
+//! The kinds of services that run etcd on a host: a systemd unit, a container in such a unit, a static pod, k3s or rke2, or a plain process.
+//! Each kind is one file with its shell functions next to it; `of_kind` chooses between them.
+
+pub mod cold_copy;
+mod detected;
+mod facts;
+mod files;
+mod k3s;
+pub mod log_level;
+mod process;
+mod seen;
+pub mod static_pod;
+mod systemd;
+
+use std::collections::BTreeMap;
+
+use crate::base::frame::Frame;
+use crate::base::quote::quote;
+use crate::cluster::host::{Host, ServiceKind};
+use crate::host::settings::ConfigSeen;
+use crate::host::settings::overriding::OverridePath;
+
+pub use facts::{leases, titled};
+pub use files::Files;
+pub use seen::{DiskSeen, NO_UNIT, ServiceSeen, inside, override_conflict};
+
+/// What a person may want of the service. Each kind has its own commands for it.
+#[derive(Clone, Copy, Debug)]
+pub enum Intent<'a> {
+    Inspect,
+    ReadConfig,
+    Log { lines: u32 },
+    Start { enable: bool, unfence: bool },
+    Stop { disable: bool },
+    Restart,
+    Reload,
+    Fence,
+    Override { name: &'a str, settings: &'a BTreeMap<String, String> },
+    DropOverride { name: &'a str },
+}
+
+/// One way to run etcd on a host.
+///
+/// Its script defines for the host's shell: `facts`, `find_program` and `sources` (state and settings), `op_start`, `op_stop`,
+/// `op_restart`, `op_reload`, `op_fence`, `fenced`, `op_log`, `op_leftovers`, `op_override`, `op_drop_override`, `op_arm_lease`, `op_disarm_lease`,
+/// `end_patience`, `again_armed`, `renew_again` (the start after a temporary stop), `settings_files`, `override_counts`, `run_state`,
+/// `is_down` and `last_end`.
+pub trait ServiceManager: Sync {
+    /// Its functions for the host's shell.
+    fn script(&self) -> &'static str;
+
+    /// Whether systemd runs the host. Whatever must outlive a connection then becomes a systemd unit.
+    fn has_systemd(&self) -> bool {
+        true
+    }
+
+    /// Reads the records of `facts` and `sources`: the state into `seen`, and what etcd reads at its next start.
+    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen;
+
+    /// The commands to type on the host for this intent, one on each line; `None` if there are none. `fence` is the
+    /// file that keeps etcd from starting, `seen` the state of the service if it is known.
+    fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>>;
+
+    /// The place of etcd's settings, and the commands to type after a change.
+    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>);
+
+    /// The commands that show why etcd ended and start it. The default is for a systemd unit, as in the next function.
+    fn how_to_start(&self, host: &Host) -> String {
+        let unit = &host.service.unit;
+        format!("on {}: journalctl -u {unit}, then systemctl start {unit}", host.name)
+    }
+
+    /// The command that shows a part of the log on the host; the times as `2026-11-20 11:50:00 UTC`.
+    fn log_command(&self, host: &Host, since: &str, until: &str) -> String {
+        format!("journalctl -u {} --since '{since}' --until '{until}'", quote(&host.service.unit))
+    }
+
+    /// Why this action cannot be carried out here; a plan with it is refused.
+    fn lacks(&self, _action: &str, _seen: &ServiceSeen) -> Option<String> {
+        None
+    }
+}
+
+/// The manager of the service on this host.
+pub fn manager(host: &Host) -> &'static dyn ServiceManager {
+    if host.service.assumed { &detected::Detected } else { of_kind(host.service.kind) }
+}
+
+/// The manager of a service kind.
+pub fn of_kind(kind: ServiceKind) -> &'static dyn ServiceManager {
+    match kind {
+        ServiceKind::Systemd => &systemd::Systemd { in_container: false },
+        ServiceKind::Container => &systemd::Systemd { in_container: true },
+        ServiceKind::StaticPod => &static_pod::StaticPod,
+        ServiceKind::K3s => &k3s::K3s,
+        ServiceKind::Process => &process::Process,
+    }
+}
+
+/// The path of an override on this host.
+pub fn override_target<'a>(host: &'a Host, name: &'a str) -> OverridePath<'a> {
+    OverridePath { unit: host.service.unit.trim_end_matches(".service"), name, process: !manager(host).has_systemd() }
+}

@@ -1,0 +1,85 @@
+//! A plain process, as `etcdops playground` starts it. Its folder has `argv` and `env` (one word or `NAME=value` on each line), `pid`, `log`
+//! and `data`. It is not started at boot.
+
+use std::path::Path;
+
+use super::facts::{RUNNING, STOPPED, read_run, set_state, titled};
+use super::files::Files;
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
+use crate::base::quote::{join, quote};
+use crate::cluster::host::ServiceKind;
+use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText, reader};
+
+pub(super) struct Process;
+
+fn folder(host: &Host) -> &Path {
+    host.service.process_dir.as_deref().unwrap_or(Path::new(""))
+}
+
+fn file(host: &Host, name: &str) -> String {
+    folder(host).join(name).display().to_string()
+}
+
+impl ServiceManager for Process {
+    fn script(&self) -> &'static str {
+        include_str!("process.sh")
+    }
+
+    fn has_systemd(&self) -> bool {
+        false
+    }
+
+    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
+        read_state(seen, records);
+        let files = Files::of(records);
+        let argv = records.text("argv");
+        let argv = argv.map(|text| ConfigText::new(&file(host, "argv"), ConfigKind::Unit, Some(text)));
+        let env_files = titled(records, "env_file").into_iter();
+        let env_files = env_files.map(|(path, _)| files.get(&path, ConfigKind::EnvFile)).collect();
+        let added = records.all("args").join("\n");
+        reader::read_process(argv, env_files, &added, seen.version, &|path, kind| files.get(path, kind))
+    }
+
+    fn typed(&self, host: &Host, _fence: &str, intent: Intent<'_>, _seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+        Some(vec![match intent {
+            Intent::Inspect => join(["cat", &file(host, "pid")]),
+            Intent::ReadConfig => join(["cat", &file(host, "argv"), &file(host, "env")]),
+            Intent::Log { lines } => join(["tail", "-n", &lines.to_string(), &file(host, "log")]),
+            _ => return None,
+        }])
+    }
+
+    fn lacks(&self, action: &str, _seen: &ServiceSeen) -> Option<String> {
+        let why = match action {
+            "host.reboot" => "it is a process of this machine, which etcdops does not reboot",
+            "etcd.upgrade" => {
+                "it runs a program of this machine: etcdops playground up --etcd FOLDER chooses another one"
+            }
+            _ => return None,
+        };
+        Some(why.to_owned())
+    }
+
+    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+        ("`env` in its folder", None)
+    }
+
+    fn how_to_start(&self, host: &Host) -> String {
+        format!("look at its log: etcdops logs {0}, and start it again", host.name)
+    }
+
+    fn log_command(&self, host: &Host, _since: &str, _until: &str) -> String {
+        format!("less {}", quote(&file(host, "log")))
+    }
+}
+
+fn read_state(seen: &mut ServiceSeen, records: &Frame) {
+    seen.kind = ServiceKind::Process;
+    seen.exists = records.text("argv").is_some();
+    let pid = records.text("pid");
+    set_state(seen, if pid.is_some() { RUNNING } else { STOPPED });
+    seen.main_pid = pid.as_ref().and_then(|text| text.split(' ').next()?.parse().ok());
+    seen.invocation = pid.or_else(|| records.text("ended")).map(|text| text.trim().replace(' ', "-"));
+    read_run(seen, records);
+    seen.fenced = records.text("fence").is_some();
+}

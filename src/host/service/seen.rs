@@ -1,0 +1,207 @@
+//! What an inspection shows of etcd's service on a host.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::cluster::host::ServiceKind;
+use crate::cluster::version::Version;
+use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart};
+use crate::host::settings::{ConfigSeen, Setting};
+
+/// The state of the unit and its process.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ServiceSeen {
+    /// The service kind.
+    pub kind: ServiceKind,
+    /// The unit was found, and is not masked.
+    pub exists: bool,
+    /// The unit's name, if the unit is masked: it can neither be started nor read.
+    pub masked: Option<String>,
+    /// systemd's ActiveState; process kind: `active` or `inactive`.
+    pub active: String,
+    pub sub: String,
+    pub enabled: Option<bool>,
+    /// An ID that changes with each start: the InvocationID; process kind: pid and start time.
+    pub invocation: Option<String>,
+    pub main_pid: Option<u32>,
+    /// Seconds since the epoch of the last start, by the host's clock.
+    pub started_at: Option<u64>,
+    /// The age of the process in seconds.
+    pub age: Option<u64>,
+    pub unit_file: Option<String>,
+    pub drop_ins: Vec<String>,
+    pub user: Option<String>,
+    pub exec_start: Vec<String>,
+    /// The settings in force for etcd by their flags' names (`data-dir`), with systemd's quoting and precedence applied. They are those of the
+    /// running process, or of the unit if there is none.
+    pub settings: BTreeMap<String, Setting>,
+    /// The configuration for the next start.
+    pub config: Arc<ConfigSeen>,
+    /// The other conditions on the host for the next start.
+    pub ground: Ground,
+    /// Settings whose configuration has changed since the start, with their new value; `None`: no longer set.
+    pub at_next_start: BTreeMap<String, Option<String>>,
+    /// Why the running process's settings cannot be read. `settings` are then those of the unit, and may differ from those of the process.
+    pub process_unread: Option<String>,
+    /// The parts that could not be read reliably. Changes that need them are refused with this text.
+    pub unreadable: Option<String>,
+    /// The data directory's real path.
+    pub data_dir: Option<String>,
+    /// The path that etcd is given, if it is a link.
+    pub data_dir_link: Option<String>,
+    pub data_dir_exists: bool,
+    /// The directory exists and is empty.
+    pub data_dir_empty: bool,
+    pub data_dir_is_mount: bool,
+    /// The size of the member's files in bytes, including its log.
+    pub data_size: Option<u64>,
+    /// The file system of the data directory.
+    pub data_disk: Option<DiskSeen>,
+    /// The files of failed defragmentations next to the database, with their sizes in bytes. No process has them open.
+    pub defrag_left: BTreeMap<String, u64>,
+    /// The log's directory, if it is not the default one in the data directory.
+    pub wal_dir: Option<String>,
+    pub wal_dir_is_mount: bool,
+    /// Why etcd's user cannot create new data there, as far as the unit decides this.
+    pub cannot_begin: Option<String>,
+    /// The index of the last log entry in the newest raft snapshot.
+    pub raft_snapshot: Option<u64>,
+    /// The processes that have the data or WAL directory open (pid and command).
+    pub holders: Vec<String>,
+    /// The client and peer ports that accept connections on the host itself.
+    pub ports_open: Vec<u16>,
+    pub version: Option<Version>,
+    /// `etcdutl` and `etcdctl` as found on PATH.
+    pub tools: BTreeMap<String, Version>,
+    /// The files of etcd and its tools there, with their sizes in bytes.
+    pub installed: BTreeMap<String, u64>,
+    /// Those of `curl`, `openssl` and `bash` that are on PATH.
+    pub programs: Vec<String>,
+    /// The fence is in place and prevents a start.
+    pub fenced: bool,
+    /// Active overrides of etcdops: name → settings.
+    pub overrides: BTreeMap<String, BTreeMap<String, String>>,
+    /// Leases of etcdops: name → expiry, RFC 3339.
+    pub leases: BTreeMap<String, String>,
+    /// Leases that the host gave up after trying to end them for a long time: name → time, RFC 3339.
+    pub leases_given_up: BTreeMap<String, String>,
+    /// The timer of a temporary stop will start etcd again.
+    pub starts_again: bool,
+    /// The last lines of the log, newest last, unless the unit is running normally.
+    pub last_log: Vec<String>,
+    /// The exit status of the last process, if none is running.
+    pub exit_status: Option<i32>,
+}
+
+/// The space on a file system.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DiskSeen {
+    pub free: u64,
+    pub total: u64,
+    /// The ID of the file system: paths with the same one share its space.
+    pub device: Option<String>,
+}
+
+/// The host does not have the unit that the inventory names.
+pub const NO_UNIT: &str =
+    "the host has no such unit: install etcd there, or name the unit that it has in the inventory (service: {unit: …})";
+
+impl ServiceSeen {
+    /// The value of a setting in force.
+    pub fn setting(&self, key: &str) -> Option<&str> {
+        Some(self.settings.get(key)?.value.as_str())
+    }
+
+    pub fn is_active(&self) -> bool {
+        matches!(self.active.as_str(), "active" | "activating" | "reloading")
+    }
+
+    /// etcd has exited, and systemd is about to restart it (`Restart=`). The unit still counts as active.
+    pub fn is_restarting(&self) -> bool {
+        self.active == "activating" && self.sub.starts_with("auto-restart")
+    }
+
+    /// systemd has ended etcd's last start because it took too long, and tries again. Without a quorum no start ever ends.
+    pub fn start_timed_out(&self) -> bool {
+        let tries = matches!(self.active.as_str(), "activating" | "deactivating");
+        tries && self.last_log.iter().any(|line| line.contains("start operation timed out"))
+    }
+
+    /// The expected result of etcd's next start on this host.
+    pub fn next_start(&self, around: &KnownCluster) -> NextStart {
+        next_start::judge(&self.config, &self.ground, around)
+    }
+
+    /// Whether the running process may have another value of this setting than a new one would get. Another config file can change any
+    /// setting. `None`: the process cannot be read.
+    pub fn outdated(&self, setting: &str) -> Option<bool> {
+        let changes = |key: &str| self.at_next_start.contains_key(key);
+        let known = self.main_pid.is_none() || self.process_unread.is_none();
+        known.then(|| changes(setting) || changes("config-file"))
+    }
+
+    /// The lease exists, and the host has not given it up.
+    pub fn lease_is_armed(&self, name: &str) -> bool {
+        self.leases.contains_key(name) && !self.leases_given_up.contains_key(name)
+    }
+
+    /// The log's path relative to the data directory, if it is inside but not in the default place.
+    pub fn log_inside(&self) -> Option<&str> {
+        inside(self.wal_dir.as_deref()?, self.data_dir.as_deref()?)
+    }
+
+    /// The program that the unit starts instead of etcd: for example a script that starts etcd itself.
+    pub fn wrapper(&self) -> Option<&str> {
+        let program = self.exec_start.first()?.as_str();
+        (program.rsplit('/').next() != Some("etcd")).then_some(program)
+    }
+
+    /// If the unit is masked: a message with the remedy.
+    pub fn why_masked(&self) -> Option<String> {
+        let unit = self.masked.as_ref()?;
+        Some(format!("its unit is masked, so that nothing can start it: systemctl unmask {unit}"))
+    }
+
+    /// The reason why there is no unit to start or stop.
+    pub fn lacks_unit(&self) -> Option<String> {
+        let missing = || (!self.exists).then(|| NO_UNIT.to_owned());
+        self.why_masked().or_else(missing)
+    }
+
+    /// Inactive, no process uses the directories, both ports closed.
+    pub fn proved_stopped(&self) -> bool {
+        !self.is_active() && self.main_pid.is_none() && self.holders.is_empty() && self.ports_open.is_empty()
+    }
+
+    /// The evidence against a stop; `None`: etcd is proved stopped.
+    pub fn why_not_stopped(&self) -> Option<String> {
+        if self.is_active() {
+            return Some(format!("unit is {} ({})", self.active, self.sub));
+        }
+        let mut found = Vec::new();
+        if let Some(pid) = self.main_pid {
+            found.push(format!("process {pid} still runs"));
+        }
+        if !self.holders.is_empty() {
+            found.push(format!("data directory held by {}", self.holders.join(", ")));
+        }
+        if !self.ports_open.is_empty() {
+            let ports: Vec<String> = self.ports_open.iter().map(u16::to_string).collect();
+            found.push(format!("port {} still answers", ports.join(", ")));
+        }
+        (!self.proved_stopped()).then(|| format!("unit is {}, but {}", self.active, found.join("; ")))
+    }
+}
+
+/// The reason why a new override would have no effect: a later override already in place takes precedence. They apply in the order of
+/// their files' names.
+pub fn override_conflict(in_place: &BTreeMap<String, BTreeMap<String, String>>, name: &str) -> Option<String> {
+    let file = |name: &str| format!("{name}.conf");
+    let later = in_place.keys().find(|other| file(other) > file(name))?;
+    Some(format!("the override `{later}` is in place and is read after `{name}`; take it away first"))
+}
+
+/// The path relative to a folder that contains it.
+pub fn inside<'a>(path: &'a str, folder: &str) -> Option<&'a str> {
+    path.strip_prefix(folder)?.strip_prefix('/')
+}

@@ -1,0 +1,212 @@
+//! A static pod. Kubelet runs etcd as long as its manifest is in kubelet's folder, so etcdops starts and stops etcd by moving that file.
+
+use super::facts::{RUNNING, STOPPED, read_run, set_state};
+use super::files::Files;
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
+use crate::base::quote::{join, quote};
+use crate::cluster::host::ServiceKind;
+use crate::cluster::version::Version;
+use crate::host::settings::{Blocked, ConfigKind, ConfigSeen, ConfigText, Later, manifest};
+
+pub(super) struct StaticPod;
+
+/// The manifest in kubelet's default folder.
+const DEFAULT_MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
+
+impl ServiceManager for StaticPod {
+    fn script(&self) -> &'static str {
+        concat!(include_str!("timers.sh"), include_str!("static_pod.sh"), "find_manifests\n")
+    }
+
+    fn read(&self, _host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
+        let files = Files::of(records);
+        let manifests: Vec<ConfigText> = files.all(ConfigKind::Manifest).cloned().collect();
+        let aside = records.text("aside").unwrap_or_default();
+        let file = |path: &str, kind| files.get(path, kind);
+        let folder = KubeletState {
+            aside: &aside,
+            linked: records.yes("linked"),
+            changed: records.yes("changed"),
+            kubelet: records.yes("kubelet"),
+        };
+        let mut config = config(&manifests, folder, seen.version, &file);
+        if let Some(manifest) = config.manifest() {
+            seen.exists = true;
+            seen.unit_file = Some(home(&manifest.path, &aside));
+            seen.version = seen.version.or_else(|| manifest::version(manifest.text.as_deref()?));
+        } else {
+            config.lacks = vec![home(&format!("{aside}/etcd.yaml"), &aside)];
+        }
+        read_state(seen, records, config.live);
+        config
+    }
+
+    fn typed(&self, _host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+        Some(typed(fence, intent, seen.and_then(|seen| seen.unit_file.as_deref()).unwrap_or(DEFAULT_MANIFEST)))
+    }
+
+    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+        ("`command:` of its manifest", None)
+    }
+
+    fn how_to_start(&self, host: &Host) -> String {
+        format!("on {}: journalctl -u kubelet; then: etcdops start {0}", host.name)
+    }
+
+    fn log_command(&self, _host: &Host, _since: &str, _until: &str) -> String {
+        "less /var/log/pods/*_etcd-*/etcd/*.log".to_owned()
+    }
+
+    fn lacks(&self, action: &str, _seen: &ServiceSeen) -> Option<String> {
+        let why = "kubeadm chooses the version of a static pod: kubeadm upgrade brings another one";
+        (action == "etcd.upgrade").then(|| why.to_owned())
+    }
+}
+
+/// The manifest's path while etcd runs, also if it is moved aside.
+pub fn home(path: &str, aside: &str) -> String {
+    let folder = aside.trim_end_matches(".etcdops").trim_end_matches('/');
+    let moved = path.strip_prefix(aside).map(|name| format!("{folder}{name}"));
+    moved.unwrap_or_else(|| path.to_owned())
+}
+
+/// The path of a changed manifest until etcd is restarted. Kubelet does not read that folder, and the hidden name keeps starts from using it as
+/// a manifest.
+fn later(path: &str, aside: &str) -> String {
+    let name = path.rsplit('/').next().unwrap_or_default();
+    format!("{aside}/.{name}.later")
+}
+
+/// The manifest that this file is to replace. `None`: it is not a changed manifest.
+pub fn replaced_by(later: &str) -> Option<String> {
+    let (aside, name) = later.rsplit_once('/')?;
+    let name = name.strip_prefix('.')?.strip_suffix(".later")?;
+    aside.ends_with(".etcdops").then(|| home(&format!("{aside}/{name}"), aside))
+}
+
+/// The state of kubelet and its manifests on a host.
+#[derive(Clone, Copy, Debug)]
+pub struct KubeletState<'a> {
+    /// The folder of the manifests that were moved away from kubelet.
+    pub aside: &'a str,
+    /// Kubelet runs a changed copy of a manifest that was moved away.
+    pub linked: bool,
+    /// Settings were changed while etcd ran; they apply from its next start on.
+    pub changed: bool,
+    /// Kubelet runs.
+    pub kubelet: bool,
+}
+
+/// The settings for etcd's next start, from the manifests in kubelet's folder and those that were moved away.
+pub fn config(
+    manifests: &[ConfigText],
+    folder: KubeletState<'_>,
+    version: Option<Version>,
+    file: &dyn Fn(&str, ConfigKind) -> ConfigText,
+) -> ConfigSeen {
+    let with_etcd = manifests.iter().filter(|file| file.text.as_deref().is_some_and(manifest::runs_etcd));
+    let aside = format!("{}/", folder.aside);
+    let (moved, mut live): (Vec<_>, Vec<_>) = with_etcd.partition(|file| file.path.starts_with(&aside));
+    if folder.linked {
+        live.splice(..0, moved.first().copied());
+    }
+    let Some(one) = live.first().or(moved.first()) else {
+        return ConfigSeen::default();
+    };
+    let version = version.or_else(|| manifest::version(one.text.as_deref()?));
+    let later = |file: &&ConfigText| Later { path: later(&file.path, folder.aside), there: folder.changed };
+    ConfigSeen {
+        later: live.first().filter(|_| !folder.linked).map(later),
+        live: !live.is_empty(),
+        blocked: blocked(&live, folder.kubelet),
+        ..manifest::read((*one).clone(), version, file)
+    }
+}
+
+fn read_state(seen: &mut ServiceSeen, records: &Frame, live: bool) {
+    seen.kind = ServiceKind::StaticPod;
+    seen.enabled = Some(live);
+    // Empty if the process has ended.
+    let running = records.filled("process");
+    let state = match (running.is_some(), live, records.yes("kubelet")) {
+        (true, true, _) => RUNNING,
+        (true, false, _) => ("deactivating", "stop"),
+        (false, true, true) => ("activating", "auto-restart"),
+        (false, ..) => STOPPED,
+    };
+    set_state(seen, state);
+    seen.invocation = running.as_ref().map(|process| process.trim().replace(' ', "-"));
+    seen.main_pid = running.and_then(|process| process.split(' ').next()?.parse().ok());
+    read_run(seen, records);
+    seen.fenced = records.text("fence").is_some() && !live;
+}
+
+/// A reason to change nothing on this host.
+fn blocked(live: &[&ConfigText], kubelet: bool) -> Option<Blocked> {
+    if let [first, others @ ..] = live
+        && !others.is_empty()
+    {
+        // kubeadm maintains the manifest with the default name.
+        let right = live.iter().find(|file| file.path.ends_with("/etcd.yaml")).unwrap_or(first);
+        let others = live.iter().filter(|file| file.path != right.path);
+        let others: Vec<&str> = others.map(|file| file.path.as_str()).collect();
+        return Some(Blocked {
+            says: format!(
+                "kubelet runs every file in its folder, and {} defines etcd as well as {}: which one runs is left to chance",
+                others.join(" and "),
+                right.path
+            ),
+            remedy: join([&["mv"][..], &others, &["/root/"]].concat()),
+        });
+    }
+    (!kubelet).then(|| Blocked {
+        says: "kubelet does not run, and nothing else starts and stops etcd there".to_owned(),
+        remedy: "systemctl start kubelet".to_owned(),
+    })
+}
+
+/// A `sed` command for the manifest, which may have been moved away.
+fn sed(script: &str, path: &str, aside: &str) -> String {
+    let name = path.rsplit('/').next().unwrap_or_default();
+    let places = join(["ls", path, &format!("{aside}/{name}")]);
+    format!("sed -i {} $({places} 2>/dev/null)", quote(script))
+}
+
+/// The commands to type.
+fn typed(fence: &str, intent: Intent<'_>, path: &str) -> Vec<String> {
+    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let aside = format!("{folder}.etcdops");
+    let out = || {
+        vec![
+            join(["mkdir", "-p", &aside]),
+            join(["mv", path, &format!("{aside}/")]),
+            "while pgrep -x etcd; do sleep 1; done".to_owned(),
+        ]
+    };
+    let back = join(["mv", &format!("{aside}/{name}"), &format!("{folder}/")]);
+    match intent {
+        Intent::Inspect => vec!["pgrep -ax etcd".to_owned()],
+        Intent::ReadConfig => vec![join(["cat", path])],
+        Intent::Log { lines } => vec![format!("tail -n {lines} /var/log/pods/*_etcd-*/etcd/*.log")],
+        Intent::Start { unfence, .. } => {
+            let unfence = unfence.then(|| join(["rm", "-f", fence]));
+            unfence.into_iter().chain([back]).collect()
+        }
+        Intent::Stop { .. } => out(),
+        Intent::Restart => out().into_iter().chain([back]).collect(),
+        Intent::Fence => {
+            let mark = format!("touch {}", quote(fence));
+            std::iter::once(mark).chain(out()).collect()
+        }
+        Intent::Override { settings, .. } => {
+            let flags = settings.iter().map(|(key, value)| format!("\\n\\1- --{key}={value}"));
+            let flags: String = flags.collect();
+            vec![sed(&format!("s|^\\( *\\)- etcd$|&{flags}|"), path, &aside)]
+        }
+        Intent::DropOverride { name } => vec![format!("# take the settings of {name} out of {path} again")],
+        Intent::Reload => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,125 @@
+//! A systemd unit, which starts etcd itself or a container of podman or docker. A container has etcd's settings on the engine's command line.
+
+mod typed;
+
+use std::collections::BTreeMap;
+
+use super::facts::{read_run, titled};
+use super::files::Files;
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
+use crate::cluster::host::ServiceKind;
+use crate::host::settings::reader::{self, Sources};
+use crate::host::settings::{ConfigKind, ConfigSeen};
+
+pub(super) struct Systemd {
+    pub(super) in_container: bool,
+}
+
+impl ServiceManager for Systemd {
+    fn script(&self) -> &'static str {
+        concat!(include_str!("timers.sh"), include_str!("container.sh"), include_str!("systemd.sh"))
+    }
+
+    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
+        let properties = Properties(records.text("show").unwrap_or_default());
+        read_state(seen, records, &properties);
+        let config = read_files(host, records, &properties, seen);
+        if let Some(container) = &config.container {
+            seen.kind = ServiceKind::Container;
+            let runs = records.text("container_version");
+            let runs = runs.and_then(|text| text.rsplit(' ').next()?.trim().parse().ok());
+            seen.version = runs.or_else(|| container.version());
+            // The unit's main process is the engine's.
+            seen.main_pid = records.number("process");
+        }
+        config
+    }
+
+    fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+        Some(typed::commands(host, fence, intent, seen))
+    }
+
+    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+        let place = if self.in_container {
+            "the command line of its unit, behind the image"
+        } else {
+            "the files that `systemctl cat` names, where its siblings are set"
+        };
+        (place, Some("systemctl daemon-reload"))
+    }
+
+    fn lacks(&self, action: &str, _seen: &ServiceSeen) -> Option<String> {
+        let why = "etcd's version is that of its image: name another one in the unit of each host, one after the other, then: systemctl \
+                   daemon-reload && etcdops restart HOST";
+        (self.in_container && action == "etcd.upgrade").then(|| why.to_owned())
+    }
+}
+
+/// The properties of the unit, as `systemctl show` prints them.
+struct Properties(String);
+
+impl Properties {
+    fn property(&self, key: &str) -> Option<String> {
+        let mut lines = self.0.lines().filter_map(|line| line.split_once('='));
+        let (_, value) = lines.find(|(name, _)| *name == key)?;
+        Some(value.trim().to_owned()).filter(|value| !value.is_empty())
+    }
+}
+
+fn read_state(seen: &mut ServiceSeen, records: &Frame, properties: &Properties) {
+    let property = |key: &str| properties.property(key);
+    let state = property("LoadState");
+    seen.exists = state.as_ref().is_some_and(|state| state != "not-found" && state != "masked");
+    let named = property("Names").filter(|_| state.as_deref() == Some("masked"));
+    seen.masked = named.and_then(|names| names.split(' ').next().map(str::to_owned));
+    seen.active = property("ActiveState").unwrap_or_default();
+    seen.sub = property("SubState").unwrap_or_default();
+    seen.invocation = property("InvocationID");
+    seen.main_pid = property("MainPID").and_then(|pid| pid.parse().ok()).filter(|pid| *pid != 0);
+    seen.enabled = match property("UnitFileState").as_deref() {
+        Some("enabled" | "enabled-runtime" | "alias") => Some(true),
+        Some("disabled" | "masked" | "masked-runtime") => Some(false),
+        _ => None,
+    };
+    seen.unit_file = property("FragmentPath");
+    seen.drop_ins = property("DropInPaths")
+        .map(|paths| paths.split_ascii_whitespace().map(str::to_owned).collect())
+        .unwrap_or_default();
+    seen.user = property("User");
+    read_run(seen, records);
+    if !seen.is_active() || seen.is_restarting() {
+        seen.exit_status = exit_status(&property);
+    }
+    seen.fenced = records.text("fence").is_some_and(|path| seen.drop_ins.contains(&path));
+}
+
+/// The exit status as shells report it: 128 plus the signal's number if a signal ended the process.
+fn exit_status(property: &dyn Fn(&str) -> Option<String>) -> Option<i32> {
+    let status: i32 = property("ExecMainStatus")?.parse().ok()?;
+    match property("ExecMainCode").as_deref() {
+        Some("1") => Some(status),
+        Some("2" | "3") => Some(128 + status),
+        _ => None,
+    }
+}
+
+/// The settings in the unit, regardless of the running process.
+fn read_files(host: &Host, records: &Frame, properties: &Properties, seen: &ServiceSeen) -> ConfigSeen {
+    let files = Files::of(records);
+    let fragment = seen.unit_file.iter().map(|path| files.get(path, ConfigKind::Unit));
+    let drop_ins = seen.drop_ins.iter().map(|path| files.get(path, ConfigKind::DropIn));
+    let machine = records.text("hostname").unwrap_or_default();
+    let volumes: BTreeMap<String, String> = titled(records, "volume").into_iter().collect();
+    let mut config = reader::read(&Sources {
+        unit: host.service.unit.trim_end_matches(".service"),
+        machine: machine.trim(),
+        version: seen.version,
+        parts: fragment.chain(drop_ins).collect(),
+        resolved: &properties.property("Environment").unwrap_or_default(),
+        file: &|path, kind| files.get(path, kind),
+        volume: &|name| volumes.get(name).map(|path| path.trim().to_owned()),
+    });
+    config.user = seen.user.clone().or(config.user);
+    config.stale = properties.property("NeedDaemonReload").as_deref() == Some("yes");
+    config
+}

@@ -1,0 +1,122 @@
+//! The commands to type for operations on a systemd unit.
+
+use std::collections::BTreeMap;
+
+use super::super::{Intent, ServiceSeen, override_target};
+use crate::base::quote::{join, quote};
+use crate::cluster::host::Host;
+use crate::host::settings::overriding::draft;
+use crate::host::settings::variable_of;
+
+/// One command on each line.
+pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Vec<String> {
+    let unit = host.service.unit.as_str();
+    let drop_in = |name: &str| format!("/run/systemd/system/{unit}.service.d/zz-etcdops-{name}.conf");
+    let fence_conf = format!("/etc/systemd/system/{unit}.service.d/zz-etcdops-fence.conf");
+    let reload = || "systemctl daemon-reload".to_owned();
+    match intent {
+        Intent::Inspect => vec![join(["systemctl", "status", unit])],
+        Intent::ReadConfig => vec![join(["systemctl", "cat", unit])],
+        Intent::Log { lines } => vec![join(["journalctl", "-u", unit, "-n", &lines.to_string()])],
+        Intent::Start { enable, unfence } => {
+            let mut lines = Vec::new();
+            if unfence {
+                lines.extend([join(["rm", "-f", &fence_conf, fence]), reload()]);
+            }
+            if enable {
+                lines.push(join(["systemctl", "enable", unit]));
+            }
+            lines.push(join(["systemctl", "start", "--no-block", unit]));
+            lines
+        }
+        Intent::Stop { disable } => {
+            let mut lines = vec![join(["systemctl", "stop", unit])];
+            if disable {
+                lines.push(join(["systemctl", "disable", unit]));
+            }
+            lines
+        }
+        Intent::Restart => vec![join(["systemctl", "restart", "--no-block", unit])],
+        Intent::Reload => vec![reload()],
+        Intent::Fence => vec![
+            format!(
+                "mkdir -p {} {}",
+                quote(&host.state_root()),
+                quote(&format!("/etc/systemd/system/{unit}.service.d"))
+            ),
+            join(["touch", fence]),
+            format!("printf '[Unit]\\nAssertPathExists=!%s\\n' {} >{}", quote(fence), quote(&fence_conf)),
+            reload(),
+        ],
+        Intent::Override { name, settings } => {
+            if let Some(seen) = seen {
+                return override_of(host, name, settings, seen);
+            }
+            let variables =
+                settings.iter().map(|(key, value)| quote(&format!("Environment={}={value}", variable_of(key))));
+            let variables: Vec<String> = variables.collect();
+            vec![
+                format!("mkdir -p {}", quote(&format!("/run/systemd/system/{unit}.service.d"))),
+                format!("printf '%s\\n' '[Service]' {} >{}", variables.join(" "), quote(&drop_in(name))),
+                reload(),
+                "# where the unit sets it by a flag, an EnvironmentFile= or a config file, change it there instead"
+                    .to_owned(),
+            ]
+        }
+        Intent::DropOverride { name } => vec![join(["rm", "-f", &drop_in(name)]), reload()],
+    }
+}
+
+/// Commands that write the same files as etcdops itself.
+fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, seen: &ServiceSeen) -> Vec<String> {
+    let to = override_target(host, name);
+    let draft = match draft(&seen.config, to, settings) {
+        Ok(draft) => draft,
+        Err(why) => return vec![format!("# {why}")],
+    };
+    let written = |text: &str, path: &str| {
+        let words: Vec<String> = text.lines().map(quote).collect();
+        format!("printf '%s\\n' {} >{}", words.join(" "), quote(path))
+    };
+    let mut lines = vec![join(["mkdir", "-p", &to.folder(), &to.drop_in_folder()])];
+    if let Some((original, text)) = &draft.config {
+        // The copy keeps owner and mode.
+        lines.push(join(["cp", "-p", original, &to.config_file()]));
+        lines.push(written(text, &to.config_file()));
+    }
+    lines.push(if draft.environment.is_empty() {
+        join(["touch", &to.env_file()])
+    } else {
+        written(&draft.env_text(to), &to.env_file())
+    });
+    lines.push(written(&draft.drop_in_text(to), &to.drop_in()));
+    lines.push("systemctl daemon-reload".to_owned());
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+
+    #[test]
+    fn a_flag_is_changed_in_the_command_and_anything_else_in_the_environment() {
+        let typed = |key: &str, exec: &str| {
+            let setting = Setting { value: "info".to_owned(), from: SettingFrom::Flag };
+            let config = ConfigSeen {
+                command: Some(exec.to_owned()),
+                settings: BTreeMap::from([(key.to_owned(), setting)]),
+                ..ConfigSeen::default()
+            };
+            let seen = ServiceSeen { config: Arc::new(config), ..ServiceSeen::default() };
+            let wanted = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
+            override_of(&Host::named("etcd-1"), "debug-log", &wanted, &seen).join("\n")
+        };
+        let flag = typed("log-level", "/usr/bin/etcd --log-level info");
+        assert!(flag.contains("'ExecStart=/usr/bin/etcd --log-level debug'"), "{flag}");
+        let variable = typed("name", "/usr/bin/etcd --name info");
+        assert!(variable.contains("ETCD_LOG_LEVEL=\"debug\"") && variable.contains("EnvironmentFile="), "{variable}");
+    }
+}

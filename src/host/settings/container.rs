@@ -1,0 +1,353 @@
+//! etcd in a container: reads and changes its settings in a command line such as `podman run … IMAGE etcd …`. Pure.
+
+use std::ops::Range;
+
+use super::{SettingFrom, escape_for_command, variable_of};
+use crate::cluster::version::Version;
+use crate::host::systemd::{Word, flags, words, write};
+
+/// Programs with the options of `docker run`.
+const ENGINES: [&str; 3] = ["podman", "docker", "nerdctl"];
+
+/// Options of `run` that take no value.
+const SWITCHES: [&str; 26] = [
+    "detach",
+    "disable-content-trust",
+    "env-host",
+    "help",
+    "http-proxy",
+    "init",
+    "interactive",
+    "no-healthcheck",
+    "no-hostname",
+    "no-hosts",
+    "oom-kill-disable",
+    "passwd",
+    "privileged",
+    "publish-all",
+    "quiet",
+    "read-only",
+    "read-only-tmpfs",
+    "replace",
+    "rm",
+    "rmi",
+    "rootfs",
+    "sig-proxy",
+    "tls-verify",
+    "tty",
+    "unsetenv-all",
+    "use-api-socket",
+];
+/// One-letter options of `run` that take no value.
+const LETTERS: &str = "ditPq";
+
+/// The container that a unit starts etcd in.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Container {
+    /// `podman` or `docker`.
+    pub engine: String,
+    pub image: String,
+    /// The word for the image as the unit's command line has it, perhaps a variable.
+    pub image_word: String,
+    pub mounts: Vec<Mount>,
+    /// The engine's environment files. Their format differs from systemd's.
+    pub env_files: Vec<String>,
+    /// Variables that are passed on from the unit's environment.
+    pub passed: Vec<String>,
+    /// The engine restarts it, independently of systemd.
+    pub restarts: bool,
+}
+
+/// A folder or file of the host, and its path in the container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mount {
+    pub inside: String,
+    pub outside: String,
+}
+
+/// The command line of a container.
+#[derive(Debug, Default)]
+pub(super) struct ContainerLine {
+    pub(super) container: Container,
+    /// `NAME=value` on the command line.
+    pub(super) variables: Vec<(String, String)>,
+    /// The position of the first word after the image.
+    pub(super) rest: usize,
+}
+
+pub(super) fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+pub(super) fn is_engine(program: &str) -> bool {
+    ENGINES.contains(&file_name(program))
+}
+
+/// Settings that name a file or folder.
+fn is_path(key: &str) -> bool {
+    matches!(key, "data-dir" | "wal-dir") || key.ends_with("-file")
+}
+
+/// The name of an option, its value if it takes one, and the number of words that they take.
+fn option<'w>(word: &'w str, next: Option<&'w str>) -> (&'w str, Option<&'w str>, usize) {
+    if let Some(long) = word.strip_prefix("--") {
+        return match long.split_once('=') {
+            Some((key, value)) => (key, Some(value), 1),
+            None if SWITCHES.contains(&long) => (long, None, 1),
+            // An unknown switch must not consume the option after it.
+            None if next.is_some_and(|next| next.starts_with("--")) => (long, None, 1),
+            None => (long, next, 2),
+        };
+    }
+    let letters = &word[1..];
+    let Some(at) = letters.find(|letter| !LETTERS.contains(letter)) else {
+        return (letters, None, 1);
+    };
+    let end = at + letters[at..].chars().next().map_or(1, char::len_utf8);
+    let key = match &letters[at..end] {
+        "e" => "env",
+        "v" => "volume",
+        other => other,
+    };
+    match letters[end..].trim_start_matches('=') {
+        "" => (key, next, 2),
+        value => (key, Some(value), 1),
+    }
+}
+
+/// The values of `type=bind,source=/a,target=/b`.
+fn bind_mount(value: &str) -> Option<(&str, &str)> {
+    let field = |names: &[&str]| {
+        let mut pairs = value.split(',').filter_map(|part| part.split_once('='));
+        pairs.find_map(|(name, value)| names.contains(&name).then_some(value))
+    };
+    Some((field(&["source", "src"])?, field(&["target", "destination", "dst"])?))
+}
+
+/// Reads `podman run …`. `volume` gives the folder of a named volume on the host. `None`: the command starts no new container.
+pub(super) fn read(line: &[&str], volume: &dyn Fn(&str) -> Option<String>) -> Option<ContainerLine> {
+    let program = line.first().filter(|program| is_engine(program))?;
+    let run = line.iter().position(|word| *word == "run")?;
+    let mut found = ContainerLine::default();
+    file_name(program).clone_into(&mut found.container.engine);
+    let mut at = run + 1;
+    while let Some(word) = line.get(at).filter(|word| word.starts_with('-') && word.len() > 1) {
+        let (key, value, used) = option(word, line.get(at + 1).copied());
+        at += used;
+        found.apply_option(key, value.unwrap_or_default(), volume);
+    }
+    let container = &mut found.container;
+    container.image = (*line.get(at)?).to_owned();
+    container.image_word.clone_from(&container.image);
+    found.rest = at + 1;
+    Some(found)
+}
+
+impl ContainerLine {
+    fn apply_option(&mut self, key: &str, value: &str, volume: &dyn Fn(&str) -> Option<String>) {
+        let container = &mut self.container;
+        let mount = match key {
+            "volume" => value.split_once(':').map(|(source, rest)| {
+                let inside = rest.split(':').next().unwrap_or(rest);
+                (source, inside)
+            }),
+            "mount" => bind_mount(value),
+            _ => None,
+        };
+        if let Some((source, inside)) = mount {
+            let outside = if source.starts_with('/') {
+                Some(source.to_owned())
+            } else {
+                volume(source).or_else(|| default_volume(&container.engine, source))
+            };
+            container.mounts.extend(outside.map(|outside| Mount {
+                inside: without_end_slash(inside).to_owned(),
+                outside: without_end_slash(&outside).to_owned(),
+            }));
+        }
+        match (key, value.split_once('=')) {
+            ("restart", _) => container.restarts = value != "no",
+            ("env-file", _) => container.env_files.push(value.to_owned()),
+            ("env", Some((name, value))) => self.variables.push((name.to_owned(), value.to_owned())),
+            ("env", None) => container.passed.push(value.to_owned()),
+            _ => {}
+        }
+    }
+}
+
+/// The folder of a named volume, unless the engine is configured to use another one.
+fn default_volume(engine: &str, name: &str) -> Option<String> {
+    let home = match engine {
+        "podman" => "/var/lib/containers/storage/volumes",
+        "docker" => "/var/lib/docker/volumes",
+        _ => return None,
+    };
+    Some(format!("{home}/{name}/_data"))
+}
+
+fn without_end_slash(path: &str) -> &str {
+    match path.trim_end_matches('/') {
+        "" => "/",
+        without_end_slash => without_end_slash,
+    }
+}
+
+/// The variables in an environment file of the engine. Every character after the `=` belongs to the value.
+pub(super) fn variables(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+    lines.filter_map(|line| line.trim_start().split_once('='))
+}
+
+/// Sets a variable in an environment file of the engine.
+pub(super) fn set_variable(text: &str, name: &str, value: &str) -> Option<String> {
+    if value.contains(['\n', '\r']) {
+        return None;
+    }
+    let sets = |line: &str| variables(line).any(|(other, _)| other == name);
+    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+    let new = format!("{name}={value}");
+    match lines.iter_mut().rfind(|line| sets(line)) {
+        Some(line) => *line = new,
+        None => lines.push(new),
+    }
+    Some(lines.join("\n") + "\n")
+}
+
+/// Turns a variable in an environment file of the engine into a comment.
+pub(super) fn comment_out(text: &str, name: &str) -> String {
+    let lines = text.split_inclusive('\n').map(|line| {
+        let sets = variables(line).any(|(other, _)| other == name);
+        if sets { format!("# {line}") } else { line.to_owned() }
+    });
+    lines.collect()
+}
+
+impl Container {
+    /// etcd's version, from the tag of its image.
+    pub fn version(&self) -> Option<Version> {
+        version_of_image(&self.image)
+    }
+
+    /// The path on the host of a path in the container; `None`: it is not mounted.
+    pub fn outside(&self, path: &str) -> Option<String> {
+        self.translate(path, |mount| (&mount.inside, &mount.outside))
+    }
+
+    /// The path in the container of a path on the host; `None`: it is not mounted.
+    pub fn inside(&self, path: &str) -> Option<String> {
+        self.translate(path, |mount| (&mount.outside, &mount.inside))
+    }
+
+    fn translate<'m>(&'m self, path: &str, ends: impl Fn(&'m Mount) -> (&'m str, &'m str)) -> Option<String> {
+        let found = self.mounts.iter().filter_map(|mount| {
+            let (from, to) = ends(mount);
+            let rest = path.strip_prefix(from)?;
+            (rest.is_empty() || rest.starts_with('/')).then(|| (from.len(), format!("{to}{rest}")))
+        });
+        found.max_by_key(|(length, _)| *length).map(|(_, path)| path)
+    }
+
+    /// The value of a setting with the host's path, if it is a path.
+    pub(super) fn value_outside(&self, key: &str, value: &str) -> String {
+        let found = is_path(key).then(|| self.outside(value)).flatten();
+        found.unwrap_or_else(|| value.to_owned())
+    }
+
+    /// The value of a setting with the container's path, if it is a path.
+    pub(super) fn value_inside(&self, key: &str, value: &str) -> Result<String, String> {
+        if !is_path(key) {
+            return Ok(value.to_owned());
+        }
+        let missing = || {
+            format!("{value} is not in the container: the unit must mount it, with --volume, before etcd can use it")
+        };
+        self.inside(value).ok_or_else(missing)
+    }
+
+    /// Whether the setting is (or would be) set on the engine's side, not in the unit as without a container.
+    pub(super) fn decides(&self, key: &str, from: Option<&SettingFrom>) -> bool {
+        match from {
+            Some(SettingFrom::EnvFile(path)) => self.env_files.contains(path),
+            Some(SettingFrom::UnitEnvironment) => !self.passed.contains(&variable_of(key)),
+            Some(SettingFrom::ArgsVariable { .. } | SettingFrom::ConfigFile(_)) => false,
+            Some(SettingFrom::Flag | SettingFrom::Process) | None => true,
+        }
+    }
+
+    /// The words of a command line, and the position of the image among them.
+    fn parts(&self, command: &str) -> Option<(Vec<Word>, usize)> {
+        let all = words(command)?;
+        let texts: Vec<&str> = all.iter().map(|word| word.text.as_str()).collect();
+        let is_image = |at: &usize| texts[*at] == self.image_word;
+        let read = read(&texts, &|_| None).map(|line| line.rest - 1).filter(is_image);
+        // If the unit has the options in a variable, that variable is read as the image.
+        let image = read.or_else(|| (0..all.len()).find(is_image))?;
+        Some((all, image))
+    }
+
+    /// The edit of the unit's command line that gives etcd this setting. `known`: it already has the setting.
+    pub(super) fn set(&self, command: &str, key: &str, value: &str, known: bool) -> Option<(Range<usize>, String)> {
+        let (all, image) = self.parts(command)?;
+        let after_image = all[image].end;
+        let flag_value = escape_for_command(value);
+        if !flags::places(&command[after_image..], key)?.is_empty() {
+            let (place, shown) = flags::set(&command[after_image..], key, &flag_value)?;
+            return Some((place.start + after_image..place.end + after_image, shown));
+        }
+        let name = variable_of(key);
+        if let Some((word, head)) = all[..image].iter().rev().find_map(|word| assignment(word, &name)) {
+            return Some((word.start..word.end, write::argument(&format!("{head}{name}={value}"))?));
+        }
+        // etcd does not start if a setting has both a flag and a variable. Without a command after the image, a flag would replace the
+        // image's own command.
+        if known || all.len() == image + 1 {
+            return self.add_option(command, &format!("--env={name}={value}"));
+        }
+        let end = command.len();
+        Some((end..end, flags::add(command, key, &flag_value)?))
+    }
+
+    /// The edit that adds an option of the engine.
+    pub(super) fn add_option(&self, command: &str, option: &str) -> Option<(Range<usize>, String)> {
+        let (all, image) = self.parts(command)?;
+        let at = all[..image].iter().find(|word| word.text == "run")?.end;
+        Some((at..at, format!(" {}", write::argument(option)?)))
+    }
+
+    /// The places that set a setting, the last one first.
+    pub(super) fn places(&self, command: &str, key: &str) -> Option<Vec<Range<usize>>> {
+        let (all, image) = self.parts(command)?;
+        let after_image = all[image].end;
+        let flags = flags::places(&command[after_image..], key)?.into_iter();
+        let mut found: Vec<_> = flags.map(|place| place.start + after_image..place.end + after_image).collect();
+        let name = variable_of(key);
+        for (at, word) in all[..image].iter().enumerate().rev() {
+            let Some((word, head)) = assignment(word, &name) else {
+                continue;
+            };
+            // In `--env NAME=value` the option is the word before.
+            let start = if head.is_empty() { all[at - 1].start } else { word.start };
+            found.push(start..all[at + 1].start);
+        }
+        Some(found)
+    }
+}
+
+/// The word, if it sets this variable, and the part of the option that precedes the name in it.
+fn assignment<'w>(word: &'w Word, name: &str) -> Option<(&'w Word, &'static str)> {
+    let heads = ["--env=", "-e=", "-e", ""].into_iter();
+    let mut heads = heads.filter(|head| {
+        let rest = word.text.strip_prefix(head).and_then(|rest| rest.strip_prefix(name));
+        rest.is_some_and(|rest| rest.starts_with('='))
+    });
+    heads.next().map(|head| (word, head))
+}
+
+pub(super) fn version_of_image(image: &str) -> Option<Version> {
+    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
+    let number = tag.trim_start_matches('v').split(['-', '_', '+']).next()?;
+    number.parse().ok()
+}
+
+#[cfg(test)]
+mod tests;

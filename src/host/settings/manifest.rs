@@ -1,0 +1,250 @@
+//! etcd in the manifest of a pod: reads and changes the settings of its container. Pure.
+
+use std::collections::BTreeMap;
+
+use serde_yaml::Value;
+
+use super::container::{file_name, version_of_image};
+use super::reader::{Flag, Variables, finish, flags};
+use super::writer::Edit;
+use super::{ConfigKind, ConfigSeen, ConfigText, Doubt, Place, SettingFrom, literal, unclear, variable_of};
+use crate::base::yaml::edit::{self, pointer};
+use crate::cluster::version::Version;
+use crate::host::systemd::Argument;
+use crate::host::systemd::env_file::About;
+
+/// A word of the command line.
+struct ManifestWord {
+    text: String,
+    /// Its JSON pointer in the manifest.
+    at: String,
+}
+
+/// etcd's container in a pod.
+struct PodContainer {
+    value: Value,
+    /// Its JSON pointer in the manifest.
+    at: String,
+    /// `command:`, then `args:`.
+    words: Vec<ManifestWord>,
+}
+
+impl PodContainer {
+    /// The container whose program is etcd.
+    fn of(text: &str) -> Option<Self> {
+        let pod: Value = serde_yaml::from_str(text).ok()?;
+        let containers = pod.get("spec")?.get("containers")?.as_sequence()?;
+        let found = containers.iter().enumerate().map(|(number, value)| {
+            let at = pointer(["spec", "containers", &number.to_string()]);
+            let words = ["command", "args"].into_iter().flat_map(|list| words(value, &at, list));
+            Self { words: words.collect(), value: value.clone(), at: at.clone() }
+        });
+        found.into_iter().find(|container| {
+            let program = container.words.first();
+            program.is_some_and(|program| file_name(&program.text) == "etcd")
+        })
+    }
+
+    fn flags(&self) -> Vec<Flag<'_, ManifestWord>> {
+        flags(&self.words, |word| &word.text)
+    }
+
+    /// How many times kubelet checks whether etcd has started, and the seconds between two checks.
+    fn startup(&self) -> Option<(u64, u64)> {
+        let probe = self.value.get("startupProbe")?;
+        // The defaults of Kubernetes.
+        let number = |key: &str, default: u64| probe.get(key).map_or(Some(default), Value::as_u64);
+        Some((number("failureThreshold", 3)?, number("periodSeconds", 10)?.max(1)))
+    }
+
+    /// Each variable: its name, its value if the manifest has it, and the JSON pointer of the value.
+    fn variables(&self) -> Vec<(String, Option<String>, String)> {
+        let listed = self.value.get("env").and_then(Value::as_sequence);
+        let listed = listed.into_iter().flatten().enumerate();
+        let found = listed.filter_map(|(number, variable)| {
+            let name = variable.get("name")?.as_str()?.to_owned();
+            let value = variable.get("value").and_then(Value::as_str).map(str::to_owned);
+            let at = pointer(["env", &number.to_string(), "value"]);
+            Some((name, value, format!("{}{at}", self.at)))
+        });
+        found.collect()
+    }
+}
+
+fn words(container: &Value, at: &str, list: &str) -> Vec<ManifestWord> {
+    let listed = container.get(list).and_then(Value::as_sequence);
+    let listed = listed.into_iter().flatten().enumerate();
+    let found = listed.filter_map(|(number, word)| {
+        Some(ManifestWord {
+            text: word.as_str()?.to_owned(),
+            at: format!("{at}{}", pointer([list, &number.to_string()])),
+        })
+    });
+    found.collect()
+}
+
+/// Whether this is the manifest of a pod that runs etcd.
+pub fn runs_etcd(text: &str) -> bool {
+    PodContainer::of(text).is_some()
+}
+
+/// etcd's version, from the tag of its image: `registry.k8s.io/etcd:3.6.4-0`.
+pub fn version(text: &str) -> Option<Version> {
+    let container = PodContainer::of(text)?;
+    version_of_image(container.value.get("image")?.as_str()?)
+}
+
+/// The number of seconds that kubelet waits for etcd to be ready before it kills it.
+pub fn ready_within(text: &str) -> Option<u64> {
+    PodContainer::of(text)?.startup().map(|(tries, period)| tries * period)
+}
+
+/// Whether kubelet's time limit for etcd's start differs from this one, rounded up to whole checks.
+pub(super) fn has_other_start_limit(text: &str, within: u64) -> bool {
+    let startup = PodContainer::of(text).and_then(|container| container.startup());
+    startup.is_some_and(|(tries, period)| tries != within.div_ceil(period))
+}
+
+/// Reads etcd's settings from a manifest.
+pub fn read(
+    manifest: ConfigText,
+    version: Option<Version>,
+    file: &dyn Fn(&str, ConfigKind) -> ConfigText,
+) -> ConfigSeen {
+    let text = manifest.text.clone().unwrap_or_default();
+    let path = manifest.path.clone();
+    let mut seen = ConfigSeen { exists: manifest.there, files: vec![manifest], ..ConfigSeen::default() };
+    let Some(container) = PodContainer::of(&text) else {
+        seen.doubts.push(Doubt::of_all(format!("{path} does not start etcd itself")));
+        return seen;
+    };
+    let mut environment = Variables::new();
+    for (name, value, at) in container.variables() {
+        match value {
+            Some(value) => {
+                environment.insert(name, (value, SettingFrom::UnitEnvironment));
+            }
+            None => seen.doubts.push(Doubt {
+                place: Some(Place::new(&path, edit::line_of(&text, at.trim_end_matches("/value")))),
+                why: format!("{name} gets its value from elsewhere"),
+                about: About::Variable(name),
+            }),
+        }
+    }
+    let arguments: Vec<Argument> = container.words.iter().map(|word| literal(&word.text)).collect();
+    seen.doubts.extend(doubt_about_paths(&text, &container, &path));
+    finish(seen, &environment, &arguments, version, file)
+}
+
+/// A doubt if a folder has another path in the container than on the host: the paths in settings are then not the host's.
+fn doubt_about_paths(text: &str, container: &PodContainer, path: &str) -> Option<Doubt> {
+    let pod: Value = serde_yaml::from_str(text).ok()?;
+    let volumes = pod.get("spec")?.get("volumes")?.as_sequence()?;
+    let text_of = |value: &Value, key: &str| Some(value.get(key)?.as_str()?.trim_end_matches('/').to_owned());
+    let mounts = container.value.get("volumeMounts")?.as_sequence()?;
+    let (inside, outside) = mounts.iter().find_map(|mount| {
+        let name = text_of(mount, "name")?;
+        let volume = volumes.iter().find(|volume| text_of(volume, "name").as_ref() == Some(&name))?;
+        let outside = text_of(volume.get("hostPath")?, "path")?;
+        let inside = text_of(mount, "mountPath")?;
+        (inside != outside || mount.get("subPath").is_some()).then_some((inside, outside))
+    })?;
+    Some(Doubt::of_all(format!(
+        "{path}: what is {inside} for etcd is {outside} on the host, which etcdops does not know how to handle"
+    )))
+}
+
+/// The line that gives a setting its value.
+pub(super) fn line_of(text: &str, key: &str) -> Option<usize> {
+    let container = PodContainer::of(text)?;
+    let flags = container.flags();
+    let flag = flags.iter().rev().find(|flag| flag.key == key);
+    let variable = || {
+        let name = variable_of(key);
+        let mut variables = container.variables().into_iter();
+        variables.find_map(|(other, _, at)| (other == name).then_some(at))
+    };
+    let at = flag.map(|flag| flag.words[0].at.clone()).or_else(variable)?;
+    edit::line_of(text, &at)
+}
+
+/// Sets the number of seconds that kubelet waits for etcd to be ready.
+fn set_start_limit(text: &str, within: u64) -> Option<String> {
+    let container = PodContainer::of(text)?;
+    let (_, period) = container.startup()?;
+    let at = pointer(["startupProbe", "failureThreshold"]);
+    edit::set_plain(text, &format!("{}{at}", container.at), &within.div_ceil(period).to_string())
+}
+
+/// The edit of the manifest: settings are changed in place, new ones follow the last flag. `within`: how long kubelet waits for etcd.
+pub(super) fn edits(
+    manifest: &ConfigText,
+    set: &BTreeMap<&String, &String>,
+    without: &[&String],
+    within: Option<u64>,
+) -> Result<Vec<Edit>, String> {
+    let path = &manifest.path;
+    let before = manifest.text.clone().ok_or_else(|| format!("{path} is not a text file"))?;
+    let unclear = |key: &str| unclear(format!("{key} in {path}"));
+    let (mut after, mut says) = (before.clone(), Vec::new());
+    for key in without {
+        after = remove(&after, key).ok_or_else(|| unclear(key))?;
+        says.push(format!("{key} made a comment"));
+    }
+    for (key, value) in set {
+        after = set_value(&after, key, value).ok_or_else(|| unclear(key))?;
+        says.push((*key).clone());
+    }
+    if let Some(within) = within {
+        after = set_start_limit(&after, within).ok_or_else(|| unclear("failureThreshold"))?;
+        says.push("failureThreshold".to_owned());
+    }
+    Ok(vec![Edit { path: manifest.target.clone(), before, after, says: says.join(", ") }])
+}
+
+fn set_value(text: &str, key: &str, value: &str) -> Option<String> {
+    let container = PodContainer::of(text)?;
+    let flags = container.flags();
+    let mut same = flags.iter().filter(|flag| flag.key == key);
+    let flag = same.next();
+    // It is not known which of two equal flags etcd uses.
+    if same.next().is_some() {
+        return None;
+    }
+    match flag.map(|flag| flag.words) {
+        Some([_, value_word]) => edit::set(text, &value_word.at, value),
+        Some([word, ..]) => edit::set(text, &word.at, &format!("--{key}={value}")),
+        _ => {
+            let name = variable_of(key);
+            let variable = container.variables().into_iter().find(|(other, ..)| *other == name);
+            match variable {
+                Some((_, _, at)) => edit::set(text, &at, value),
+                None => edit::add_behind(text, &container.words.last()?.at, &format!("--{key}={value}")),
+            }
+        }
+    }
+}
+
+fn remove(text: &str, key: &str) -> Option<String> {
+    let mut text = text.to_owned();
+    loop {
+        let container = PodContainer::of(&text)?;
+        let flags = container.flags();
+        let Some(flag) = flags.iter().find(|flag| flag.key == key) else {
+            break;
+        };
+        // From the last word to the first, so that the positions of the others stay valid.
+        let words = flag.words.iter().rev();
+        text = words.map(|word| &word.at).try_fold(text.clone(), |text, at| edit::comment_out(&text, at))?;
+    }
+    let name = variable_of(key);
+    let variables = PodContainer::of(&text)?.variables();
+    match variables.into_iter().find(|(other, ..)| *other == name) {
+        // etcd ignores empty variables.
+        Some((_, _, at)) => edit::set(&text, &at, ""),
+        None => Some(text),
+    }
+}
+
+#[cfg(test)]
+mod tests;

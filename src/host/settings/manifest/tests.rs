@@ -1,0 +1,199 @@
+use super::super::writer::{WantedSettings, edits};
+use super::*;
+
+/// As kubeadm 1.34 writes it, with two comments of an administrator.
+pub(in crate::host::settings) const KUBEADM: &str = r"apiVersion: v1
+kind: Pod
+metadata:
+  annotations:
+    kubeadm.kubernetes.io/etcd.advertise-client-urls: https://10.0.0.11:2379
+  labels:
+    component: etcd
+    tier: control-plane
+  name: etcd
+  namespace: kube-system
+spec:
+  containers:
+  - command:
+    - etcd
+    - --advertise-client-urls=https://10.0.0.11:2379
+    - --cert-file=/etc/kubernetes/pki/etcd/server.crt
+    - --client-cert-auth=true
+    - --data-dir=/var/lib/etcd
+    # raised after the outage in May
+    - --election-timeout=2500  # ms
+    - --feature-gates=InitialCorruptCheck=true
+    - --initial-advertise-peer-urls=https://10.0.0.11:2380
+    - --initial-cluster=cp-1=https://10.0.0.11:2380
+    - --key-file=/etc/kubernetes/pki/etcd/server.key
+    - --listen-client-urls=https://127.0.0.1:2379,https://10.0.0.11:2379
+    - --listen-metrics-urls=http://127.0.0.1:2381
+    - --listen-peer-urls=https://10.0.0.11:2380
+    - --name=cp-1
+    - --snapshot-count=10000
+    - --trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt
+    - --watch-progress-notify-interval=5s
+    image: registry.k8s.io/etcd:3.6.5-0
+    imagePullPolicy: IfNotPresent
+    livenessProbe:
+      failureThreshold: 8
+      httpGet:
+        host: 127.0.0.1
+        path: /livez
+        port: probe-port
+        scheme: HTTP
+      initialDelaySeconds: 10
+      periodSeconds: 10
+      timeoutSeconds: 15
+    name: etcd
+    ports:
+    - containerPort: 2381
+      name: probe-port
+      protocol: TCP
+    resources:
+      requests:
+        cpu: 100m
+        memory: 100Mi
+    startupProbe:
+      failureThreshold: 24
+      httpGet:
+        host: 127.0.0.1
+        path: /readyz
+        port: probe-port
+        scheme: HTTP
+      initialDelaySeconds: 10
+      periodSeconds: 10
+      timeoutSeconds: 15
+    volumeMounts:
+    - mountPath: /var/lib/etcd
+      name: etcd-data
+    - mountPath: /etc/kubernetes/pki/etcd
+      name: etcd-certs
+  hostNetwork: true
+  priority: 2000001000
+  priorityClassName: system-node-critical
+  securityContext:
+    seccompProfile:
+      type: RuntimeDefault
+  volumes:
+  - hostPath:
+      path: /etc/kubernetes/pki/etcd
+      type: DirectoryOrCreate
+    name: etcd-certs
+  - hostPath:
+      path: /var/lib/etcd
+      type: DirectoryOrCreate
+    name: etcd-data
+status: {}
+";
+
+/// That of the API server knows etcd, and does not run it.
+const API_SERVER: &str = "apiVersion: v1
+kind: Pod
+spec:
+  containers:
+  - command:
+    - kube-apiserver
+    - --etcd-cafile=/etc/kubernetes/pki/etcd/ca.crt
+    - --etcd-servers=https://127.0.0.1:2379
+    name: kube-apiserver
+";
+
+fn seen(text: &str) -> ConfigSeen {
+    let path = "/etc/kubernetes/manifests/etcd.yaml";
+    let manifest = ConfigText::new(path, ConfigKind::Manifest, Some(text.to_owned()));
+    read(manifest, None, &|path, kind| ConfigText::new(path, kind, None))
+}
+
+fn wanted(set: &[(&str, &str)], without: &[&str]) -> WantedSettings {
+    let set = set.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    WantedSettings {
+        set: set.collect(),
+        without: without.iter().map(|key| (*key).to_owned()).collect(),
+        ready_within: None,
+    }
+}
+
+fn written(text: &str, wanted: &WantedSettings) -> String {
+    let edits = edits("etcd", &seen(text), wanted).unwrap();
+    let [edit] = edits.as_slice() else {
+        panic!("one file changes: {edits:?}");
+    };
+    assert_eq!(super::super::writer::edits("etcd", &seen(&edit.after), wanted), Ok(Vec::new()));
+    edit.after.clone()
+}
+
+#[test]
+fn the_command_of_a_manifest_has_the_settings() {
+    let seen = seen(KUBEADM);
+    assert!(seen.doubts.is_empty(), "{:?}", seen.doubts);
+    assert_eq!(seen.value("name"), Some("cp-1"));
+    assert_eq!(seen.value("initial-cluster"), Some("cp-1=https://10.0.0.11:2380"));
+    assert_eq!(seen.value("feature-gates"), Some("InitialCorruptCheck=true"));
+    let place = seen.place_of("election-timeout").unwrap();
+    assert_eq!(place.to_string(), "/etc/kubernetes/manifests/etcd.yaml line 20");
+    assert_eq!(version(KUBEADM), Some(Version::new(3, 6, 5)));
+    assert!(runs_etcd(KUBEADM) && !runs_etcd(API_SERVER) && !runs_etcd("not a manifest"));
+}
+
+#[test]
+fn a_setting_changes_in_its_line_and_everything_else_stays() {
+    let members = "cp-1=https://10.0.0.11:2380,cp-2=https://10.0.0.12:2380";
+    let joins = wanted(
+        &[("initial-cluster", members), ("initial-cluster-state", "existing"), ("election-timeout", "1000")],
+        &["snapshot-count"],
+    );
+    let expected = KUBEADM
+        .replace("cluster=cp-1=https://10.0.0.11:2380", &format!("cluster={members}"))
+        .replace("=2500  # ms", "=1000  # ms")
+        .replace("    - --snapshot-count", "    # - --snapshot-count")
+        .replace("notify-interval=5s\n", "notify-interval=5s\n    - --initial-cluster-state=existing\n");
+    assert_eq!(written(KUBEADM, &joins), expected);
+}
+
+#[test]
+fn flags_in_two_words_and_variables_are_changed_where_they_are() {
+    let text = "kind: Pod
+spec:
+  containers:
+  - name: sidecar
+    command: [sleep, infinity]
+  - name: etcd
+    command: [/usr/local/bin/etcd]
+    args:
+    - --name
+    - a
+    - '--data-dir=/var/lib/etcd'
+    env:
+    - name: ETCD_SNAPSHOT_COUNT
+      value: \"5000\"
+    - {name: ETCD_QUOTA_BACKEND_BYTES, valueFrom: {configMapKeyRef: {name: x, key: y}}}
+";
+    let settings = wanted(&[("name", "b"), ("snapshot-count", "100"), ("log-level", "warn")], &[]);
+    let expected = text
+        .replace("    - a\n", "    - 'b'\n")
+        .replace("5000", "100")
+        .replace("lib/etcd'\n", "lib/etcd'\n    - '--log-level=warn'\n");
+    assert_eq!(written(text, &settings), expected);
+    let quota = wanted(&[("quota-backend-bytes", "1")], &[]);
+    let refused = edits("etcd", &seen(text), &quota).unwrap_err();
+    assert!(refused.why.contains("gets its value from elsewhere"), "{refused:?}");
+}
+
+#[test]
+fn a_manifest_with_other_paths_than_the_host_is_not_changed() {
+    let moved = KUBEADM.replace("      path: /var/lib/etcd\n", "      path: /srv/etcd\n");
+    let refused = edits("etcd", &seen(&moved), &wanted(&[("name", "b")], &[])).unwrap_err();
+    assert!(refused.why.contains("/var/lib/etcd for etcd is /srv/etcd on the host"), "{refused:?}");
+    let on_one_line = "spec: {containers: [{command: [etcd, --name=a]}]}";
+    let refused = edits("etcd", &seen(on_one_line), &wanted(&[], &["name"])).unwrap_err();
+    assert!(refused.why.contains("cannot be changed for sure"), "{refused:?}");
+}
+
+#[test]
+fn the_startup_limit_of_kubelet_can_be_changed() {
+    let patient = WantedSettings { ready_within: Some(3595), ..WantedSettings::default() };
+    let changed = written(KUBEADM, &patient);
+    assert_eq!(changed, KUBEADM.replace("failureThreshold: 24", "failureThreshold: 360"));
+    assert_eq!((ready_within(KUBEADM), ready_within(&changed)), (Some(240), Some(3600)));
+}

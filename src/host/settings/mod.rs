@@ -1,0 +1,298 @@
+//! etcd's settings on a host: one reader (what the next start will use, and where each setting comes from) and one writer (changes
+//! settings in place).
+
+pub mod called;
+pub mod container;
+pub mod file_keys;
+pub mod flag_check;
+pub mod manifest;
+pub mod next_start;
+pub mod overriding;
+pub mod quota;
+pub mod reader;
+pub mod renamed;
+pub mod running;
+mod shell;
+pub mod tls;
+pub mod writer;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::base::yaml;
+use crate::host::systemd::env_file::{self, About};
+use crate::host::systemd::{Argument, unit_file};
+use container::Container;
+
+/// The configuration of etcd on a host: the settings of the next start, and the texts that they come from.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ConfigSeen {
+    /// The unit exists.
+    pub exists: bool,
+    /// In systemd's order: the unit, its drop-ins, environment files, etcd's config file. Includes files that do not exist yet.
+    pub files: Vec<ConfigText>,
+    /// The settings that etcd will read at the next start, by their names as flags (`data-dir`).
+    pub settings: BTreeMap<String, Setting>,
+    /// Variables of the unit's environment.
+    pub variables: BTreeMap<String, String>,
+    /// The last `ExecStart=` as written, continuations joined.
+    pub command: Option<String>,
+    /// The program and flags of etcd.
+    pub arguments: Vec<String>,
+    /// The shell, script or other program through which the unit starts etcd.
+    pub through: Option<String>,
+    /// Missing files that systemd needs to start the unit.
+    pub lacks: Vec<String>,
+    /// Parts that could not be read reliably.
+    pub doubts: Vec<Doubt>,
+    /// etcd's user, if the unit names one.
+    pub user: Option<String>,
+    /// The unit's files have changed since systemd read them.
+    pub stale: bool,
+    /// Kubelet runs etcd as the manifest says.
+    pub live: bool,
+    /// Where changes are written while etcd runs: kubelet restarts etcd as soon as its manifest changes.
+    pub later: Option<Later>,
+    /// The reason why nothing may be changed on the host until it is fixed.
+    pub blocked: Option<Blocked>,
+    /// The container that the unit starts etcd in. Paths in `settings` are the host's.
+    pub container: Option<Container>,
+}
+
+/// A changed manifest that replaces the present one when etcdops restarts etcd.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Later {
+    pub path: String,
+    pub there: bool,
+}
+
+/// A problem on a host that would make every change of etcd fail, and the command that fixes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Blocked {
+    pub says: String,
+    pub remedy: String,
+}
+
+/// One file that configures etcd.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConfigText {
+    /// The path that the unit names.
+    pub path: String,
+    /// The same path with links resolved.
+    pub target: String,
+    pub kind: ConfigKind,
+    /// `None`: the file is missing, or not text.
+    pub text: Option<String>,
+    pub there: bool,
+}
+
+impl ConfigText {
+    /// A file that is not reached through links. Without `text` it does not exist.
+    pub fn new(path: &str, kind: ConfigKind, text: Option<String>) -> Self {
+        Self { path: path.to_owned(), target: path.to_owned(), kind, there: text.is_some(), text }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConfigKind {
+    Unit,
+    DropIn,
+    EnvFile,
+    /// A script that the unit starts instead of etcd.
+    Script,
+    /// etcd's `--config-file`.
+    EtcdFile,
+    /// The manifest of etcd's pod.
+    Manifest,
+}
+
+/// A setting of etcd and its source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Setting {
+    pub value: String,
+    pub from: SettingFrom,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SettingFrom {
+    /// `ETCD_…` in the unit's or a drop-in's `Environment=`.
+    UnitEnvironment,
+    /// `ETCD_…` in this file.
+    EnvFile(String),
+    /// A flag on the command line, literally in `ExecStart=`.
+    Flag,
+    /// A flag in a variable such as `DAEMON_ARGS`, which this file sets; without a file, the unit.
+    ArgsVariable {
+        variable: String,
+        file: Option<String>,
+    },
+    ConfigFile(String),
+    /// Seen in the running process only.
+    Process,
+}
+
+/// A line in a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Place {
+    pub path: String,
+    /// Counted from 1.
+    pub line: Option<usize>,
+}
+
+/// Something that could not be read reliably.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Doubt {
+    pub place: Option<Place>,
+    pub why: String,
+    /// The variables that it could set.
+    pub about: About,
+}
+
+impl Place {
+    fn new(path: &str, line: Option<usize>) -> Self {
+        Self { path: path.to_owned(), line }
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.line {
+            Some(line) => write!(out, "{} line {line}", self.path),
+            None => out.write_str(&self.path),
+        }
+    }
+}
+
+impl fmt::Display for Doubt {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.place {
+            Some(place) => write!(out, "{place}: {}", self.why),
+            None => out.write_str(&self.why),
+        }
+    }
+}
+
+impl Doubt {
+    /// A doubt about every setting.
+    pub fn of_all(why: impl Into<String>) -> Self {
+        Self { place: None, why: why.into(), about: About::Anything }
+    }
+}
+
+impl ConfigSeen {
+    /// The value of a setting at the next start.
+    pub fn value(&self, key: &str) -> Option<&str> {
+        Some(self.settings.get(key)?.value.as_str())
+    }
+
+    /// The manifest, if etcd runs in a pod.
+    pub fn manifest(&self) -> Option<&ConfigText> {
+        self.files.iter().find(|file| file.kind == ConfigKind::Manifest)
+    }
+
+    /// The text of a file that the unit names.
+    pub fn text(&self, path: &str) -> Option<&str> {
+        let mut named = self.files.iter().filter(|file| file.path == path);
+        named.find_map(|file| file.text.as_deref())
+    }
+
+    /// All doubts in one text.
+    pub fn unreadable(&self) -> Option<String> {
+        let texts: Vec<String> = self.doubts.iter().map(Doubt::to_string).collect();
+        (!texts.is_empty()).then(|| texts.join("; "))
+    }
+
+    /// The doubt that keeps a setting from being changed, if any: one about a line that could set it.
+    pub fn doubt_about(&self, key: &str) -> Option<&Doubt> {
+        let variable = variable_of(key);
+        let through = match self.settings.get(key).map(|setting| &setting.from) {
+            Some(SettingFrom::ArgsVariable { variable, .. }) => Some(variable),
+            _ => None,
+        };
+        self.doubts.iter().find(|doubt| {
+            doubt.about.could_set(&variable) || through.is_some_and(|variable| doubt.about.could_set(variable))
+        })
+    }
+
+    /// The file and line that give a setting its value.
+    pub fn place_of(&self, key: &str) -> Option<Place> {
+        let in_file = |path: &str, line| Some(Place::new(path, line));
+        let from = &self.settings.get(key)?.from;
+        if let Some(manifest) = self.manifest()
+            && matches!(from, SettingFrom::Flag | SettingFrom::UnitEnvironment)
+        {
+            let line = manifest::line_of(manifest.text.as_deref()?, key);
+            return in_file(&manifest.target, line);
+        }
+        match from {
+            SettingFrom::EnvFile(path) => in_file(path, env_file::line_of(self.text(path)?, &variable_of(key))),
+            SettingFrom::ArgsVariable { variable, file: Some(path) } => {
+                in_file(path, env_file::line_of(self.text(path)?, variable))
+            }
+            SettingFrom::ArgsVariable { variable, file: None } => self.place_in_unit(|text| {
+                let (entry, _) = unit_file::variable(text, variable)?;
+                Some(entry.line_with(text, key))
+            }),
+            SettingFrom::UnitEnvironment => self.place_in_unit(|text| {
+                let variable = unit_file::variable(text, &variable_of(key)).map(|(entry, _)| entry);
+                let command = || unit_file::last(text, "ExecStart").filter(|_| self.container.is_some());
+                Some(variable.or_else(command)?.line_with(text, &variable_of(key)))
+            }),
+            SettingFrom::Flag => {
+                self.place_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, key)))
+            }
+            SettingFrom::ConfigFile(path) => {
+                in_file(path, yaml::edit::line_of(self.text(path)?, &yaml::edit::pointer(key.split('.'))))
+            }
+            SettingFrom::Process => None,
+        }
+    }
+
+    /// The last file of the unit in which `line` finds one.
+    fn place_in_unit(&self, line: impl Fn(&str) -> Option<usize>) -> Option<Place> {
+        let files = self.files.iter().rev();
+        let mut files = files.filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn));
+        files.find_map(|file| Some(Place::new(&file.path, Some(line(file.text.as_deref()?)?))))
+    }
+}
+
+/// The settings that differ in `next`; `None`: `next` does not have it.
+pub fn changes(now: &BTreeMap<String, Setting>, next: &BTreeMap<String, Setting>) -> BTreeMap<String, Option<String>> {
+    let keys = now.keys().chain(next.keys());
+    let changed = keys.filter(|key| value_of(now, key) != value_of(next, key));
+    let next = |key: &String| value_of(next, key).cloned();
+    changed.map(|key| (key.clone(), next(key))).collect()
+}
+
+fn value_of<'s>(settings: &'s BTreeMap<String, Setting>, key: &str) -> Option<&'s String> {
+    Some(&settings.get(key)?.value)
+}
+
+/// A word of etcd's command line that does not come from a variable.
+fn literal(text: impl Into<String>) -> Argument {
+    Argument { text: text.into(), variable: None }
+}
+
+/// Escapes a value for the command line of a unit.
+fn escape_for_command(value: &str) -> String {
+    value.replace('%', "%%").replace('$', "$$")
+}
+
+/// The error for a place that could only be changed by guessing.
+fn unclear(what: impl fmt::Display) -> String {
+    format!("{what} is written in a way that cannot be changed for sure")
+}
+
+/// `initial-cluster` → `ETCD_INITIAL_CLUSTER`.
+pub fn variable_of(key: &str) -> String {
+    format!("ETCD_{}", key.to_ascii_uppercase().replace('-', "_"))
+}
+
+/// etcd parses flags and variables with Go's `strconv.ParseBool`, and its config file as YAML.
+pub fn is_true(value: &str, from: &SettingFrom) -> bool {
+    let words: &[&str] = match from {
+        SettingFrom::ConfigFile(_) => &["true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON", "y", "Y"],
+        _ => &["1", "t", "T", "true", "True", "TRUE"],
+    };
+    words.contains(&value.trim())
+}

@@ -1,0 +1,102 @@
+//! Finds addresses that etcd cannot listen on.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
+
+use super::{Ground, StartTrouble, name_in_source};
+use crate::cluster::inventory::address::{Address, parse_url};
+use crate::host::settings::ConfigSeen;
+
+/// The settings with the URLs at which etcd listens: for peers, for clients and for metrics. Each with etcd's own default.
+pub const LISTENERS: [(&str, &str); 3] = [
+    ("listen-peer-urls", "http://localhost:2380"),
+    ("listen-client-urls", "http://localhost:2379"),
+    ("listen-metrics-urls", ""),
+];
+
+/// A port that etcd would have to open twice: it does not start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SharedPort {
+    port: u16,
+    /// The two settings that name it.
+    settings: [&'static str; 2],
+}
+
+impl SharedPort {
+    /// The first one among the URLs on which etcd listens. `value`: the value of a setting.
+    pub fn find<'s>(value: impl Fn(&str) -> Option<&'s str>) -> Option<Self> {
+        // etcd may open a port more than once then.
+        if value("socket-reuse-port").is_some_and(|set| set != "false") {
+            return None;
+        }
+        let mut known: Vec<(&'static str, Address)> = Vec::new();
+        for (setting, default) in LISTENERS {
+            let places: Vec<Address> = value(setting).unwrap_or(default).split(',').filter_map(parse_url).collect();
+            for place in &places {
+                if let Some((other, _)) = known.iter().find(|(_, other)| excludes(other, place)) {
+                    return Some(Self { port: place.port, settings: [*other, setting] });
+                }
+            }
+            known.extend(places.into_iter().map(|place| (setting, place)));
+        }
+        None
+    }
+}
+
+impl fmt::Display for SharedPort {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [one, other] = self.settings;
+        write!(out, "{one} and {other} both need port {}", self.port)
+    }
+}
+
+/// Whether only one of the two can be open. A listener on all addresses of a port excludes every other one.
+pub fn excludes(one: &Address, other: &Address) -> bool {
+    let address = |place: &Address| match place.host.as_str() {
+        "localhost" => Some(IpAddr::from(Ipv4Addr::LOCALHOST)),
+        host => host.parse().ok(),
+    };
+    let overlap = match (address(one), address(other)) {
+        (Some(first), Some(second)) => first == second || first.is_unspecified() || second.is_unspecified(),
+        _ => one.host == other.host,
+    };
+    // With port 0 the system chooses one.
+    overlap && one.port == other.port && one.port != 0
+}
+
+pub(super) fn troubles(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
+    let mut found = Vec::new();
+    for (key, _) in LISTENERS {
+        for url in config.value(key).unwrap_or_default().split(',') {
+            let Some(why) = why_not(url.trim(), ground.addresses.as_deref()) else {
+                continue;
+            };
+            let says = format!("{}={url}, and {why}: etcd does not start", name_in_source(config, key));
+            let remedy = "name an address of the host there, or 0.0.0.0 for all";
+            found.push(StartTrouble::fatal(config.place_of(key), says, remedy));
+        }
+    }
+    if let Some(shared) = SharedPort::find(|key| config.value(key)) {
+        // etcd's defaults do not exclude each other, so one of them is set.
+        let is_set = |key: &&str| config.value(key).is_some();
+        let key = shared.settings.into_iter().find(is_set).unwrap_or(shared.settings[0]);
+        let urls = config.value(key).unwrap_or_default();
+        let says = format!("{}={urls}, but {shared}: etcd does not start", name_in_source(config, key));
+        found.push(StartTrouble::fatal(config.place_of(key), says, "give each of them a port of its own"));
+    }
+    found
+}
+
+/// Why etcd cannot listen there.
+fn why_not(url: &str, addresses: Option<&[IpAddr]>) -> Option<String> {
+    let addresses = addresses?;
+    let url = url::Url::parse(url).ok()?;
+    let address = match url.host()? {
+        url::Host::Ipv4(address) => IpAddr::from(address),
+        url::Host::Ipv6(address) => IpAddr::from(address),
+        url::Host::Domain("localhost") => return None,
+        url::Host::Domain(name) => return Some(format!("etcd listens on addresses, not on names such as {name}")),
+    };
+    let there = address.is_unspecified() || address.is_loopback() || addresses.contains(&address);
+    (!there).then(|| format!("the host does not have the address {address}"))
+}

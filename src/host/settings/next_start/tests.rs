@@ -1,0 +1,220 @@
+use super::*;
+use crate::host::settings::reader::{self, Sources};
+use crate::host::settings::{ConfigKind, ConfigText};
+
+const UNIT: &str = "/lib/systemd/system/etcd.service";
+const ENV: &str = "/etc/default/etcd";
+const CONFIG: &str = "/etc/etcd.yaml";
+const DATA: &str = "/var/lib/etcd/default";
+
+fn unit(environment: &str, flags: &str) -> String {
+    format!(
+        "[Service]\nEnvironment=ETCD_DATA_DIR={DATA} {environment}\nEnvironmentFile=-{ENV}\nExecStart=/usr/bin/etcd {flags}\n"
+    )
+}
+
+/// The settings read from a host with these files.
+fn config(version: Version, files: &[(&str, &str)]) -> ConfigSeen {
+    let text = |path: &str, kind| {
+        let found = files.iter().find(|(name, _)| *name == path);
+        ConfigText::new(path, kind, found.map(|(_, text)| (*text).to_owned()))
+    };
+    reader::read(&Sources {
+        unit: "etcd",
+        machine: "etcd-1",
+        version: Some(version),
+        parts: vec![text(UNIT, ConfigKind::Unit)],
+        resolved: "",
+        file: &|path, kind| text(path, kind),
+        volume: &|_| None,
+    })
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "the grounds below have it in this form")]
+fn folder(path: &str, filled: bool) -> Option<ResolvedFolder> {
+    let path = path.to_owned();
+    Some(ResolvedFolder { path, filled })
+}
+
+/// A member that runs as it is configured.
+fn running(version: Version) -> Ground {
+    Ground { data: folder(DATA, true), runs_on: Some(DATA.to_owned()), version: Some(version), ..Ground::default() }
+}
+
+fn around() -> KnownCluster {
+    KnownCluster {
+        others: vec!["etcd-2".to_owned(), "etcd-3".to_owned()],
+        lowest: Some(Version::new(3, 5, 0)),
+        downgrade_to: None,
+    }
+}
+
+fn judged(version: Version, files: &[(&str, &str)]) -> (StartOutcome, Vec<String>) {
+    let around = KnownCluster { lowest: Some(version), ..around() };
+    let next = judge(&config(version, files), &running(version), &around);
+    let texts = next.troubles.iter().map(|one| format!("{one}. {}", one.remedy));
+    (next.outcome, texts.collect())
+}
+
+const NEW: Version = Version::new(3, 5, 35);
+
+#[test]
+fn force_new_cluster_is_found_in_every_place_with_file_and_line() {
+    let plain = unit("", "");
+    let put_out = "the next start puts etcd-2 and etcd-3 out. remove the";
+    let in_env = "# mine\n[member]\nETCD_NAME=a\nETCD_FORCE_NEW_CLUSTER=true\n";
+    let by_flag = unit("", "\\\n  --name a \\\n  --force-new-cluster");
+    let in_unit = unit("ETCD_FORCE_NEW_CLUSTER=1", "");
+    let through = "DAEMON_ARGS=\"--force-new-cluster=T\"\n";
+    let by_file = unit("", "--config-file /etc/etcd.yaml");
+    for (files, place) in [
+        (vec![(UNIT, plain.as_str()), (ENV, in_env)], format!("{ENV} line 4 has ETCD_FORCE_NEW_CLUSTER")),
+        (vec![(UNIT, by_flag.as_str())], format!("{UNIT} line 6 has --force-new-cluster")),
+        (vec![(UNIT, in_unit.as_str())], format!("{UNIT} line 2 has ETCD_FORCE_NEW_CLUSTER")),
+        (vec![(UNIT, &unit("", "$DAEMON_ARGS")), (ENV, through)], format!("{ENV} line 1 has --force-new-cluster")),
+        (
+            vec![(UNIT, by_file.as_str()), (CONFIG, "name: a\nforce-new-cluster: yes\n")],
+            format!("{CONFIG} line 2 has `force-new-cluster:`"),
+        ),
+    ] {
+        let (outcome, texts) = judged(NEW, &files);
+        assert_eq!(outcome, StartOutcome::Forces, "{files:?}");
+        assert!(texts[0].starts_with(&format!("{place}: {put_out}")), "{texts:?}");
+    }
+}
+
+#[test]
+fn booleans_are_parsed_like_in_etcd() {
+    let plain = unit("", "");
+    for (value, outcome) in [
+        ("1", StartOutcome::Forces),
+        ("t", StartOutcome::Forces),
+        ("TRUE", StartOutcome::Forces),
+        ("\"True\"", StartOutcome::Forces),
+        ("false", StartOutcome::Continues),
+        ("0", StartOutcome::Continues),
+        ("", StartOutcome::Continues),
+    ] {
+        let env = format!("ETCD_FORCE_NEW_CLUSTER={value}\n");
+        assert_eq!(judged(NEW, &[(UNIT, &plain), (ENV, &env)]).0, outcome, "{value}");
+    }
+    // The file that etcd reads silences the line.
+    let by_file = unit("", "--config-file /etc/etcd.yaml");
+    let env = "ETCD_FORCE_NEW_CLUSTER=true\n";
+    let silent = judged(NEW, &[(UNIT, &by_file), (ENV, env), (CONFIG, "name: a\n")]);
+    assert_eq!(silent, (StartOutcome::Continues, Vec::new()));
+}
+
+#[test]
+fn a_variable_names_the_config_file_from_3_4_on() {
+    let named = unit("ETCD_CONFIG_FILE=/etc/etcd.yaml", "");
+    let files = [(UNIT, named.as_str()), (CONFIG, "force-new-cluster: true\n")];
+    assert_eq!(judged(Version::new(3, 4, 0), &files).0, StartOutcome::Forces);
+    assert_eq!(judged(Version::new(3, 3, 27), &files).0, StartOutcome::Continues);
+}
+
+#[test]
+fn a_changed_data_or_wal_dir_is_reported() {
+    let plain = unit("", "");
+    let config = config(NEW, &[(UNIT, &plain), (ENV, "ETCD_DATA_DIR=/srv/etcd\n")]);
+    let found = |ground: &Ground| {
+        let next = judge(&config, ground, &around());
+        (next.outcome, next.troubles.first().map(StartTrouble::to_string))
+    };
+    for (filled, holds) in [(false, "holds nothing"), (true, "holds other data")] {
+        let ground = Ground { data: folder("/srv/etcd", filled), ..running(NEW) };
+        let (_, says) = found(&ground);
+        let says = says.unwrap();
+        assert!(says.starts_with("/etc/default/etcd line 1 has ETCD_DATA_DIR=/srv/etcd: etcd runs on"), "{says}");
+        assert!(says.ends_with(holds), "{says}");
+    }
+    let stopped =
+        Ground { data: folder("/srv/etcd", false), runs_on: None, elsewhere: vec![DATA.to_owned()], ..running(NEW) };
+    let (outcome, says) = found(&stopped);
+    assert_eq!(outcome, StartOutcome::Founds);
+    assert!(says.unwrap().contains(&format!("{DATA} holds a member's data")));
+    // The log alone.
+    let config = super::tests::config(NEW, &[(UNIT, &plain), (ENV, "ETCD_WAL_DIR=/wal\n")]);
+    let ground = Ground { log: folder("/wal", false), ..running(NEW) };
+    let says = judge(&config, &ground, &around()).troubles[0].to_string();
+    assert!(says.contains(&format!("etcd writes its log to {DATA}/member/wal")), "{says}");
+}
+
+#[test]
+fn a_port_that_etcd_would_have_to_open_twice_is_found() {
+    let found = |peers: &str, clients: &str, metrics: &str| {
+        let text = format!(
+            "ETCD_LISTEN_PEER_URLS={peers}\nETCD_LISTEN_CLIENT_URLS={clients}\nETCD_LISTEN_METRICS_URLS={metrics}\n"
+        );
+        judged(NEW, &[(UNIT, &unit("", "")), (ENV, &text)])
+    };
+    let (peers, clients) = ("http://10.0.0.1:2380", "http://10.0.0.1:2379,http://127.0.0.1:2379");
+    assert_eq!(found(peers, clients, "http://127.0.0.1:2381"), (StartOutcome::Continues, Vec::new()));
+    // Other addresses of the host have ports of their own.
+    assert_eq!(found(peers, clients, "http://127.0.0.1:2380"), (StartOutcome::Continues, Vec::new()));
+    let (outcome, says) = found("http://10.0.0.1:2380,http://10.0.0.1:2379", clients, "");
+    assert_eq!(outcome, StartOutcome::Fails);
+    let place = format!("{ENV} line 1 has ETCD_LISTEN_PEER_URLS=http://10.0.0.1:2380,http://10.0.0.1:2379, but ");
+    let why = "listen-peer-urls and listen-client-urls both need port 2379: etcd does not start.";
+    assert!(says[0].starts_with(&format!("{place}{why}")), "{says:?}");
+    assert_eq!(found(peers, clients, "http://0.0.0.0:2379").0, StartOutcome::Fails);
+    assert_eq!(found("http://[::]:2379", "http://localhost:2379", "").0, StartOutcome::Fails);
+    let set = |text: &str| judged(NEW, &[(UNIT, &unit("", "")), (ENV, text)]).0;
+    let peers = "ETCD_LISTEN_PEER_URLS=http://127.0.0.1:2379\n";
+    assert_eq!(set(peers), StartOutcome::Fails, "etcd's default for clients");
+    assert_eq!(set(&format!("{peers}ETCD_SOCKET_REUSE_PORT=true\n")), StartOutcome::Continues);
+}
+
+#[test]
+fn settings_that_keep_etcd_from_starting_are_found() {
+    let gone = unit("", "--listen-peer-urls=http://10.0.0.9:2380");
+    let names = unit("ETCD_LISTEN_CLIENT_URLS=http://etcd-1:2379", "");
+    let twice = unit("ETCD_NAME=a", "--name b");
+    let old = unit("", "--enable-v2=true");
+    let new = unit("", "--feature-gates=InitialCorruptCheck=true");
+    let tls = unit("ETCD_PEER_CERT_FILE=/pki/peer.crt", "");
+    for (version, unit, says) in [
+        (NEW, &gone, "the host does not have the address 10.0.0.9"),
+        (NEW, &names, "etcd listens on addresses, not on names"),
+        (NEW, &twice, "--name, and ETCD_NAME is set as well"),
+        (Version::new(3, 6, 0), &old, "--enable-v2, which etcd 3.6.0 does not know"),
+        (NEW, &new, "--feature-gates, which etcd"),
+        (NEW, &tls, "ETCD_PEER_CERT_FILE=/pki/peer.crt, which is missing"),
+        (Version::new(3, 4, 9), &unit("", ""), "it refuses their data"),
+    ] {
+        let ground = Ground {
+            addresses: Some(vec!["10.0.0.1".parse().unwrap()]),
+            files: BTreeMap::from([("/pki/peer.crt".to_owned(), "is missing".to_owned())]),
+            ..running(version)
+        };
+        let next = judge(&config(version, &[(UNIT, unit)]), &ground, &around());
+        assert_eq!(next.outcome, StartOutcome::Fails, "{says}");
+        assert!(next.troubles[0].to_string().contains(says), "{:?}", next.troubles);
+    }
+    let old = judged(Version::new(3, 3, 27), &[(UNIT, &twice)]);
+    assert_eq!(old, (StartOutcome::Continues, Vec::new()), "3.3 only warns of that");
+}
+
+#[test]
+fn an_older_version_starts_only_during_a_downgrade() {
+    let next = |installed: Version, downgrade_to: Option<Version>| {
+        let around = KnownCluster { lowest: Some(Version::new(3, 6, 16)), downgrade_to, ..around() };
+        judge(&config(installed, &[(UNIT, &unit("", ""))]), &running(installed), &around).outcome
+    };
+    let target = Some(Version::new(3, 5, 0));
+    assert_eq!(next(NEW, None), StartOutcome::Fails);
+    assert_eq!(next(NEW, target), StartOutcome::Continues);
+    assert_eq!(next(Version::new(3, 6, 16), target), StartOutcome::Continues);
+    assert_eq!(next(Version::new(3, 4, 23), target), StartOutcome::Fails);
+}
+
+#[test]
+fn a_new_member_joins_or_founds() {
+    let plain = unit("", "");
+    for (state, outcome) in [("existing", StartOutcome::Joins), ("new", StartOutcome::Founds)] {
+        let env = format!("ETCD_INITIAL_CLUSTER_STATE={state}\n");
+        let ground = Ground { data: folder(DATA, false), version: Some(NEW), ..Ground::default() };
+        let next = judge(&config(NEW, &[(UNIT, &plain), (ENV, &env)]), &ground, &around());
+        assert_eq!((next.outcome, next.troubles), (outcome, Vec::new()));
+    }
+}

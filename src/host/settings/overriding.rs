@@ -1,0 +1,287 @@
+//! Temporary settings: the unit's own files stay as they are, and a drop-in under /run overrides them. Pure; hosts, the simulated world and
+//! `--manual` write what this decides.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::{ConfigSeen, SettingFrom, escape_for_command, file_keys, manifest, variable_of};
+use crate::base::yaml;
+use crate::host::systemd::{command_of, env_file, flags};
+
+/// The path of an override with this name on a host.
+#[derive(Clone, Copy, Debug)]
+pub struct OverridePath<'a> {
+    /// The unit's name without `.service`.
+    pub unit: &'a str,
+    pub name: &'a str,
+    /// etcd is a plain process, not a unit of systemd.
+    pub process: bool,
+}
+
+/// The new content.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Override {
+    /// Variables for the environment file.
+    pub environment: BTreeMap<String, String>,
+    /// The new `ExecStart=`.
+    pub exec: Option<String>,
+    /// Flags to add, if etcd is a plain process.
+    pub flags: Vec<String>,
+    /// The config file that is copied, and its new text.
+    pub config: Option<(String, String)>,
+}
+
+impl OverridePath<'_> {
+    pub fn folder(&self) -> String {
+        format!("/run/etcdops/{}", self.unit)
+    }
+
+    pub fn env_file(&self) -> String {
+        format!("{}/{}.env", self.folder(), self.name)
+    }
+
+    /// The changed copy of etcd's config file.
+    pub fn config_file(&self) -> String {
+        format!("{}/{}.yaml", self.folder(), self.name)
+    }
+
+    pub fn drop_in_folder(&self) -> String {
+        format!("/run/systemd/system/{}.service.d", self.unit)
+    }
+
+    /// Its name makes systemd read it after all others.
+    pub fn drop_in(&self) -> String {
+        format!("{}/zz-etcdops-{}.conf", self.drop_in_folder(), self.name)
+    }
+}
+
+impl Override {
+    /// The environment file, as the unit's kind reads it.
+    pub fn env_text(&self, to: OverridePath<'_>) -> String {
+        let lines = self.environment.iter();
+        lines
+            .map(|(name, value)| if to.process { format!("{name}={value}\n") } else { env_file::line(name, value) })
+            .collect()
+    }
+
+    /// The drop-in, or the additional flags of a plain process.
+    pub fn drop_in_text(&self, to: OverridePath<'_>) -> String {
+        if to.process {
+            return self.flags.iter().map(|flag| format!("{flag}\n")).collect();
+        }
+        let exec = self.exec.as_ref();
+        let exec = exec.map_or_else(String::new, |exec| format!("ExecStart=\nExecStart={exec}\n"));
+        format!(
+            "# Set by etcdops until the override {} is taken away.\n[Service]\nEnvironmentFile={}\n{exec}",
+            to.name,
+            to.env_file()
+        )
+    }
+}
+
+/// The override for these settings. If it would be a guess, the error has the flags to set by hand.
+pub fn draft(seen: &ConfigSeen, to: OverridePath<'_>, settings: &BTreeMap<String, String>) -> Result<Override, String> {
+    for (key, value) in settings {
+        if value.contains(['\n', '\0']) || !key.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+            return Err(format!("`{key}` cannot be set to `{value}`"));
+        }
+        if let Some(doubt) = seen.doubt_about(key) {
+            return Err(by_hand(&doubt.to_string(), settings));
+        }
+    }
+    let mut draft = Override::default();
+    if let Some(manifest) = seen.manifest()
+        && !seen.settings.contains_key("config-file")
+    {
+        let changed = manifest::edits(manifest, &settings.iter().collect(), &[], None);
+        let edit = changed.map_err(|why| by_hand(&why, settings))?.pop();
+        draft.config = edit.map(|edit| (manifest.path.clone(), edit.after));
+        return Ok(draft);
+    }
+    // With a config file, etcd silently ignores flags and environment.
+    let Some(file) = seen.value("config-file") else {
+        for (key, value) in settings {
+            draft.set(seen, to, key, value)?;
+        }
+        return Ok(draft);
+    };
+    if to.process {
+        return Err(by_hand("etcd is started with a config file", settings));
+    }
+    let unreadable = || by_hand(&format!("{file} cannot be read"), settings);
+    let mut text = seen.text(file).ok_or_else(unreadable)?.to_owned();
+    for (key, value) in settings {
+        text =
+            set_in_config(&text, key, value).ok_or_else(|| by_hand(&format!("{file} is not simple YAML"), settings))?;
+    }
+    draft.set(seen, to, "config-file", &to.config_file())?;
+    if seen.container.is_some() {
+        let copy = format!("--volume={0}:{0}:ro,z", to.config_file());
+        draft
+            .edit_command(seen, |command| seen.container.as_ref()?.add_option(command, &copy))
+            .ok_or_else(|| by_hand("the unit's command line cannot be changed for sure", settings))?;
+    }
+    draft.config = Some((file.to_owned(), text));
+    Ok(draft)
+}
+
+/// Settings that etcd's config file has as strings, whatever they look like (`configYAML`). For all others, etcd exits if it finds a string
+/// such as a quoted `true` in place of a boolean or number.
+const TEXTS: [&str; 7] = [
+    "name",
+    "data-dir",
+    "wal-dir",
+    "initial-cluster-token",
+    "auto-compaction-retention",
+    "auth-token",
+    "discovery-token",
+];
+
+/// Settings that are lists in the config file, and comma-separated in a flag.
+const LISTS: [&str; 2] = ["cipher-suites", "log-outputs"];
+
+/// Sets a value in the text of etcd's config file, in the type that etcd expects.
+pub(super) fn set_in_config(text: &str, key: &str, value: &str) -> Option<String> {
+    let pointer = yaml::edit::pointer(file_keys::key_of(key).split('.'));
+    if LISTS.contains(&key) {
+        let items: Vec<&str> = value.split(',').map(str::trim).collect();
+        return yaml::edit::set_plain(text, &pointer, &serde_json::to_string(&items).ok()?);
+    }
+    let looks_plain = matches!(value, "true" | "false") || value.parse::<u64>().is_ok();
+    let set = if looks_plain && !TEXTS.contains(&key) { yaml::edit::set_plain } else { yaml::edit::set };
+    set(text, &pointer, value)
+}
+
+impl Override {
+    /// Sets a flag or variable where it is set now. If it is not set yet, it becomes a variable of the environment.
+    fn set(&mut self, seen: &ConfigSeen, to: OverridePath<'_>, key: &str, value: &str) -> Result<(), String> {
+        let unclear = || {
+            let wanted = BTreeMap::from([(key.to_owned(), value.to_owned())]);
+            by_hand(&super::unclear(format!("--{key}")), &wanted)
+        };
+        let from = seen.settings.get(key).map(|setting| &setting.from);
+        let container = seen.container.as_ref();
+        if let Some(container) = container.filter(|container| container.decides(key, from)) {
+            return self
+                .edit_command(seen, |command| container.set(command, key, value, from.is_some()))
+                .ok_or_else(unclear);
+        }
+        match from {
+            Some(SettingFrom::Flag) if to.process => self.flags.push(format!("--{key}={value}")),
+            Some(SettingFrom::Flag) => {
+                self.edit_command(seen, |command| flags::set(command, key, &escape_for_command(value)))
+                    .ok_or_else(unclear)?;
+            }
+            Some(SettingFrom::ArgsVariable { variable, .. }) => {
+                let now = self.environment.get(variable).or_else(|| seen.variables.get(variable));
+                let mut arguments = now.ok_or_else(unclear)?.clone();
+                let (place, flag) = flags::set(&arguments, key, value).ok_or_else(unclear)?;
+                arguments.replace_range(place, &flag);
+                self.environment.insert(variable.clone(), arguments);
+            }
+            _ => {
+                self.environment.insert(variable_of(key), value.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Changes the unit's command line. `None`: `edit` does not understand it.
+    fn edit_command(&mut self, seen: &ConfigSeen, edit: impl Fn(&str) -> Option<(Range<usize>, String)>) -> Option<()> {
+        let mut exec = self.exec.as_ref().or(seen.command.as_ref())?.clone();
+        let (command, _) = command_of(&exec);
+        // Marks of systemd such as `-` precede the command.
+        let marks = exec.len() - command.len();
+        let (place, text) = edit(command)?;
+        exec.replace_range(place.start + marks..place.end + marks, &text);
+        self.exec = Some(exec);
+        Some(())
+    }
+}
+
+fn by_hand(why: &str, settings: &BTreeMap<String, String>) -> String {
+    let wanted: Vec<String> = settings.iter().map(|(key, value)| format!("--{key}={value}")).collect();
+    format!("{why}; change it by hand to {} and restart the member", wanted.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::settings::{ConfigKind, ConfigText, Doubt, Setting};
+
+    const TO: OverridePath<'_> = OverridePath { unit: "etcd", name: "debug-log", process: false };
+
+    fn single(key: &str, value: &str) -> BTreeMap<String, String> {
+        BTreeMap::from([(key.to_owned(), value.to_owned())])
+    }
+
+    fn with(key: &str, value: &str, from: SettingFrom, exec: &str) -> ConfigSeen {
+        let value = value.to_owned();
+        ConfigSeen {
+            command: Some(exec.to_owned()),
+            settings: BTreeMap::from([(key.to_owned(), Setting { value, from })]),
+            variables: single("DAEMON_ARGS", "--log-level info --x"),
+            ..ConfigSeen::default()
+        }
+    }
+
+    fn drafted(seen: &ConfigSeen) -> Override {
+        draft(seen, TO, &single("log-level", "debug")).unwrap()
+    }
+
+    #[test]
+    fn an_override_changes_the_setting_where_it_is_set() {
+        let nowhere = drafted(&ConfigSeen::default());
+        assert_eq!(nowhere.environment, single("ETCD_LOG_LEVEL", "debug"));
+        let variable = SettingFrom::ArgsVariable { variable: "DAEMON_ARGS".to_owned(), file: None };
+        let through = drafted(&with("log-level", "info", variable, "/usr/bin/etcd $DAEMON_ARGS"));
+        assert_eq!(through.environment, single("DAEMON_ARGS", "--log-level debug --x"));
+        assert_eq!(through.exec, None);
+        let exec = "-/usr/bin/etcd --log-level=info $A";
+        let flag = drafted(&with("log-level", "info", SettingFrom::Flag, exec));
+        assert_eq!(flag.exec.as_deref(), Some("-/usr/bin/etcd --log-level=debug $A"));
+        assert!(flag.environment.is_empty(), "a variable besides the flag keeps etcd from starting");
+        assert!(flag.drop_in_text(TO).ends_with("ExecStart=\nExecStart=-/usr/bin/etcd --log-level=debug $A\n"));
+    }
+
+    #[test]
+    fn a_config_file_is_copied_and_changed_there() {
+        let path = "/etc/etcd.yaml";
+        let mut seen = with("config-file", path, SettingFrom::Flag, "/usr/bin/etcd --config-file /etc/etcd.yaml");
+        seen.files.push(ConfigText::new(path, ConfigKind::EtcdFile, Some("name: a\n".to_owned())));
+        let copied = drafted(&seen);
+        let text = "name: a\nlog-level: 'debug'\n".to_owned();
+        assert_eq!(copied.config, Some((path.to_owned(), text)));
+        let exec = "/usr/bin/etcd --config-file /run/etcdops/etcd/debug-log.yaml";
+        assert_eq!(copied.exec.as_deref(), Some(exec));
+        assert!(copied.environment.is_empty());
+    }
+
+    #[test]
+    fn a_config_file_has_each_value_in_its_type() {
+        let text = "name: e1\nforce-new-cluster: 'false' # never\nlog-level: info\n";
+        let changed = set_in_config(text, "force-new-cluster", "true").unwrap();
+        assert_eq!(changed, "name: e1\nforce-new-cluster: true # never\nlog-level: info\n");
+        assert_eq!(set_in_config(&changed, "force-new-cluster", "true"), Some(changed.clone()));
+        assert_eq!(set_in_config("", "heartbeat-interval", "200").unwrap(), "heartbeat-interval: 200\n");
+        assert_eq!(set_in_config("", "name", "7").unwrap(), "name: '7'\n");
+        assert_eq!(set_in_config("", "log-level", "debug").unwrap(), "log-level: 'debug'\n");
+    }
+
+    #[test]
+    fn an_unreadable_unit_is_refused_with_the_flags_to_set() {
+        let seen =
+            ConfigSeen { doubts: vec![Doubt::of_all("the quote after `A=` never ends")], ..ConfigSeen::default() };
+        let why = draft(&seen, TO, &single("log-level", "debug")).unwrap_err();
+        assert!(why.contains("never ends") && why.contains("--log-level=debug"), "{why}");
+    }
+
+    #[test]
+    fn a_manifest_is_copied_and_changed_there() {
+        let text = "spec:\n  containers:\n  - command:\n    - etcd\n    - --name=a\n    image: etcd:3.6.4-0\n";
+        let file = ConfigText::new("/m/etcd.yaml", ConfigKind::Manifest, Some(text.to_owned()));
+        let seen = manifest::read(file, None, &|_, _| panic!("it names no file"));
+        let changed = text.replace("--name=a\n", "--name=a\n    - --log-level=debug\n");
+        assert_eq!(drafted(&seen).config, Some(("/m/etcd.yaml".to_owned(), changed)));
+    }
+}

@@ -1,0 +1,87 @@
+//! Reads a unit whose command starts a container: etcd's command line and variables are arguments of the engine.
+
+use super::{UnitReading, Variables, values_of};
+use crate::host::settings::container::{self, Container};
+use crate::host::settings::{Blocked, ConfigKind, Doubt, SettingFrom, literal};
+use crate::host::systemd::{self, Argument};
+
+impl UnitReading<'_> {
+    /// Returns etcd's arguments in the container. There it has the variables that the engine passes, not the unit's.
+    pub(super) fn in_container(&mut self, mut arguments: Vec<Argument>) -> Vec<Argument> {
+        let words: Vec<&str> = arguments.iter().map(|argument| argument.text.as_str()).collect();
+        let Some(line) = container::read(&words, self.sources.volume) else {
+            if words.first().is_some_and(|program| container::is_engine(program)) {
+                let why = format!("`{}` starts a container whose settings are elsewhere", words.join(" "));
+                self.seen.doubts.push(Doubt::of_all(why));
+            }
+            return arguments;
+        };
+        let mut container = line.container;
+        if let Some(written) = self.word_for(&container.image) {
+            container.image_word = written;
+        }
+        let mut own = Variables::new();
+        for path in &container.env_files {
+            let file = (self.sources.file)(path, ConfigKind::EnvFile);
+            let from = SettingFrom::EnvFile(path.clone());
+            let variables = container::variables(file.text.as_deref().unwrap_or_default());
+            own.extend(variables.map(|(name, value)| (name.to_owned(), (value.to_owned(), from.clone()))));
+            self.seen.files.push(file);
+        }
+        let passed = container.passed.iter();
+        own.extend(passed.filter_map(|name| Some((name.clone(), self.environment.get(name)?.clone()))));
+        let given = line.variables.into_iter();
+        own.extend(given.map(|(name, value)| (name, (value, SettingFrom::UnitEnvironment))));
+        // A variable with flags for the command line may have any name.
+        self.environment.retain(|name, (value, _)| !name.starts_with("ETCD_") || value.starts_with('-'));
+        let mut rest = arguments.split_off(line.rest);
+        for argument in &mut rest {
+            argument.variable = argument.variable.take().filter(|name| self.environment.contains_key(name));
+        }
+        self.environment.extend(own);
+        let is_flag = rest.first().is_none_or(|first| first.text.starts_with('-'));
+        if is_flag {
+            rest.insert(0, literal("etcd"));
+        } else if !rest[0].text.ends_with("etcd") {
+            let why = format!("the container starts {}, and what that starts etcd with is not known", rest[0].text);
+            self.seen.doubts.push(Doubt::of_all(why));
+        }
+        self.seen.container = Some(container);
+        rest
+    }
+
+    /// The word of the command line that expands to this text.
+    fn word_for(&self, text: &str) -> Option<String> {
+        let written = self.seen.command.as_ref()?;
+        let (command, expand) = systemd::command_of(written);
+        let values_of = values_of(&self.environment);
+        let mut words = systemd::words(command)?.into_iter();
+        let word = words.find(|word| {
+            let (expanded, _) = self.specifiers().expand(&word.text);
+            let found = systemd::arguments(&expanded, expand, &values_of).unwrap_or_default();
+            matches!(found.as_slice(), [one] if one.text == text)
+        });
+        word.map(|word| word.text)
+    }
+}
+
+/// A reason to change nothing in a container: the engine restarts etcd on its own, or etcd's data would be lost with the container.
+pub(super) fn unsafe_container(container: &Container, data: Option<&str>) -> Option<Blocked> {
+    let engine = &container.engine;
+    if container.restarts {
+        return Some(Blocked {
+            says: format!(
+                "{engine} starts the container again by itself (--restart), so that its unit cannot keep etcd stopped"
+            ),
+            remedy: "take --restart out of the unit, which has Restart= for this, then: systemctl daemon-reload"
+                .to_owned(),
+        });
+    }
+    let data = data.filter(|data| container.outside(data).is_none())?;
+    Some(Blocked {
+        says: format!("the unit mounts no volume for etcd's data, {data}, and {engine} removes it with the container"),
+        remedy: format!(
+            "do not restart it. Take a backup first: etcdops backup. Then add --volume /var/lib/etcd:{data} to the unit"
+        ),
+    })
+}

@@ -1,0 +1,38 @@
+//! Reads the settings of a running etcd from its command line and environment.
+
+use std::collections::BTreeMap;
+
+use super::reader::{Variables, settings, to_outside};
+use super::{ConfigKind, ConfigSeen, ConfigText, Setting, SettingFrom, literal};
+use crate::cluster::version::Version;
+use crate::host::systemd::Argument;
+
+/// The settings of a process with these variables and this command line. A setting that will be the same at the next start has the source
+/// that it will have then.
+pub fn read(
+    environment: &[String],
+    command: &[String],
+    version: Option<Version>,
+    file: &dyn Fn(&str, ConfigKind) -> ConfigText,
+    next: &ConfigSeen,
+) -> BTreeMap<String, Setting> {
+    let pairs = environment.iter().filter_map(|pair| pair.split_once('='));
+    let environment: Variables =
+        pairs.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::Process))).collect();
+    let arguments: Vec<Argument> = command.iter().map(literal).collect();
+    // Doubts about the process also concern the next start, and are reported there.
+    let container = next.container.as_ref();
+    let (mut found, _) = settings(&environment, &arguments, version, container, file, &mut Vec::new());
+    if let Some(container) = container {
+        to_outside(container, &mut found);
+    }
+    for (key, setting) in &mut found {
+        if setting.from == SettingFrom::Flag {
+            setting.from = SettingFrom::Process;
+        }
+        if let Some(known) = next.settings.get(key).filter(|known| known.value == setting.value) {
+            setting.from = known.from.clone();
+        }
+    }
+    found
+}

@@ -1,0 +1,277 @@
+//! Finds etcd's command line and settings if a shell, a script or a program such as `nice` starts it.
+
+mod text;
+
+use std::collections::BTreeMap;
+
+use super::container::{file_name, is_engine};
+use super::{Doubt, Place, literal, variable_of};
+use crate::host::systemd::env_file::About;
+use crate::host::systemd::{Argument, words};
+
+/// Shells that take a text with `-c`.
+const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
+/// Programs that run the command in their arguments, with the same environment.
+const PREFIXES: [&str; 14] = [
+    "env", "nice", "ionice", "taskset", "numactl", "chrt", "setpriv", "sudo", "runuser", "stdbuf", "exec", "command",
+    "nohup", "time",
+];
+
+/// The command line and environment of etcd.
+#[derive(Debug, Default)]
+pub(super) struct StartLine {
+    /// Program and flags.
+    pub(super) arguments: Vec<Argument>,
+    /// Variables that are set on the way to etcd.
+    pub(super) environment: BTreeMap<String, String>,
+    pub(super) doubts: Vec<Doubt>,
+}
+
+/// The surroundings of the command line.
+pub(super) struct ShellContext<'a> {
+    /// Variables of the unit.
+    pub(super) environment: &'a BTreeMap<String, String>,
+    /// The unit's environment files: a script may read them too.
+    pub(super) env_files: &'a [String],
+    pub(super) machine: &'a str,
+    /// The text of the program, if it is a script.
+    pub(super) script: Option<&'a str>,
+}
+
+/// The etcd that this command line starts through another program. `None`: it starts etcd directly, or nothing.
+pub(super) fn started(line: &[Argument], context: &ShellContext<'_>) -> Option<StartLine> {
+    let program = line.first()?;
+    let name = file_name(&program.text);
+    // Some packages call etcd `etcd3`. A script may have such a name too.
+    if (name.starts_with("etcd") && context.script.is_none()) || is_engine(name) {
+        return None;
+    }
+    if SHELLS.contains(&name) {
+        let flag =
+            |word: &Argument| word.text.starts_with('-') && !word.text.starts_with("--") && word.text.ends_with('c');
+        let at = line.iter().position(flag);
+        let text = at.and_then(|at| line.get(at + 1));
+        return Some(match text {
+            Some(text) => from_script(&text.text, &[], None, context),
+            None => unknown(&program.text),
+        });
+    }
+    if PREFIXES.contains(&name) {
+        return Some(after_prefixes(line, context).unwrap_or_else(|| unknown(&program.text)));
+    }
+    Some(match context.script {
+        Some(text) => from_script(text, &line[1..], Some(&program.text), context),
+        None => unknown(&program.text),
+    })
+}
+
+fn unknown(program: &str) -> StartLine {
+    let why = format!("the unit starts {program}, and what that starts etcd with is not known");
+    StartLine { arguments: vec![literal(program)], doubts: vec![Doubt::of_all(why)], ..StartLine::default() }
+}
+
+/// Reads a command such as `env A=b nice -n 5 /usr/bin/etcd --name x`.
+fn after_prefixes(line: &[Argument], context: &ShellContext<'_>) -> Option<StartLine> {
+    let at = line.iter().position(|word| file_name(&word.text) == "etcd" && !word.text.starts_with('-'))?;
+    let mut found = StartLine { arguments: line[at..].to_vec(), ..StartLine::default() };
+    for (name, value) in line[..at].iter().filter_map(|word| assignment(&word.text)) {
+        found.assign(name, &expand(value, context), None);
+    }
+    Some(found)
+}
+
+impl StartLine {
+    fn assign(&mut self, name: &str, value: &str, place: Option<Place>) {
+        self.environment.insert(name.to_owned(), value.to_owned());
+        // Only etcd's own variables are settings.
+        if name.starts_with("ETCD_") {
+            self.doubts.push(doubt_about(name, place));
+        }
+    }
+}
+
+fn doubt_about(variable: &str, place: Option<Place>) -> Doubt {
+    let why = match place {
+        Some(_) => format!("sets {variable}"),
+        None => format!("ExecStart= sets {variable} on its way to etcd"),
+    };
+    Doubt { place, why, about: About::Variable(variable.to_owned()) }
+}
+
+/// `NAME=value`.
+fn assignment(word: &str) -> Option<(&str, &str)> {
+    let (name, value) = word.split_once('=')?;
+    let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    (!name.is_empty() && name.chars().all(plain)).then_some((name, value))
+}
+
+/// Expands known variables and the host's name in a value.
+fn expand(value: &str, context: &ShellContext<'_>) -> String {
+    let mut text = value.to_owned();
+    for name in ["$(hostname)", "`hostname`", "${HOSTNAME}", "$HOSTNAME", "$(hostname -f)"] {
+        text = text.replace(name, context.machine);
+    }
+    for (name, value) in context.environment.iter().rev() {
+        text = text.replace(&format!("${{{name}}}"), value).replace(&format!("${name}"), value);
+    }
+    text
+}
+
+/// Finds the command that starts etcd in a shell script. `given`: the arguments of the script, which is the file `path`.
+fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &ShellContext<'_>) -> StartLine {
+    let mut found = StartLine::default();
+    for command in text::commands(text) {
+        let place = path.map(|path| Place::new(path, Some(command.line)));
+        let first = command.words.iter().position(|word| assignment(word).is_none());
+        let (assigned, rest) = command.words.split_at(first.unwrap_or(command.words.len()));
+        for (name, value) in assigned.iter().filter_map(|word| assignment(word)) {
+            found.assign(name, &expand(value, context), place.clone());
+        }
+        match rest.first().map(|program| file_name(program)) {
+            Some("export" | "declare" | "typeset" | "readonly") => {
+                for (name, value) in rest[1..].iter().filter_map(|word| assignment(word)) {
+                    found.assign(name, &expand(value, context), place.clone());
+                }
+            }
+            Some("." | "source") => found.sources(rest.get(1), place, context),
+            Some("eval") => found.doubts.push(Doubt { place, ..Doubt::of_all("an `eval` may set anything") }),
+            Some(program)
+                if is_engine(program)
+                    || PREFIXES.contains(&program) && rest.get(1).is_some_and(|word| is_engine(word)) =>
+            {
+                found.engine(rest, place, context);
+            }
+            Some(program) if program == "etcd" || PREFIXES.contains(&program) => {
+                let at = rest.iter().position(|word| file_name(word) == "etcd" && !word.starts_with('-'));
+                if let Some(at) = at {
+                    found.flags(&rest[at..], given, place.as_ref(), context);
+                }
+            }
+            _ => {}
+        }
+    }
+    if found.arguments.is_empty() {
+        let why = "no command that starts etcd was found in what the unit starts";
+        found.doubts.push(Doubt { place: path.map(|path| Place::new(path, None)), ..Doubt::of_all(why) });
+    }
+    found
+}
+
+impl StartLine {
+    /// A file that the script sources is a doubt, unless the unit reads it too.
+    fn sources(&mut self, file: Option<&String>, place: Option<Place>, context: &ShellContext<'_>) {
+        let Some(file) = file.map(|file| expand(file, context)) else {
+            return;
+        };
+        if !context.env_files.contains(&file) {
+            self.doubts.push(Doubt { place, ..Doubt::of_all(format!("reads {file}, which may set anything")) });
+        }
+    }
+
+    /// Reads `exec docker run …`. Other commands of the engine, such as `docker rm`, start nothing.
+    fn engine(&mut self, line: &[String], place: Option<Place>, context: &ShellContext<'_>) {
+        let at = line.iter().position(|word| is_engine(word)).unwrap_or(0);
+        if !line.iter().any(|word| word == "run") {
+            return;
+        }
+        let words = line[at..].iter().map(|word| expand(word, context));
+        self.arguments = words.map(literal).collect();
+        self.doubts.push(Doubt {
+            place,
+            ..Doubt::of_all("a shell starts the container of etcd, with options that are changed there by hand")
+        });
+    }
+
+    fn flags(&mut self, line: &[String], given: &[Argument], place: Option<&Place>, context: &ShellContext<'_>) {
+        self.arguments.clear();
+        for word in line {
+            let variable = word.strip_prefix('$').map(|name| name.trim_matches(['{', '}']));
+            match variable {
+                Some("@" | "*") => self.arguments.extend(given.iter().cloned()),
+                Some(name) if context.environment.contains_key(name) => {
+                    let parts = words(&context.environment[name]).unwrap_or_default();
+                    self.arguments.extend(
+                        parts.into_iter().map(|part| Argument { text: part.text, variable: Some(name.to_owned()) }),
+                    );
+                }
+                _ => {
+                    if let Some(flag) = word.strip_prefix('-') {
+                        let key = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
+                        let mut doubt = doubt_about(&variable_of(key), place.cloned());
+                        doubt.why = match place {
+                            Some(_) => format!("sets --{key}"),
+                            None => format!("ExecStart= starts etcd through a shell, with --{key}"),
+                        };
+                        self.doubts.push(doubt);
+                    }
+                    self.arguments.push(literal(expand(word, context)));
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(words: &[&str], script: Option<&str>) -> StartLine {
+        let environment = BTreeMap::from([("ETCD_OPTS".to_owned(), "--log-level=info".to_owned())]);
+        let context = ShellContext {
+            environment: &environment,
+            env_files: &["/etc/etcd/etcd.conf".to_owned()],
+            machine: "h1",
+            script,
+        };
+        let line: Vec<Argument> = words.iter().map(|word| literal(*word)).collect();
+        started(&line, &context).unwrap()
+    }
+
+    fn texts(started: &StartLine) -> Vec<&str> {
+        started.arguments.iter().map(|one| one.text.as_str()).collect()
+    }
+
+    /// The variables that are set on the way.
+    fn sets(started: &StartLine) -> Vec<&About> {
+        started.doubts.iter().map(|doubt| &doubt.about).collect()
+    }
+
+    #[test]
+    fn a_shell_passes_the_environment_on() {
+        let shell = found(&["/bin/bash", "-c", "GOMAXPROCS=$(nproc) /usr/bin/etcd"], None);
+        assert_eq!(texts(&shell), ["/usr/bin/etcd"]);
+        assert_eq!(sets(&shell), Vec::<&About>::new());
+        let named =
+            found(&["/bin/sh", "-ec", "ulimit -n 9; exec /usr/bin/etcd --name \"$(hostname)\" $ETCD_OPTS"], None);
+        assert_eq!(texts(&named), ["/usr/bin/etcd", "--name", "h1", "--log-level=info"]);
+        assert_eq!(named.arguments[3].variable.as_deref(), Some("ETCD_OPTS"));
+        assert_eq!(sets(&named), [&About::Variable("ETCD_NAME".to_owned())]);
+    }
+
+    #[test]
+    fn etcd_is_found_behind_env_and_nice() {
+        let nice = found(&["/usr/bin/env", "A=b", "nice", "-n", "-5", "/usr/bin/etcd", "--name", "x"], None);
+        assert_eq!(texts(&nice), ["/usr/bin/etcd", "--name", "x"]);
+        assert_eq!(nice.environment["A"], "b");
+    }
+
+    #[test]
+    fn a_script_is_read() {
+        let text = "#!/bin/sh\n# --name no\nset -e\nexport ETCD_NAME=a\n. /etc/etcd/etcd.conf\nexec /usr/bin/etcd \\\n  --data-dir /d \"$@\"\n";
+        let script = found(&["/opt/etcd.sh", "--snapshot-count=5"], Some(text));
+        assert_eq!(texts(&script), ["/usr/bin/etcd", "--data-dir", "/d", "--snapshot-count=5"]);
+        let says: Vec<String> = script.doubts.iter().map(Doubt::to_string).collect();
+        assert_eq!(says, ["/opt/etcd.sh line 4: sets ETCD_NAME", "/opt/etcd.sh line 6: sets --data-dir"]);
+    }
+
+    #[test]
+    fn an_unknown_command_is_a_doubt_about_every_setting() {
+        for (words, script) in [
+            (&["/opt/x", "run", "etcd"][..], None),
+            (&["/opt/x.sh"], Some("#!/bin/sh\n. /opt/other\nexec etcd\n")),
+            (&["/opt/x.sh"], Some("#!/bin/sh\nexec /opt/y\n")),
+        ] {
+            assert!(sets(&found(words, script)).contains(&&About::Anything), "{words:?}");
+        }
+    }
+}

@@ -1,0 +1,402 @@
+//! Changes each setting in the file that sets it, in the form of that file. Pure.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::Edit;
+use crate::base::yaml;
+use crate::host::settings::overriding::set_in_config;
+use crate::host::settings::{ConfigKind, ConfigSeen, SettingFrom, container, escape_for_command, unclear, variable_of};
+use crate::host::systemd::{command_of, env_file, flags, unit_file};
+
+/// A new setting is written where the first of these is set.
+const SIBLINGS: [&str; 9] = [
+    "initial-cluster",
+    "initial-cluster-state",
+    "initial-cluster-token",
+    "initial-advertise-peer-urls",
+    "listen-peer-urls",
+    "advertise-client-urls",
+    "listen-client-urls",
+    "name",
+    "data-dir",
+];
+
+/// The files being changed.
+pub(super) struct SettingsDraft<'a> {
+    seen: &'a ConfigSeen,
+    unit: &'a str,
+    /// By path.
+    edits: BTreeMap<String, Edit>,
+}
+
+impl<'a> SettingsDraft<'a> {
+    pub(super) fn new(unit: &'a str, seen: &'a ConfigSeen) -> Self {
+        Self { seen, unit: unit.trim_end_matches(".service"), edits: BTreeMap::new() }
+    }
+
+    /// Changes the file that the unit names as `path`.
+    fn change(&mut self, path: &str, says: &str, edit: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
+        let (target, before) = match self.seen.files.iter().find(|file| file.path == path) {
+            Some(known) if known.there && known.text.is_none() => return Err(format!("{path} is not a text file")),
+            Some(known) => (known.target.clone(), known.text.clone().unwrap_or_default()),
+            None if path == self.own_drop_in() => (path.to_owned(), String::new()),
+            None => return Err(format!("{path} was not read")),
+        };
+        let file = self.edits.entry(target.clone()).or_insert_with(|| Edit {
+            path: target,
+            before: before.clone(),
+            after: before,
+            says: String::new(),
+        });
+        let after = edit(&file.after).ok_or_else(|| unclear(path))?;
+        if after != file.after {
+            file.after = after;
+            if !file.says.is_empty() {
+                file.says.push_str(", ");
+            }
+            file.says.push_str(says);
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> Vec<Edit> {
+        let edits = self.edits.into_values();
+        edits.filter(|edit| edit.before != edit.after).collect()
+    }
+
+    /// etcd's config file. With it, etcd ignores all other settings.
+    fn config_file(&self) -> Option<String> {
+        self.seen.value("config-file").map(str::to_owned)
+    }
+
+    /// Our drop-in, which overrides a package's unit. systemd reads it after all others except our temporary ones.
+    fn own_drop_in(&self) -> String {
+        format!("/etc/systemd/system/{}.service.d/zy-etcdops-settings.conf", self.unit)
+    }
+
+    /// The unit and its drop-ins with their changes, the last one first.
+    fn unit_texts(&self) -> Vec<(String, String)> {
+        let mut found: Vec<(String, String)> = Vec::new();
+        let own = self.own_drop_in();
+        let known = self.seen.files.iter();
+        for file in known.filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn)) {
+            let changed = self.edits.get(&file.target).map(|edit| &edit.after);
+            let text = changed.or(file.text.as_ref()).cloned();
+            found.push((file.path.clone(), text.unwrap_or_default()));
+        }
+        if !found.iter().any(|(path, _)| *path == own)
+            && let Some(edit) = self.edits.get(&own)
+        {
+            found.push((own, edit.after.clone()));
+        }
+        found.reverse();
+        found
+    }
+
+    pub(super) fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
+        let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.' && self.seen.uses_config_file();
+        if value.contains(['\n', '\r', '\0']) || !key.chars().all(is_valid) {
+            return Err(format!("`{key}` cannot be set to `{value}`"));
+        }
+        let container = self.seen.container.as_ref();
+        let inside = container.map(|container| container.value_inside(key, value)).transpose()?;
+        let value = inside.as_deref().unwrap_or(value);
+        if let Some(path) = self.config_file() {
+            return self.change(&path, key, |text| set_in_config(text, key, value));
+        }
+        let from = self.seen.settings.get(key).map(|setting| setting.from.clone());
+        if let Some(container) = container.filter(|container| container.decides(key, from.as_ref())) {
+            return match from {
+                Some(SettingFrom::EnvFile(path)) => {
+                    self.change(&path, key, |text| container::set_variable(text, &variable_of(key), value))
+                }
+                _ => {
+                    self.edit_command(key, |command| Some(vec![container.set(command, key, value, from.is_some())?]))
+                }
+            };
+        }
+        match from {
+            Some(SettingFrom::EnvFile(path)) => self.set_in_env_file(&path, key, value),
+            Some(SettingFrom::ArgsVariable { variable, file }) => {
+                self.refuse_second_source(key)?;
+                self.set_in_args(&variable, file.as_deref(), key, value)
+            }
+            Some(SettingFrom::Flag) => {
+                self.refuse_second_source(key)?;
+                self.edit_command(key, |command| Some(vec![flags::set(command, key, &escape_for_command(value))?]))
+            }
+            Some(SettingFrom::UnitEnvironment) => self.set_in_unit(key, value),
+            Some(SettingFrom::Process | SettingFrom::ConfigFile(_)) => {
+                Err(format!("the place that sets {key} was not found"))
+            }
+            None => self.set_new(key, value),
+        }
+    }
+
+    /// Fails if a flag and a variable set the same setting: etcd 3.4 and later does not start then.
+    fn refuse_second_source(&self, key: &str) -> Result<(), String> {
+        let name = variable_of(key);
+        if self.seen.variables.get(&name).is_some_and(|value| !value.is_empty()) {
+            return Err(format!("both --{key} and {name} are set, with which etcd does not start"));
+        }
+        Ok(())
+    }
+
+    fn set_in_env_file(&mut self, path: &str, key: &str, value: &str) -> Result<(), String> {
+        let name = variable_of(key);
+        self.change(path, key, |text| {
+            if env_file::value(text, &name).is_some() {
+                env_file::set(text, &name, value)
+            } else {
+                env_file::add(text, "ETCD_", &name, value)
+            }
+        })
+    }
+
+    /// Changes or adds a flag in a variable such as `DAEMON_ARGS`.
+    fn set_in_args(&mut self, variable: &str, file: Option<&str>, key: &str, value: &str) -> Result<(), String> {
+        let edited = |now: &str, value: &str| match flags::set(now, key, value) {
+            Some(found) => Some(found),
+            None if flags::places(now, key)?.is_empty() => Some((now.len()..now.len(), flags::add(now, key, value)?)),
+            None => None,
+        };
+        if let Some(path) = file {
+            return self.change(path, key, |text| {
+                let (place, shown) = edited(&env_file::value(text, variable)?, value)?;
+                env_file::replace(text, variable, place, &shown)
+            });
+        }
+        let (path, text) = self.unit_file_of(variable)?;
+        let specified = value.replace('%', "%%");
+        if is_editable(&path) {
+            return self.change(&path, key, |text| {
+                let (_, word) = unit_file::variable(text, variable)?;
+                let (place, shown) = edited(unit_file::assigned(&word, variable)?, &specified)?;
+                unit_file::replace_in_variable(text, variable, place, &shown)
+            });
+        }
+        let unclear = || unclear(format!("{variable} in {path}"));
+        let (_, word) = unit_file::variable(&text, variable).ok_or_else(unclear)?;
+        let mut now = unit_file::assigned(&word, variable).ok_or_else(unclear)?.to_owned();
+        let (place, shown) = edited(&now, &specified).ok_or_else(unclear)?;
+        now.replace_range(place, &shown);
+        self.set_in_own_drop_in(key, variable, &now)
+    }
+
+    /// The last file of the unit that sets a variable, with its text.
+    fn unit_file_of(&self, variable: &str) -> Result<(String, String), String> {
+        let mut texts = self.unit_texts().into_iter();
+        let found = texts.find(|(_, text)| unit_file::variable(text, variable).is_some());
+        found.ok_or_else(|| format!("the place where the unit sets {variable} was not found"))
+    }
+
+    /// Changes a variable of the unit in the administrator's file, or overrides it if a package's file sets it.
+    fn set_in_unit(&mut self, key: &str, value: &str) -> Result<(), String> {
+        let name = variable_of(key);
+        let (path, _) = self.unit_file_of(&name)?;
+        let specified = value.replace('%', "%%");
+        if is_editable(&path) {
+            return self.change(&path, key, |text| unit_file::set_variable(text, &name, &specified));
+        }
+        self.set_outside_unit(key, value)
+    }
+
+    /// Sets a setting in the last environment file, or in our drop-in if there is none.
+    fn set_outside_unit(&mut self, key: &str, value: &str) -> Result<(), String> {
+        let files = &self.seen.files;
+        match files.iter().rfind(|file| file.kind == ConfigKind::EnvFile) {
+            Some(file) => self.set_in_env_file(&file.path, key, value),
+            None => self.set_in_own_drop_in(key, &variable_of(key), &value.replace('%', "%%")),
+        }
+    }
+
+    /// Sets a variable in our drop-in.
+    fn set_in_own_drop_in(&mut self, key: &str, name: &str, specified: &str) -> Result<(), String> {
+        let own = self.own_drop_in();
+        self.change(&own, key, |text| {
+            unit_file::set_variable(text, name, specified)
+                .or_else(|| Some(unit_file::add(text, None, &environment_line(name, specified))))
+        })
+    }
+
+    /// Sets a setting that is not set anywhere yet, next to related ones.
+    fn set_new(&mut self, key: &str, value: &str) -> Result<(), String> {
+        let siblings = SIBLINGS.iter().filter_map(|sibling| {
+            let setting = self.seen.settings.get(*sibling)?;
+            Some((variable_of(sibling), setting.from.clone()))
+        });
+        let mut in_unit = None;
+        for (sibling, from) in siblings {
+            match from {
+                SettingFrom::EnvFile(path) => return self.set_in_env_file(&path, key, value),
+                SettingFrom::ArgsVariable { variable, file } => {
+                    return self.set_in_args(&variable, file.as_deref(), key, value);
+                }
+                // Without a shell in between, a sibling's flag is on this command line.
+                SettingFrom::Flag if self.seen.through.is_none() => {
+                    return self.edit_command(key, |command| {
+                        let end = command.len();
+                        Some(vec![(end..end, flags::add(command, key, &escape_for_command(value))?)])
+                    });
+                }
+                SettingFrom::UnitEnvironment => in_unit = in_unit.or(Some(sibling)),
+                SettingFrom::Flag | SettingFrom::Process | SettingFrom::ConfigFile(_) => {}
+            }
+        }
+        if let Some(sibling) = in_unit {
+            let (path, _) = self.unit_file_of(&sibling)?;
+            if is_editable(&path) {
+                let line = environment_line(&variable_of(key), &value.replace('%', "%%"));
+                return self.change(&path, key, |text| {
+                    let (entry, _) = unit_file::variable(text, &sibling)?;
+                    Some(unit_file::add(text, Some(&entry), &line))
+                });
+            }
+        }
+        self.set_outside_unit(key, value)
+    }
+
+    /// Replaces places of the command line, from the last to the first. The command line of a package's unit is replaced as a whole in our
+    /// drop-in.
+    fn edit_command(
+        &mut self,
+        says: &str,
+        edit: impl Fn(&str) -> Option<Vec<(Range<usize>, String)>>,
+    ) -> Result<(), String> {
+        let mut texts = self.unit_texts().into_iter();
+        let found = texts.find_map(|(path, text)| Some((path, unit_file::last(&text, "ExecStart")?)));
+        let (path, entry) = found.ok_or("the unit has no ExecStart=")?;
+        let (command, _) = command_of(&entry.value);
+        let marks = entry.value.len() - command.len();
+        let unclear = || unclear(format!("ExecStart= in {path}"));
+        let places = edit(command).ok_or_else(unclear)?;
+        // Units that quadlet generates are overridden like a package's.
+        if path.starts_with("/run/") && !path.starts_with("/run/systemd/generator") {
+            return Err(format!("ExecStart= is overruled for a while by {path}"));
+        }
+        if is_editable(&path) {
+            return self.change(&path, says, |text| {
+                let mut text = text.to_owned();
+                for (place, shown) in &places {
+                    let entry = unit_file::last(&text, "ExecStart")?;
+                    text = unit_file::replace(&text, &entry, place.start + marks..place.end + marks, shown)?;
+                }
+                Some(text)
+            });
+        }
+        let mut whole = entry.value.clone();
+        for (place, shown) in &places {
+            whole.replace_range(place.start + marks..place.end + marks, shown);
+        }
+        let own = self.own_drop_in();
+        self.change(&own, says, |text| Some(unit_file::add(text, None, &format!("ExecStart=\nExecStart={whole}\n"))))
+    }
+
+    /// Removes a setting everywhere; it becomes a comment if possible.
+    pub(super) fn remove(&mut self, key: &str) -> Result<(), String> {
+        let says = format!("{key} made a comment");
+        if let Some(path) = self.config_file() {
+            return self
+                .change(&path, &says, |text| yaml::edit::comment_out(text, &yaml::edit::pointer(key.split('.'))));
+        }
+        let name = variable_of(key);
+        let from = self.seen.settings.get(key).map(|setting| setting.from.clone());
+        let container = self.seen.container.as_ref();
+        if let Some(container) = container.filter(|container| container.decides(key, from.as_ref())) {
+            return match from {
+                Some(SettingFrom::EnvFile(path)) => {
+                    self.change(&path, &says, |text| Some(container::comment_out(text, &name)))
+                }
+                _ => self.edit_command(&says, |command| {
+                    let places = container.places(command, key)?.into_iter();
+                    Some(places.map(|place| (place, String::new())).collect())
+                }),
+            };
+        }
+        match from {
+            Some(SettingFrom::ArgsVariable { variable, file: Some(path) }) => {
+                self.change(&path, &says, |text| remove_flag_from_env_file(text, &variable, key))?;
+            }
+            Some(SettingFrom::ArgsVariable { variable, file: None }) => {
+                self.remove_flag_from_unit(&variable, key, &says)?;
+            }
+            Some(SettingFrom::Flag) => self.edit_command(&says, |command| {
+                let places = flags::places(command, key)?;
+                Some(places.into_iter().map(|place| (place, String::new())).collect())
+            })?,
+            _ => {}
+        }
+        if self.seen.variables.contains_key(&name) {
+            self.remove_variable(&says, &name)?;
+        }
+        Ok(())
+    }
+
+    fn remove_variable(&mut self, says: &str, name: &str) -> Result<(), String> {
+        let files = self.seen.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
+        let paths: Vec<String> = files.map(|file| file.path.clone()).collect();
+        for path in paths {
+            self.change(&path, says, |text| env_file::comment_out(text, name))?;
+        }
+        for (path, text) in self.unit_texts() {
+            if unit_file::variable(&text, name).is_none() {
+                continue;
+            }
+            if is_editable(&path) {
+                self.change(&path, says, |text| unit_file::take_variable_out(text, name))?;
+            } else {
+                // etcd ignores empty variables.
+                self.set_in_own_drop_in(says, name, "")?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes a flag from a variable that the unit sets. If a package sets it, our drop-in gets the variable without the flag.
+    fn remove_flag_from_unit(&mut self, variable: &str, key: &str, says: &str) -> Result<(), String> {
+        let (path, text) = self.unit_file_of(variable)?;
+        let without = |text: &str| {
+            let (_, word) = unit_file::variable(text, variable)?;
+            let mut now = unit_file::assigned(&word, variable)?.to_owned();
+            for place in flags::places(&now, key)? {
+                now.replace_range(place, "");
+            }
+            Some(now)
+        };
+        if is_editable(&path) {
+            return self.change(&path, says, |text| {
+                let (entry, _) = unit_file::variable(text, variable)?;
+                let comment = format!("# Environment={}\n", entry.value.replace('\\', " "));
+                let mut changed = unit_file::set_variable(text, variable, &without(text)?)?;
+                changed.insert_str(entry.lines.start, &comment);
+                Some(changed)
+            });
+        }
+        let now = without(&text).ok_or_else(|| unclear(format!("{variable} in {path}")))?;
+        self.set_in_own_drop_in(says, variable, &now)
+    }
+}
+
+/// Files under /etc belong to the administrator and are edited; those of packages and generators are overridden.
+fn is_editable(path: &str) -> bool {
+    path.starts_with("/etc/")
+}
+
+fn environment_line(name: &str, specified: &str) -> String {
+    format!("Environment={}\n", unit_file::assignment(name, specified))
+}
+
+/// Removes a flag from a variable, and keeps the old text in a comment above it.
+fn remove_flag_from_env_file(text: &str, variable: &str, key: &str) -> Option<String> {
+    let mut changed = text.to_owned();
+    loop {
+        let now = env_file::value(&changed, variable)?;
+        let Some(place) = flags::places(&now, key)?.into_iter().next() else {
+            return Some(changed);
+        };
+        let was = now.get(place.clone())?.trim().to_owned();
+        changed = env_file::replace(&changed, variable, place, "")?;
+        changed = env_file::comment_above(&changed, variable, &format!("{variable} had {was}"))?;
+    }
+}

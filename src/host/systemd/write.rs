@@ -1,0 +1,93 @@
+//! Quoting for systemd: words of a unit file, and names of units.
+
+/// A word of `ExecStart=`, such that systemd passes on exactly these characters. `None`: no unit file can say it (line feed, NUL).
+pub fn argument(word: &str) -> Option<String> {
+    assignment(word).map(|word| word.replace('$', "$$"))
+}
+
+/// A word of `Environment=`: the same, without expansion of variables.
+pub fn assignment(word: &str) -> Option<String> {
+    if word.contains(['\n', '\r', '\0']) {
+        return None;
+    }
+    let plain = |c: char| c.is_ascii_alphanumeric() || "_@+=:,./-".contains(c);
+    let text = word.replace('\\', r"\\").replace('"', "\\\"").replace('%', "%%");
+    // A first word `-`, `@` or `;` would mean something; quotes make it a word.
+    if !word.is_empty() && word.chars().all(plain) && !word.starts_with(['-', '@', '+', ':']) {
+        return Some(text);
+    }
+    Some(format!("\"{text}\""))
+}
+
+/// Text after `Description=`: only `%` means something there.
+pub fn prose(text: &str) -> String {
+    let clean: String = text.chars().filter(|c| !c.is_control()).collect();
+    clean.replace('%', "%%")
+}
+
+/// A part of a unit's name. Different texts give different names.
+pub fn name_part(text: &str) -> String {
+    let mut out = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"_.-:".contains(&byte) {
+            out.push(char::from(byte));
+        } else {
+            out.push_str(&format!("\\x{byte:02x}"));
+        }
+    }
+    out
+}
+
+/// Reverts the `\xNN` escapes in a part of a unit's name. Unlike `%I`, it keeps dashes. Text with an invalid escape is returned unchanged.
+pub fn unescape_name_part(text: &str) -> String {
+    let mut parts = text.split(r"\x");
+    let first = parts.next().unwrap_or_default().as_bytes().to_vec();
+    let bytes = parts.try_fold(first, |mut bytes, part| {
+        let (hex, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(hex, 16).ok()?);
+        bytes.extend(rest.as_bytes());
+        Some(bytes)
+    });
+    bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::systemd::{Argument, arguments};
+    use proptest::prelude::*;
+
+    #[test]
+    fn only_what_must_be_is_dressed() {
+        assert_eq!(argument("/usr/bin/etcdops").unwrap(), "/usr/bin/etcdops");
+        assert_eq!(argument("--yes").unwrap(), "\"--yes\"");
+        assert_eq!(argument("a b%h$HOME\"\\").unwrap(), r#""a b%%h$$HOME\"\\""#);
+        assert_eq!(assignment("X=$a").unwrap(), "\"X=$a\"");
+        assert_eq!(argument("").unwrap(), "\"\"");
+        assert_eq!(argument("a\nb"), None);
+        assert_eq!(name_part("prod-1"), "prod-1");
+        assert_eq!(name_part("a b/c%"), r"a\x20b\x2fc\x25");
+    }
+
+    #[test]
+    fn escapes_in_an_instance_name_are_reverted_and_dashes_are_kept() {
+        for name in ["tools-k8s", "a+b@c", "zürich-1", "100%"] {
+            assert_eq!(unescape_name_part(&name_part(name)), name);
+        }
+        assert_eq!(unescape_name_part(r"tools\x2dk8s"), "tools-k8s");
+        for invalid in [r"a\x", r"a\xzz", r"a\xff", r"a\x1ü"] {
+            assert_eq!(unescape_name_part(invalid), invalid);
+        }
+    }
+
+    proptest! {
+        /// As our own reader of systemd's words has it, which follows systemd's; `%` is systemd's to undo.
+        #[test]
+        fn reads_back(words in proptest::collection::vec("[^\n\r\0]{0,20}", 0..4)) {
+            let line: Vec<String> = words.iter().filter_map(|word| argument(word)).collect();
+            let read = arguments(&line.join(" "), true, &std::collections::BTreeMap::new()).unwrap();
+            let texts: Vec<String> = read.into_iter().map(|Argument { text, .. }| text.replace("%%", "%")).collect();
+            prop_assert_eq!(texts, words);
+        }
+    }
+}
