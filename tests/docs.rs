@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::error::ErrorKind;
 use etcdops::base::yaml::{SourceFile, render};
 use etcdops::cluster::inventory::Inventory;
-use etcdops::runbook::catalogue::Catalogue;
-use etcdops::runbook::check::check;
-use etcdops::runbook::parse::parse;
+use etcdops::engine::runbook::catalogue::Catalogue;
+use etcdops::engine::runbook::check::check;
+use etcdops::engine::runbook::parse::parse;
 
 struct Page {
     path: PathBuf,

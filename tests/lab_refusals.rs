@@ -3,7 +3,7 @@
 use std::fs;
 
 use etcdops::base::files::write_private;
-use etcdops::plan::types::Plan;
+use etcdops::engine::plan::types::Plan;
 
 use crate::support::lab::Lab;
 use crate::support::membership::{healthy_with, serves};

@@ -11,12 +11,12 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::observed::Remembered;
 use etcdops::cluster::version::Version;
-use etcdops::plan::request::{Refusal, Request};
-use etcdops::plan::types::Plan;
-use etcdops::run::consent::questions;
-use etcdops::run::prepare::prepare;
-use etcdops::run::state::State;
-use etcdops::runbook::catalogue::Catalogue;
+use etcdops::engine::plan::request::{Refusal, Request};
+use etcdops::engine::plan::types::Plan;
+use etcdops::engine::run::consent::questions;
+use etcdops::engine::run::prepare::prepare;
+use etcdops::engine::run::state::State;
+use etcdops::engine::runbook::catalogue::Catalogue;
 use serde_json::{Value, json};
 
 const V34: Version = Version::new(3, 4, 23);
@@ -99,7 +99,7 @@ fn afterwards(plan: &Plan) -> String {
 
 /// The result of the condition.
 fn saw(plan: &Plan, condition: &str) -> String {
-    let of = |checked: &&etcdops::plan::types::Checked| checked.condition.name == condition;
+    let of = |checked: &&etcdops::engine::plan::types::Checked| checked.condition.name == condition;
     plan.requires.iter().find(of).unwrap().saw.clone()
 }
 

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use crate::support::schema::mistakes;
 use etcdops::base::yaml::{SourceFile, render};
-use etcdops::runbook::catalogue::Catalogue;
-use etcdops::runbook::check::check;
-use etcdops::runbook::embedded::{EMBEDDED, PARTS};
-use etcdops::runbook::parse::parse;
-use etcdops::runbook::schema::json_schema;
+use etcdops::engine::runbook::catalogue::Catalogue;
+use etcdops::engine::runbook::check::check;
+use etcdops::engine::runbook::embedded::{EMBEDDED, PARTS};
+use etcdops::engine::runbook::parse::parse;
+use etcdops::engine::runbook::schema::json_schema;
 use proptest::prelude::*;
 use serde_json::Value;
 
@@ -117,7 +117,7 @@ fn runbooks_have_no_long_expression_and_no_question_with_conditions() {
                 "{name}: {line}"
             );
         }
-        let runbook: etcdops::runbook::types::Runbook = serde_yaml::from_str(text).unwrap();
+        let runbook: etcdops::engine::runbook::types::Runbook = serde_yaml::from_str(text).unwrap();
         for confirm in runbook.all_steps().iter().filter_map(|step| step.action.as_ref()?.get("confirm")) {
             let question = confirm["question"].as_str().unwrap();
             let mut expressions = question.split("${{").skip(1).filter_map(|rest| rest.split("}}").next());

@@ -22,10 +22,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::world::Ending as End;
-use etcdops::plan::request::Refusal;
-use etcdops::plan::types::{Plan, PlannedCall};
-use etcdops::run::consent::Consent;
-use etcdops::runbook::catalogue::Catalogue;
+use etcdops::engine::plan::request::Refusal;
+use etcdops::engine::plan::types::{Plan, PlannedCall};
+use etcdops::engine::run::consent::Consent;
+use etcdops::engine::runbook::catalogue::Catalogue;
 
 use harness::{Moment, Record, agreed, is_done, live_truly};
 use scenarios::Scenario;

@@ -4,8 +4,8 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use serde_json::{Value, json};
 
-use crate::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
-use crate::runbook::types::{DefaultValue, Parameter, ParameterType};
+use crate::engine::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
+use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
 use crate::session::act::{act, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::{Context, Exit, Failure, choose};

@@ -6,13 +6,13 @@ mod meanwhile;
 use self::choice::{find_own, no_record, run_of_marker};
 use self::meanwhile::look_again;
 use super::runs;
-use crate::event::{CallEnd, RunOutcome};
-use crate::run::begin::{self, RunContext};
-use crate::run::driver::undone_services;
-use crate::run::journal::Record;
-use crate::run::state::State;
-use crate::run::store::Stored;
-use crate::run::{left, operator};
+use crate::engine::event::{CallEnd, RunOutcome};
+use crate::engine::run::begin::{self, RunContext};
+use crate::engine::run::driver::undone_services;
+use crate::engine::run::journal::Record;
+use crate::engine::run::state::State;
+use crate::engine::run::store::Stored;
+use crate::engine::run::{left, operator};
 use crate::session::adopt::{self, AdoptedRun};
 use crate::session::{Context, Exit, Failure, act, inventory_change, secrets};
 
@@ -113,7 +113,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
 
 /// The remaining steps, and the doubtful ones. `state`: what the resume will find.
 fn remaining_steps(stored: &Stored, state: &State) -> String {
-    let open = crate::run::next::remaining(&stored.plan, state);
+    let open = crate::engine::run::next::remaining(&stored.plan, state);
     let mut lines =
         vec![format!("Resuming run {}; {} of {} steps remain.", stored.id, open.len(), stored.plan.steps.len())];
     for ((step, host), call) in &stored.state.calls {

@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use crate::base::format;
 use crate::base::quote::quote;
-use crate::plan::types::{FORMAT, Plan};
-use crate::run::begin::begin_kept;
-use crate::run::other::EarlierRun;
+use crate::engine::plan::types::{FORMAT, Plan};
+use crate::engine::run::begin::begin_kept;
+use crate::engine::run::other::EarlierRun;
 use crate::session::act::{self, act, act_on};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::{Context, Exit, Failure, choose, inventory_change, run_retention};

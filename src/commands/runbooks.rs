@@ -8,13 +8,13 @@ use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::nearest::nearest;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::engine::registry::{ACTIONS, CONDITIONS};
-use crate::runbook::catalogue::{CatalogueEntry, CatalogueError};
-use crate::runbook::check::check;
-use crate::runbook::command::without_header;
-use crate::runbook::parse::parse;
-use crate::runbook::reference::{self, ReferencePage};
-use crate::runbook::schema::json_schema;
-use crate::runbook::types::ParameterType;
+use crate::engine::runbook::catalogue::{CatalogueEntry, CatalogueError};
+use crate::engine::runbook::check::check;
+use crate::engine::runbook::command::without_header;
+use crate::engine::runbook::parse::parse;
+use crate::engine::runbook::reference::{self, ReferencePage};
+use crate::engine::runbook::schema::json_schema;
+use crate::engine::runbook::types::ParameterType;
 use crate::session::act::catalogue;
 use crate::session::{Context, Exit, Failure, folders};
 use crate::ui::runbook_view::RunbookRow;
@@ -207,7 +207,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
         .and_then(|()| write_private(&path, text.as_bytes()))
         .map_err(|error| Failure::of(Exit::Usage, &error))?;
     ui.data(&path.display().to_string());
-    if crate::runbook::embedded::EMBEDDED.iter().any(|(known, _)| *known == name) {
+    if crate::engine::runbook::embedded::EMBEDDED.iter().any(|(known, _)| *known == name) {
         ui.warn(&format!("`{name}` is yours from now on and replaces the built-in one"));
     }
     let needed = needed(&text);

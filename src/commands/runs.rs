@@ -12,9 +12,9 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 use crate::base::files::write_private;
-use crate::event::Renderer;
-use crate::run::left;
-use crate::run::store::{Store, StoreError, Stored};
+use crate::engine::event::Renderer;
+use crate::engine::run::left;
+use crate::engine::run::store::{Store, StoreError, Stored};
 use crate::session::{Context, Exit, Failure};
 use crate::ui::Ui;
 use crate::ui::json_events::JsonEvents;

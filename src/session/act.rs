@@ -17,18 +17,18 @@ use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::base::yaml;
 use crate::cluster::model::Model;
-use crate::event::{Event, Renderer, RunOutcome};
-use crate::plan::request::Request;
-use crate::plan::types::{Plan, PlannedCall, PlannedStep};
-use crate::run::begin::{RunContext, begin};
-use crate::run::consent::{self, Consent, NoConsent};
-use crate::run::driver::Ending;
-use crate::run::operator;
-use crate::run::prepare::prepare;
-use crate::run::present::Present;
-use crate::run::state::State;
-use crate::runbook::catalogue::Catalogue;
-use crate::runbook::check::check;
+use crate::engine::event::{Event, Renderer, RunOutcome};
+use crate::engine::plan::request::Request;
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::engine::run::begin::{RunContext, begin};
+use crate::engine::run::consent::{self, Consent, NoConsent};
+use crate::engine::run::driver::Ending;
+use crate::engine::run::operator;
+use crate::engine::run::prepare::prepare;
+use crate::engine::run::present::Present;
+use crate::engine::run::state::State;
+use crate::engine::runbook::catalogue::Catalogue;
+use crate::engine::runbook::check::check;
 use crate::transport::Transport;
 use crate::ui::live;
 use crate::ui::plan_view::{self, View};
@@ -111,7 +111,11 @@ pub(crate) fn catalogue() -> Result<Catalogue, Failure> {
     Ok(Catalogue::open(&folders::runbooks())?)
 }
 
-fn load(context: &Context, catalogue: &Catalogue, name: &str) -> Result<crate::runbook::types::Runbook, Failure> {
+fn load(
+    context: &Context,
+    catalogue: &Catalogue,
+    name: &str,
+) -> Result<crate::engine::runbook::types::Runbook, Failure> {
     let entry = catalogue.entry(name)?;
     if let Some(note) = entry.shadow_note() {
         context.ui.say(&note);

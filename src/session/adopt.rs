@@ -3,13 +3,13 @@
 use super::{Context, Exit, Failure, adopt, folders};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
-use crate::event::RunOutcome;
+use crate::engine::event::RunOutcome;
+use crate::engine::run::copies::{self, Relation};
+use crate::engine::run::journal::FileJournal;
+use crate::engine::run::operator;
+use crate::engine::run::store::{Store, Stored};
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{self};
-use crate::run::copies::{self, Relation};
-use crate::run::journal::FileJournal;
-use crate::run::operator;
-use crate::run::store::{Store, Stored};
 use crate::transport::{Transport, ask_host};
 
 /// A run that can be resumed here. Nothing is written before the operator agrees.

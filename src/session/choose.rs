@@ -102,7 +102,7 @@ pub(crate) async fn runbook(context: &Context, options: &ActOptions, given: Opti
         return Ok(given.to_owned());
     }
     let catalogue = catalogue()?;
-    let title = |entry: &crate::runbook::catalogue::CatalogueEntry| {
+    let title = |entry: &crate::engine::runbook::catalogue::CatalogueEntry| {
         let title = entry.document.as_ref().map(|document| document.runbook.title.clone());
         title.map_or_else(|_| "it has mistakes".to_owned(), |title| short(&title))
     };

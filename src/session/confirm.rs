@@ -1,7 +1,7 @@
 //! The question of a command that has no plan to agree to.
 
 use super::{Context, Exit, Failure};
-use crate::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
+use crate::engine::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
 use crate::ui::prompt::Prompt;
 
 /// Asks for a yes or no, unless `yes` was given; see [`confirm`].

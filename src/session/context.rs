@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::folders;
 use super::settings::GlobalOptions;
 use crate::base::clock;
-use crate::run::store::Store;
+use crate::engine::run::store::Store;
 use crate::ui::Ui;
 
 /// The common inputs of all commands.

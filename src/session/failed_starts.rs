@@ -6,9 +6,9 @@ use super::Context;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
-use crate::event::RunOutcome;
+use crate::engine::event::RunOutcome;
+use crate::engine::run::store::Stored;
 use crate::look::verdict::Health;
-use crate::run::store::Stored;
 
 /// Runbooks that do no more than start etcd.
 const STARTS: [&str; 3] = ["start", "restart", "recover-start"];

@@ -11,9 +11,9 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::edit;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::url_policy::UrlPolicy;
+use crate::engine::plan::types::Plan;
 use crate::look::{Depth, observe, see};
 use crate::op::{Look, Observation};
-use crate::plan::types::Plan;
 use crate::transport::Transport;
 
 /// Short: the run has just found out that these hosts do not answer.

@@ -3,12 +3,12 @@
 use super::{Context, Failure};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
+use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::engine::runbook::command::COMMANDS;
 use crate::look::leftovers::{self, LeftOnHost};
 use crate::look::problem::{Code, Problem, Severity};
 use crate::look::verdict::Health;
 use crate::op::host::Marker;
-use crate::run::other::{OtherRun, RunProgress};
-use crate::runbook::command::COMMANDS;
 use crate::transport::Transport;
 
 /// Those of `changes` that are not made from a runbook's header.

@@ -3,8 +3,8 @@
 use super::Context;
 use crate::base::duration::Span;
 use crate::cluster::observed::{Observed, Standing};
+use crate::engine::plan::types::Plan;
 use crate::look::{Depth, observe};
-use crate::plan::types::Plan;
 use crate::transport::Transport;
 
 /// The longest delay for a warning.

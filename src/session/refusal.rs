@@ -4,8 +4,8 @@ use super::Failure;
 use super::act_options::ActOptions;
 use crate::base::nearest::nearest;
 use crate::cluster::host::ClusterConfig;
+use crate::engine::plan::request::Refusal;
 use crate::engine::registry::acceptable;
-use crate::plan::request::Refusal;
 
 /// Refuses hosts and guards that do not exist.
 pub(super) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {

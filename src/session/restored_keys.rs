@@ -3,7 +3,7 @@
 use super::{Exit, Failure};
 use crate::action::Named;
 use crate::base::counted::counted;
-use crate::plan::types::Plan;
+use crate::engine::plan::types::Plan;
 use crate::transport::library::Library;
 use crate::ui::text;
 

@@ -11,8 +11,8 @@ use super::{Context, Exit, Failure};
 use crate::action::Named;
 use crate::base::files::read_private_secret;
 use crate::base::secret::{Secret, SecretSource, keep, known};
-use crate::plan::types::Plan;
-use crate::runbook::types::{ParameterType, Runbook};
+use crate::engine::plan::types::Plan;
+use crate::engine::runbook::types::{ParameterType, Runbook};
 
 /// The parameters, with an absolute path for every file of a secret. Loads the secrets that can be read: facts may need them.
 pub(super) async fn load_for_runbook(

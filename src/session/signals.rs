@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::run::interrupt::Interrupt;
+use crate::engine::run::interrupt::Interrupt;
 use crate::ui::Ui;
 
 /// Resolves when an endless command is to end: Ctrl-C, a termination signal, a closed terminal.

@@ -13,11 +13,11 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Observed, OwnList, Standing};
+use crate::engine::plan::types::Plan;
+use crate::engine::run::left;
+use crate::engine::run::store::Store;
 use crate::look::leftovers::LeftOnHost;
 use crate::look::problem::{Code, Problem, Severity};
-use crate::plan::types::Plan;
-use crate::run::left;
-use crate::run::store::Store;
 
 /// Runbooks after which an old member that returns does harm: one that is replaced or removed is expelled by etcd itself.
 const RECOVERIES: [&str; 3] = ["recover-from-backup", "recover-from-v2-backup", "recover-from-survivor"];

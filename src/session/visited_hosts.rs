@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::folders;
+use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::look::leftovers::{LeftOnHost, is_clean};
-use crate::plan::types::{Plan, PlannedCall};
 
 fn path(cluster: &str) -> PathBuf {
     folders::file_of(cluster, &folders::state().join("touched"))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 
 use super::Ui;
-use crate::event::{Event, EventKind, Renderer};
+use crate::engine::event::{Event, EventKind, Renderer};
 
 /// Names the form of each line.
 pub const SCHEMA: &str = "etcdops/event/v1";
@@ -68,7 +68,7 @@ pub fn document(event: &Event, run: Option<&str>) -> Value {
 #[cfg(test)]
 mod tests {
     use super::document;
-    use crate::event::{CallEnd, Event, EventKind};
+    use crate::engine::event::{CallEnd, Event, EventKind};
 
     #[test]
     fn each_line_names_its_own_form() {

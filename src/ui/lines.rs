@@ -11,8 +11,8 @@ use super::step_words::{in_one_line, message, printed};
 use super::text::harmless;
 use super::{Ui, text};
 use crate::base::duration::Span;
-use crate::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
-use crate::plan::types::{Plan, PlannedStep};
+use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
+use crate::engine::plan::types::{Plan, PlannedStep};
 
 /// Without a terminal, a line about the same wait is printed at most this often, in seconds.
 const WAITING_INTERVAL: i64 = 10;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Ui;
 use super::json_events::JsonEvents;
 use super::lines::Lines;
-use crate::event::{CallEnd, Event, EventKind, Outcome, Renderer};
+use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer};
 
 /// Shown until a host reports more.
 const AT_WORK: &str = "at work";

@@ -13,7 +13,7 @@ use super::table::{Cell, Column, Table};
 use super::text::{self, harmless};
 use crate::action::Risk;
 use crate::cluster::model::{Model, ModelMember};
-use crate::plan::types::{Checked, Plan, PlannedStep};
+use crate::engine::plan::types::{Checked, Plan, PlannedStep};
 
 /// The style of a plan.
 #[derive(Clone, Copy)]

@@ -19,7 +19,7 @@ use self::terminal::Terminal;
 use super::{Ui, text};
 use crate::base::printable::printable;
 use crate::base::secret::Secret;
-use crate::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
+use crate::engine::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
 
 /// The time limit for the answer to a question.
 pub const PATIENCE: Duration = Duration::from_secs(600);

@@ -12,11 +12,11 @@ use crate::action::Risk;
 use crate::base::clock::rfc3339;
 use crate::base::duration::in_seconds;
 use crate::cluster::model::{Model, ModelMember};
-use crate::event::{CallEnd, EventKind};
-use crate::plan::types::Plan;
-use crate::run::left;
-use crate::run::state::CallState;
-use crate::run::store::Stored;
+use crate::engine::event::{CallEnd, EventKind};
+use crate::engine::plan::types::Plan;
+use crate::engine::run::left;
+use crate::engine::run::state::CallState;
+use crate::engine::run::store::Stored;
 
 use rows::{CallRow, calls};
 
@@ -230,8 +230,8 @@ fn member_name(member: &ModelMember) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::{Event, Outcome};
-    use crate::run::state::State;
+    use crate::engine::event::{Event, Outcome};
+    use crate::engine::run::state::State;
     use crate::ui::sample;
 
     fn stored(name: &str) -> Stored {

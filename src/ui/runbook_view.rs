@@ -4,10 +4,10 @@ use serde::Serialize;
 
 use super::table::{Cell, Column, Table};
 use super::{Ui, text};
-use crate::runbook::catalogue::{CatalogueEntry, RunbookOrigin};
-use crate::runbook::embedded::is_part;
-use crate::runbook::reference::ReferencePage;
-use crate::runbook::types::{Parameter, Runbook};
+use crate::engine::runbook::catalogue::{CatalogueEntry, RunbookOrigin};
+use crate::engine::runbook::embedded::is_part;
+use crate::engine::runbook::reference::ReferencePage;
+use crate::engine::runbook::types::{Parameter, Runbook};
 
 /// One row of `runbooks list`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use crate::base::clock::rfc3339;
-use crate::event::{Event, RunOutcome};
-use crate::run::state::State;
-use crate::run::store::{Store, StoreError, Stored};
-use crate::run::{left, operator};
+use crate::engine::event::{Event, RunOutcome};
+use crate::engine::run::state::State;
+use crate::engine::run::store::{Store, StoreError, Stored};
+use crate::engine::run::{left, operator};
 
 /// The state of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::event::{CallEnd, Event, EventKind, Operator, Outcome, RunOutcome};
-pub(super) use crate::plan::sample::{call, cluster, plan, step};
+use crate::engine::event::{CallEnd, Event, EventKind, Operator, Outcome, RunOutcome};
+pub(super) use crate::engine::plan::sample::{call, cluster, plan, step};
 
 fn operator() -> Operator {
     Operator { who: "ada@bastion-1".to_owned(), machine: "5f1c".to_owned(), pid: 4242, pid_started: 1 }
@@ -35,7 +35,7 @@ pub(super) fn events() -> Vec<Event> {
         (
             0,
             EventKind::Created {
-                schema: crate::event::SCHEMA.to_owned(),
+                schema: crate::engine::event::SCHEMA.to_owned(),
                 plan: Box::new(plan()),
                 hash: "3f2a".to_owned(),
                 operator: operator(),

@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::text::harmless;
 use crate::action::messages::{Confirm, Note};
 use crate::action::{Named, SAYS};
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
-use crate::plan::types::{Plan, PlannedCall, PlannedStep};
 
 pub(super) fn in_one_line(plan: &Plan, step: &PlannedStep) -> String {
     waits_for(plan, step).unwrap_or_else(|| headline(step))

@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use etcdops::base::yaml::SourceFile;
 use etcdops::cluster::inventory::Inventory;
+use etcdops::engine::{run, runbook};
 use etcdops::host::systemd::{env_file, unit_file, words};
 use etcdops::snapshot::summary::ReadingDepth;
 use etcdops::snapshot::wal::{Demand, SegmentName, SegmentReader, read_snap};
 use etcdops::snapshot::{archive, data_dir, file, summary};
-use etcdops::{run, runbook, transport};
+use etcdops::transport;
 
 static EMBEDDED: LazyLock<runbook::Catalogue> = LazyLock::new(runbook::Catalogue::embedded);
 

@@ -2,14 +2,15 @@
 
 use super::meanwhile::{At, told};
 use super::*;
-use etcdops::event::{CallEnd, Outcome};
+use etcdops::engine::event::{CallEnd, Outcome};
 use etcdops::op::HostOp;
 
 /// The plan of a runbook that is written out here.
 fn trial(world: &World, steps: &str) -> Plan {
     let text = format!("title: Trial\nsteps:\n{steps}\n");
     let (_, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
-    let document = etcdops::runbook::parse::parse(etcdops::base::yaml::SourceFile::new("trial", &text)).unwrap();
+    let document =
+        etcdops::engine::runbook::parse::parse(etcdops::base::yaml::SourceFile::new("trial", &text)).unwrap();
     let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7);
     let request = Request {
         name: "trial",

@@ -1,7 +1,7 @@
 //! A run during which something happens in the world.
 
 use super::*;
-use etcdops::event::CallEnd;
+use etcdops::engine::event::CallEnd;
 
 /// When something happens in the world: a step begins, or it is waited for what must follow it.
 #[derive(Clone, Copy)]

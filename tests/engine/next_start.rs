@@ -1,9 +1,9 @@
 //! The effect of settings on the next start, in the simulated world: a harmful start is refused, and unusual files are edited correctly.
 
 use super::*;
+use etcdops::engine::plan::request::Refusal;
 use etcdops::op;
 use etcdops::op::host::upgrade::OFTEN;
-use etcdops::plan::request::Refusal;
 
 const ENV: &str = "/etc/default/etcd";
 const UNIT: &str = "/lib/systemd/system/etcd.service";

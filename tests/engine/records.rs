@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use etcdops::event::{CallEnd, Outcome};
+use etcdops::engine::event::{CallEnd, Outcome};
 
 /// A restart of three members, whole.
 fn whole() -> (Plan, Vec<Event>) {

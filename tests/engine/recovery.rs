@@ -2,10 +2,10 @@
 
 use super::*;
 use etcdops::cluster::member::Id;
+use etcdops::engine::plan::types::PlannedStep;
+use etcdops::engine::run::left;
 use etcdops::op::host::Restore;
 use etcdops::op::{HostAnswer, Reply};
-use etcdops::plan::types::PlannedStep;
-use etcdops::run::left;
 
 const ENV: &str = "/etc/default/etcd";
 

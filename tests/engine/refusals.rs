@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::world::PROGRAMS;
 use etcdops::cluster::host::{Install, Shell};
-use etcdops::plan::request::Refusal;
+use etcdops::engine::plan::request::Refusal;
 
 const ENV: &str = "/etc/default/etcd";
 const UNIT: &str = "/lib/systemd/system/etcd.service";

@@ -1,8 +1,8 @@
 //! A run is adopted while its first process still lives.
 
 use super::*;
-use etcdops::run::begin::go_on;
-use etcdops::run::consent::{QuestionKind, questions};
+use etcdops::engine::run::begin::go_on;
+use etcdops::engine::run::consent::{QuestionKind, questions};
 
 /// One life of a run under this process number.
 fn live(world: &World, plan: &Plan, kept: &KeptJournal, (pid, same): (u32, bool)) -> Option<Ending> {

@@ -2,8 +2,8 @@
 
 use etcdops::cluster::member::Id;
 use etcdops::cluster::observed::Remembered;
-use etcdops::run::consent::questions;
-use etcdops::run::state::State;
+use etcdops::engine::run::consent::questions;
+use etcdops::engine::run::state::State;
 use serde_json::json;
 
 use super::{Asked, V35, afterwards, backed_up, loss, saw};

@@ -7,12 +7,12 @@ use etcdops::base::duration::Span;
 use etcdops::base::id::RunId;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::observed::Remembered;
+use etcdops::engine::plan::request::{Refusal, Request};
+use etcdops::engine::plan::types::Plan;
+use etcdops::engine::run::prepare::prepare;
+use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::look::record::LastKnown;
 use etcdops::look::recovery::{self, BackupFound, Choice, Findings, Way};
-use etcdops::plan::request::{Refusal, Request};
-use etcdops::plan::types::Plan;
-use etcdops::run::prepare::prepare;
-use etcdops::runbook::catalogue::Catalogue;
 use etcdops::snapshot::Shelf;
 use serde_json::{Value, json};
 

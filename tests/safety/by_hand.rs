@@ -8,9 +8,9 @@ use std::process::{Command, Stdio};
 use etcdops::action::{Risk, Site};
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Become, Shell};
+use etcdops::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use etcdops::engine::registry;
-use etcdops::plan::types::{Plan, PlannedCall, PlannedStep};
-use etcdops::runbook::catalogue::Catalogue;
+use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::transport::host::manual;
 
 use super::scenarios;

@@ -8,10 +8,10 @@ mod living;
 use std::time::Duration;
 
 use crate::world::{Ending as End, Mishap, When, World};
-use etcdops::event::RunOutcome;
-use etcdops::run::consent::questions;
-use etcdops::run::driver::Ending;
-use etcdops::run::state::State;
+use etcdops::engine::event::RunOutcome;
+use etcdops::engine::run::consent::questions;
+use etcdops::engine::run::driver::Ending;
+use etcdops::engine::run::state::State;
 
 use self::left::Left;
 use super::harness::{Fate, Moment, Record, agreed, before, declined, is_done, live, live_on};
@@ -325,7 +325,8 @@ impl Sweep<'_> {
             if dead.is_empty() || !dead.iter().all(asked) {
                 wrong.push("two clusters take writes, and nobody was told".to_owned());
             }
-            let warned = |checked: &etcdops::plan::types::Checked| checked.saw.contains("they form the old quorum");
+            let warned =
+                |checked: &etcdops::engine::plan::types::Checked| checked.saw.contains("they form the old quorum");
             if !self.plan.requires.iter().any(warned) {
                 wrong.push("the dead have served, and the plan did not say that they could".to_owned());
             }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use crate::world::Ending as End;
 use etcdops::base::duration::Span;
-use etcdops::event::EventKind;
-use etcdops::plan::types::{Plan, PlannedCall};
-use etcdops::run::consent::{Question, QuestionKind, questions};
-use etcdops::run::state::State;
-use etcdops::runbook::catalogue::Catalogue;
+use etcdops::engine::event::EventKind;
+use etcdops::engine::plan::types::{Plan, PlannedCall};
+use etcdops::engine::run::consent::{Question, QuestionKind, questions};
+use etcdops::engine::run::state::State;
+use etcdops::engine::runbook::catalogue::Catalogue;
 
 use super::Sweep;
 use super::harness::{Record, agreed, is_done, live_truly};

@@ -2,8 +2,8 @@
 
 use crate::world::World;
 use etcdops::cluster::version::Version;
-use etcdops::run::consent::{Question, QuestionKind, questions};
-use etcdops::run::state::State;
+use etcdops::engine::run::consent::{Question, QuestionKind, questions};
+use etcdops::engine::run::state::State;
 use serde_json::{Value, json};
 
 use super::members::plan;

@@ -6,11 +6,11 @@ use std::time::Duration;
 use crate::world::World;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::version::Version;
-use etcdops::event::EventKind;
-use etcdops::plan::request::Refusal;
-use etcdops::plan::types::Plan;
-use etcdops::run::driver::Ending;
-use etcdops::runbook::catalogue::Catalogue;
+use etcdops::engine::event::EventKind;
+use etcdops::engine::plan::request::Refusal;
+use etcdops::engine::plan::types::Plan;
+use etcdops::engine::run::driver::Ending;
+use etcdops::engine::runbook::catalogue::Catalogue;
 use serde_json::{Value, json};
 
 use super::harness::{Fate, Job, Record, agreed, is_done, live, live_truly};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::world::World;
 use etcdops::cluster::version::Version;
-use etcdops::event::{CallEnd, EventKind};
+use etcdops::engine::event::{CallEnd, EventKind};
 use serde_json::json;
 
 use super::harness::{Record, agreed, is_done, live_truly};

@@ -15,9 +15,9 @@ use std::sync::Arc;
 use crate::world::{Builder, World};
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::version::Version;
-use etcdops::runbook::catalogue::Catalogue;
-use etcdops::runbook::embedded::PARTS;
-use etcdops::runbook::types::Runbook;
+use etcdops::engine::runbook::catalogue::Catalogue;
+use etcdops::engine::runbook::embedded::PARTS;
+use etcdops::engine::runbook::types::Runbook;
 use serde_json::{Value, json};
 
 use super::harness::Job;

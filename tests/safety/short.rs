@@ -1,8 +1,8 @@
 //! The short plan of every embedded runbook: all losses, on one screen.
 
 use etcdops::cluster::version::Version;
-use etcdops::plan::types::Plan;
-use etcdops::runbook::catalogue::Catalogue;
+use etcdops::engine::plan::types::Plan;
+use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};
 

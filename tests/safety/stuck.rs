@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::world::{Ending as End, World};
-use etcdops::event::EventKind;
-use etcdops::runbook::catalogue::Catalogue;
+use etcdops::engine::event::EventKind;
+use etcdops::engine::runbook::catalogue::Catalogue;
 use serde_json::{Value, json};
 
 use super::harness::{Fate, Record, agreed, before, is_done, live, live_on, live_truly};

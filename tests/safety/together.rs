@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::world::Ending as End;
 use etcdops::cluster::version::Version;
-use etcdops::event::{EventKind, RunOutcome};
-use etcdops::runbook::catalogue::Catalogue;
+use etcdops::engine::event::{EventKind, RunOutcome};
+use etcdops::engine::runbook::catalogue::Catalogue;
 
 use super::harness::{OPERATORS, Record, agreed, both};
 use super::scenarios::{self, Scenario};

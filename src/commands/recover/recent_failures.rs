@@ -1,8 +1,8 @@
 //! Recoveries of this cluster that have just failed, from the records on this machine.
 
-use crate::event::RunOutcome;
+use crate::engine::event::RunOutcome;
+use crate::engine::run::store::Stored;
 use crate::look::recovery::{Tried, Way};
-use crate::run::store::Stored;
 use crate::session::Context;
 use crate::session::failed_starts::recent_runs;
 

@@ -7,11 +7,11 @@ use super::{Parameters, RecoverArgs, assess, bump_parameters, parameter, shelf_o
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 use crate::condition::restorable::why_not_restorable;
+use crate::engine::plan::types::CALL_BOUND;
 use crate::host::service::ServiceSeen;
 use crate::look::next_start::ask as ask_for_units;
 use crate::look::recovery;
 use crate::op::library::LocalTool;
-use crate::plan::types::CALL_BOUND;
 use crate::session::act::{act, act_on};
 use crate::session::{Context, Exit, Failure};
 

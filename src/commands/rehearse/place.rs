@@ -10,8 +10,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::base::clock::now;
 use crate::base::draft::{self, FolderDraft};
 use crate::base::id::RunId;
+use crate::engine::run::operator;
 use crate::playground::drill;
-use crate::run::operator;
 use crate::session::{Exit, Failure};
 use crate::transport::process;
 

@@ -1,8 +1,8 @@
 //! Finds the run that `resume` continues.
 
 use crate::base::id::RunId;
-use crate::run::store::Stored;
-use crate::run::{left, lock};
+use crate::engine::run::store::Stored;
+use crate::engine::run::{left, lock};
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};

@@ -4,11 +4,11 @@ use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{Observed, Standing};
+use crate::engine::plan::types::PlannedStep;
+use crate::engine::run::left;
+use crate::engine::run::store::Stored;
 use crate::look::problems::name;
 use crate::look::{Depth, observe};
-use crate::plan::types::PlannedStep;
-use crate::run::left;
-use crate::run::store::Stored;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure, misplaced};
 use crate::transport::Transport;
@@ -114,8 +114,8 @@ fn served_again(run: &RunId, now: &Observed) -> Failure {
 mod tests {
     use super::*;
     use crate::cluster::member::Id;
-    use crate::plan::sample;
-    use crate::run::state::{CallState, State};
+    use crate::engine::plan::sample;
+    use crate::engine::run::state::{CallState, State};
     use crate::session::Exit;
 
     #[test]

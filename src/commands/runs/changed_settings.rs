@@ -2,14 +2,14 @@
 
 use crate::base::diff;
 use crate::base::quote::{join, quote};
+use crate::engine::plan::types::CALL_BOUND;
+use crate::engine::run::left;
+use crate::engine::run::store::Stored;
 use crate::host::settings::ConfigSeen;
 use crate::host::settings::manifest::runs_etcd;
 use crate::look::next_start;
 use crate::op::host::StatSeen;
 use crate::op::{self};
-use crate::plan::types::CALL_BOUND;
-use crate::run::left;
-use crate::run::store::Stored;
 use crate::session::Context;
 use crate::transport::{Transport, ask_host};
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::event::Event;
-use crate::run::present;
-use crate::run::store::Stored;
+use crate::engine::event::Event;
+use crate::engine::run::present;
+use crate::engine::run::store::Stored;
 use crate::session::{Context, Exit, Failure, signals};
 use crate::ui::live;
 use crate::ui::runs_view::{self, RunStanding};

@@ -1,6 +1,6 @@
 //! Short descriptions of steps, for the short plan.
 
-use crate::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::ui::text::one_line;
 
 /// A description of each action that changes something. For the missing ones, the text in the runbook is used.

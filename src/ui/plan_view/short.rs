@@ -6,7 +6,7 @@ use super::{View, check_line, during, heading};
 use crate::action::{Risk, config_freeze};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
-use crate::plan::types::{NO_HOST, Plan, PlannedStep};
+use crate::engine::plan::types::{NO_HOST, Plan, PlannedStep};
 use crate::ui::paint::{Paint, Tone};
 use crate::ui::step_words::{note, warning};
 use crate::ui::text::{self, harmless, one_line};

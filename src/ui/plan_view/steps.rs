@@ -2,7 +2,7 @@
 
 use super::{View, during, section, strip};
 use crate::action::{ReleaseWhen, Risk};
-use crate::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::ui::paint::Tone;
 use crate::ui::step_words::{in_one_line, only_waits, wording};
 use crate::ui::text::{self, harmless};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::event::{CallEnd, EventKind};
-use crate::run::store::Stored;
+use crate::engine::event::{CallEnd, EventKind};
+use crate::engine::run::store::Stored;
 use crate::ui::step_words::{in_one_line, message};
 
 pub(super) struct CallRow {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::world::{Mishap, When, World};
-use etcdops::run::driver::Ending;
+use etcdops::engine::run::driver::Ending;
 
 use super::super::harness::{Deaths, Fate, Record, is_done, live};
 use super::super::{REST, Sweep};

@@ -1,7 +1,7 @@
 //! A run is killed, and when it is gone on with something has gone wrong in the meantime.
 
 use crate::world::World;
-use etcdops::event::EventKind;
+use etcdops::engine::event::EventKind;
 
 use super::super::Sweep;
 use super::super::harness::{Fate, live};

@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use etcdops::base::id::RunId;
-use etcdops::run::driver::Ending;
+use etcdops::engine::run::driver::Ending;
 
 /// Why a run that was refused may have left its marker, so that only `runs abandon` takes it away.
 pub(super) struct Left {

@@ -1,7 +1,7 @@
 //! A run is adopted although the process that carries it out still lives.
 
 use crate::world::{Mishap, When, World};
-use etcdops::event::{CallEnd, EventKind};
+use etcdops::engine::event::{CallEnd, EventKind};
 
 use super::super::Sweep;
 use super::super::harness::{Fate, Record, is_done, live, live_on};

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crate::world::World;
-use etcdops::event::Operator;
-use etcdops::run::begin::{RunContext, begin};
-use etcdops::run::consent::Consent;
-use etcdops::run::driver::Ending;
-use etcdops::run::interrupt::Interrupt;
+use etcdops::engine::event::Operator;
+use etcdops::engine::run::begin::{RunContext, begin};
+use etcdops::engine::run::consent::Consent;
+use etcdops::engine::run::driver::Ending;
+use etcdops::engine::run::interrupt::Interrupt;
 use etcdops::transport::Transport;
 use futures_util::future::join;
 

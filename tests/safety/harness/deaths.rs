@@ -5,7 +5,7 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::{Mutex, PoisonError};
 
 use crate::world::World;
-use etcdops::event::EventKind;
+use etcdops::engine::event::EventKind;
 
 /// A record but for what differs from life to life: its kind, its step, its host.
 type Place = (Discriminant<EventKind>, Option<String>, Option<String>);

@@ -4,14 +4,14 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 use crate::base::quote::{join, quote};
-use crate::event::CallEnd;
+use crate::engine::event::CallEnd;
+use crate::engine::plan::types::PlannedStep;
+use crate::engine::run::left;
+use crate::engine::run::store::Stored;
 use crate::host::service::ServiceSeen;
 use crate::look;
 use crate::op::Look;
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::plan::types::PlannedStep;
-use crate::run::left;
-use crate::run::store::Stored;
 use crate::session::act::{self, given};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;

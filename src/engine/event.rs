@@ -1,0 +1,176 @@
+//! The events of a run. The journal has one JSON line for each, and renderers show nothing else.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::engine::plan::types::Plan;
+use crate::op::host::Life;
+
+/// The format of journals, named in their first line. Format 2 omits the commands of the inventory, and refers to secrets by their source.
+pub const FORMAT: u32 = 2;
+pub const SCHEMA: &str = "etcdops/journal/v2";
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Event {
+    /// From 1, without gaps, within one journal.
+    pub seq: u64,
+    pub at: jiff::Timestamp,
+    pub kind: EventKind,
+}
+
+/// The operator of a run, and its process, so that others can check whether it is still alive.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Operator {
+    /// `user@bastion`.
+    pub who: String,
+    pub machine: String,
+    pub pid: u32,
+    pub pid_started: u64,
+}
+
+impl Operator {
+    pub fn life(&self) -> Life {
+        Life { machine: self.machine.clone(), pid: self.pid, pid_started: self.pid_started }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EventKind {
+    /// The first event, with the whole plan.
+    Created {
+        #[serde(default)]
+        schema: String,
+        plan: Box<Plan>,
+        hash: String,
+        operator: Operator,
+    },
+    /// The operator agreed to the plan with this hash, starting at step `from`.
+    Consented {
+        hash: String,
+        how: String,
+        from: usize,
+    },
+    /// The markers on these hosts belong to this run.
+    Locked {
+        hosts: Vec<String>,
+        unreachable: Vec<String>,
+    },
+    StepStarted {
+        step: String,
+    },
+    /// Written to disk before the call is made. If no end follows, the outcome of the call is unknown.
+    CallStarted {
+        step: String,
+        host: Option<String>,
+        attempt: u32,
+        before: Value,
+    },
+    CallEnded {
+        step: String,
+        host: Option<String>,
+        end: CallEnd,
+    },
+    StepEnded {
+        step: String,
+        outcome: Outcome,
+    },
+    /// Another process continues the run, maybe on another bastion.
+    Resumed {
+        operator: Operator,
+        adopted_from: Option<String>,
+    },
+    /// A hold was lost, with the results of the steps inside it: these steps are repeated.
+    HoldLost {
+        step: String,
+        host: Option<String>,
+        text: String,
+    },
+    Interrupted {
+        how: String,
+    },
+    /// A message for the operator, such as a host that stays frozen or fenced.
+    Said {
+        text: String,
+    },
+    Ended {
+        outcome: RunOutcome,
+        text: String,
+    },
+    Abandoned {
+        operator: Operator,
+    },
+    /// Shown, never journalled.
+    Waiting {
+        step: String,
+        host: Option<String>,
+        text: String,
+    },
+    /// Shown, never journalled.
+    Progress {
+        step: String,
+        host: Option<String>,
+        done: u64,
+        total: Option<u64>,
+    },
+    /// Shown, never journalled: a line that a command printed.
+    Output {
+        step: String,
+        host: Option<String>,
+        line: String,
+    },
+}
+
+impl EventKind {
+    /// Shown, but not recorded in the journal.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Waiting { .. } | Self::Progress { .. } | Self::Output { .. })
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CallEnd {
+    /// `already`: no call was necessary.
+    Done {
+        output: Value,
+        already: bool,
+    },
+    Failed {
+        why: String,
+        hint: Option<String>,
+    },
+    /// The outcome is unknown: the call may have been carried out.
+    InDoubt {
+        why: String,
+    },
+}
+
+/// From the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    Done,
+    Failed,
+    InDoubt,
+}
+
+/// The state of a run at its end, or the reason for its interruption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunOutcome {
+    Done,
+    /// Done, but a hold could not be released.
+    DoneUncleanly,
+    Failed,
+    InDoubt,
+    /// Stopped by the operator or by a timeout, and resumable.
+    Stopped,
+    /// Refused before any change.
+    Refused,
+}
+
+/// Shows events. A failure to do so never stops a run.
+pub trait Renderer: Send {
+    fn show(&mut self, event: &Event);
+}

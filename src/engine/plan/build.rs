@@ -1,0 +1,303 @@
+//! Builds a plan from a runbook, its parameters and observations. It makes no looks: the result names those that are missing.
+
+mod calls;
+mod checks;
+mod conditions;
+mod deletions;
+mod facts;
+mod steps;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use serde_json::Value;
+
+use super::request::{Refusal, Request};
+use crate::action::service_inspect::gave_up;
+use crate::action::{Named, Risk, Site};
+use crate::base::duration::Span;
+use crate::base::id::RunId;
+use crate::cluster::host::{ClusterConfig, Host};
+use crate::cluster::member_lookup;
+use crate::cluster::model::Model;
+use crate::cluster::observed::{Observed, Remembered};
+use crate::engine::runbook::types::Runbook;
+use crate::op::{CallError, Look};
+use crate::snapshot::Shelf;
+
+use super::bind::{Roots, Scope};
+use super::scope::{ExpressionCache, NO_LIBRARY, ValueSources};
+use super::types::{CALL_BOUND, Checked, Plan, PlannedStep, SCHEMA};
+use super::{drift, hosts, parameters};
+use crate::engine::runbook::scope::plain;
+use crate::host::misplaced::Homes;
+use crate::host::service::ServiceSeen;
+use crate::op::{Answered, LibraryOp, Observations};
+
+#[derive(Debug)]
+pub enum Built {
+    Plan(Box<Plan>),
+    /// These looks must be made before the plan can be built.
+    Missing(Vec<Look>),
+    Refused(Vec<Refusal>),
+}
+
+pub fn build(request: &Request<'_>, known: &Observations) -> Built {
+    let (Ok(observed), Some(library)) = (known.cluster(), known.outcome(&Look::Library(LibraryOp::List))) else {
+        return Built::Missing(known.take_missing());
+    };
+    let (cluster, gone) = hosts::known(request, observed, known);
+    let written = request.cluster;
+    let request = &Request { cluster: &cluster, ..*request };
+    let mut builder = Builder { library, ..Builder::new(request, known, observed) };
+    for host in gone {
+        builder.note_once(&format!(
+            "{host} has no member and does not answer: it is left out; if it is permanently lost, remove it from the inventory"
+        ));
+    }
+    builder.build();
+    builder.look_at_hosts();
+    let misplaced = builder.misplaced(written);
+    let missing = known.take_missing();
+    if !missing.is_empty() {
+        return Built::Missing(missing);
+    }
+    if !misplaced.is_empty() {
+        return Built::Refused(misplaced);
+    }
+    if let Some(host) = &builder.without_peer_url {
+        return Built::Refused(vec![hosts::missing_peer_url(request.cluster, host)]);
+    }
+    if !builder.refusals.is_empty() {
+        return Built::Refused(builder.refusals);
+    }
+    Built::Plan(Box::new(builder.finish().with_lasting_losses()))
+}
+
+/// The looks for the runbook's facts that can be made before the cluster has answered.
+pub fn looks_ahead(request: &Request<'_>) -> Vec<Look> {
+    let (known, observed) = (Observations::default(), Observed::default());
+    let _scope = Builder::new(request, &known, &observed).enter(request.runbook, request.parameters);
+    known.take_missing()
+}
+
+struct Builder<'a> {
+    request: &'a Request<'a>,
+    known: &'a Observations,
+    observed: &'a Observed,
+    library: Result<&'a Shelf, &'a CallError>,
+    model: Model,
+    expression_cache: Option<Rc<ExpressionCache<'a>>>,
+    title: String,
+    parameters: BTreeMap<String, Value>,
+    requires: Vec<Checked>,
+    steps: Vec<PlannedStep>,
+    notes: Vec<String>,
+    accepted: BTreeSet<String>,
+    refusals: Vec<Refusal>,
+    /// By reason: the index of its refusal, and the hosts on which it prevents a step.
+    unsupported: BTreeMap<String, (usize, Vec<String>)>,
+    /// The first host that caused a refusal because its peer URL is not known.
+    without_peer_url: Option<String>,
+    /// A step was refused, so the model no longer matches a real cluster, and refusals that follow from it are not reported.
+    impossible: bool,
+    /// The member that leadership was last moved away from.
+    moved_from: Option<String>,
+    /// Runbooks being included, outermost first.
+    including: Vec<String>,
+    /// The actions that will give back the holds around the current step, with their hosts.
+    held: Vec<(Option<String>, Named)>,
+    /// The `if_stuck` of the current step, or of the innermost group that has one.
+    stuck: Option<String>,
+}
+
+impl<'a> Builder<'a> {
+    /// The unit of a host; `None`: not seen yet, `Some(Err)`: the host could not be asked.
+    fn service(&self, host: &str) -> Option<Answered<'a, ServiceSeen>> {
+        self.known.outcome(&Look::service(host))
+    }
+
+    fn new(request: &'a Request<'a>, known: &'a Observations, observed: &'a Observed) -> Self {
+        Self {
+            request,
+            known,
+            observed,
+            library: Ok(&NO_LIBRARY),
+            model: observed.model(),
+            expression_cache: None,
+            title: String::new(),
+            parameters: BTreeMap::new(),
+            requires: Vec::new(),
+            steps: Vec::new(),
+            notes: Vec::new(),
+            accepted: BTreeSet::new(),
+            refusals: Vec::new(),
+            unsupported: BTreeMap::new(),
+            without_peer_url: None,
+            impossible: false,
+            moved_from: None,
+            including: vec![request.name.to_owned()],
+            held: Vec::new(),
+            stuck: None,
+        }
+    }
+
+    fn build(&mut self) {
+        let request = self.request;
+        let Some(mut scope) = self.enter(request.runbook, request.parameters) else {
+            return;
+        };
+        self.parameters = request
+            .runbook
+            .parameters
+            .keys()
+            .filter_map(|name| Some((name.clone(), plain(scope.root(name)?.clone()))))
+            .collect();
+        match scope.text(&request.runbook.title) {
+            Ok(title) => self.title = title,
+            Err(why) => self.refusals.push(Refusal::at("title", why)),
+        }
+        self.requires("", &request.runbook.requires, &scope);
+        self.walk(&request.runbook.steps, "", &[], &mut scope);
+    }
+
+    /// The scope of a runbook's steps, with its parameters and facts. `None`: some are refused or not known yet.
+    fn enter(&mut self, runbook: &Runbook, given: &BTreeMap<String, Value>) -> Option<Scope<'a>> {
+        let cache = self.expression_cache();
+        let mut roots = Roots::new();
+        match parameters::bind(&runbook.parameters, given, &cache) {
+            Ok(bound) => {
+                for (name, value) in bound {
+                    let kind = runbook.parameters[&name].kind;
+                    roots.insert(name, cache.parameter(kind, &value).into());
+                }
+            }
+            Err(problems) => {
+                self.refusals.extend(problems);
+                return None;
+            }
+        }
+        let mut scope = Scope::new(cache, roots, &runbook.names);
+        let facts = self.facts(&runbook.facts, &scope)?;
+        scope.set("facts", Value::Object(facts).into());
+        Some(scope)
+    }
+
+    /// The values of `cluster`, `inventory` and the other roots at this place of the plan.
+    fn expression_cache(&mut self) -> Rc<ExpressionCache<'a>> {
+        if let Some(cache) = self.expression_cache.as_ref().filter(|cache| cache.model == self.model) {
+            return Rc::clone(cache);
+        }
+        let sources = ValueSources {
+            config: self.request.cluster,
+            observed: self.observed,
+            library: self.library,
+            run: self.request.run,
+            dead: self.request.dead,
+            remembered: self.request.remembered,
+        };
+        let cache = Rc::new(ExpressionCache::new(sources, self.model.clone()));
+        self.expression_cache = Some(Rc::clone(&cache));
+        cache
+    }
+
+    fn site<'s>(&'s self, host: Option<&str>, step: &'s str) -> Site<'s> {
+        Site {
+            cluster: self.request.cluster,
+            host: host.and_then(|name| self.request.cluster.host(name)),
+            run: self.request.run,
+            step,
+            dead: self.request.dead,
+            timeout: CALL_BOUND,
+            attempts: 0,
+            last_attempt: 0,
+        }
+    }
+
+    /// A text for people, with the names of members instead of their IDs.
+    fn in_names(&self, text: &str) -> String {
+        member_lookup::in_names(&self.observed.members, text)
+    }
+
+    /// The hosts of all calls.
+    fn hosts(&self) -> BTreeSet<String> {
+        let calls = self.steps.iter().flat_map(|step| &step.calls);
+        calls.filter_map(|call| call.host.clone()).collect()
+    }
+
+    /// Requires a look at the unit of every host that is changed: it must be the same when the run begins, and the changes that the host will
+    /// revert itself are reported.
+    fn look_at_hosts(&self) {
+        if self.steps.iter().any(|step| step.risk > Risk::Look) {
+            for host in self.hosts() {
+                let _noted_if_missing = self.service(&host);
+            }
+        }
+    }
+
+    /// Refusals for hosts whose ssh or unit leads to another etcd. `written`: the inventory as it is, because URLs that a plan adds to it
+    /// come from what was found there.
+    fn misplaced(&self, written: &ClusterConfig) -> Vec<Refusal> {
+        if self.refusals.iter().any(|refusal| refusal.usage) {
+            return Vec::new();
+        }
+        let homes = Homes::new(written, self.observed, self.request.remembered);
+        // What was seen on such a host may be the cause of any other refusal.
+        let touched = self.hosts();
+        let counts = |host: &&Host| touched.contains(&host.name) || !self.refusals.is_empty();
+        let seen = written
+            .hosts
+            .iter()
+            .filter(counts)
+            .filter(|host| self.known.peek::<ServiceSeen>(&Look::service(&host.name)).is_some());
+        let units = |host: &str| self.service(host)?.ok();
+        let refusals = seen.filter_map(|host| homes.misplaced(host, &units)).map(|found| Refusal {
+            hint: Some(found.remedy(&written.name, "; ")),
+            ..Refusal::at(
+                "",
+                format!("{}: what is meant for {} would be done to the wrong etcd", found.text, found.host),
+            )
+        });
+        refusals.collect()
+    }
+
+    /// The changes that hosts will revert themselves.
+    fn leases(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for Host { name: host, .. } in &self.request.cluster.hosts {
+            let Some(Ok(service)) = self.service(host) else {
+                continue;
+            };
+            for (name, ends) in &service.leases {
+                notes.push(match service.leases_given_up.get(name) {
+                    Some(since) => format!("{host}: {}", gave_up(name, ends, since)),
+                    None => format!(
+                        "{host} reverts {name} automatically at {ends}, or as soon afterwards as no run is using it"
+                    ),
+                });
+            }
+        }
+        notes
+    }
+
+    fn finish(mut self) -> Plan {
+        let hosts = self.hosts();
+        let leases = self.leases();
+        self.notes.extend(leases);
+        Plan {
+            schema: SCHEMA.to_owned(),
+            made_by: env!("CARGO_PKG_VERSION").to_owned(),
+            run: self.request.run.clone(),
+            runbook: self.request.name.to_owned(),
+            title: self.title,
+            parameters: self.parameters,
+            cluster: self.request.cluster.clone(),
+            baseline: drift::baseline(self.observed, self.known, &hosts),
+            requires: self.requires,
+            steps: self.steps,
+            accepted: self.accepted.into_iter().collect(),
+            dead: self.request.dead.to_vec(),
+            notes: self.notes,
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! Plans one step: its calls, its risk, and its effect on the model.
+
+use serde_json::{Value, json};
+
+use crate::action::{Action, Named, Risk};
+use crate::condition::quorum::ELSEWHERE;
+use crate::engine::plan::bind::Scope;
+use crate::engine::plan::quorum::{self, Impossible, Simulated};
+use crate::engine::plan::scope;
+use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
+use crate::engine::registry::{action, asks_steps_host, condition, name_steps_host};
+use crate::engine::runbook::types::{Allow, Keyed, Step};
+use crate::op::Fault;
+
+use super::Builder;
+use super::steps::runs_on_hosts;
+use crate::engine::plan::request::Refusal;
+
+/// The name for `--accept`.
+const QUORUM: &str = "quorum";
+
+impl Builder<'_> {
+    pub(super) fn action(
+        &mut self,
+        keyed: &Keyed,
+        step: &Step,
+        path: &str,
+        hosts: &[String],
+        scope: &Scope,
+    ) -> Result<(), String> {
+        if !runs_on_hosts(keyed) {
+            let here = self.on_only_host(scope, hosts);
+            let named = self.named(keyed, &here)?;
+            return self.planned(step, path, vec![(None, named)], &here);
+        }
+        if hosts.is_empty() {
+            return Err("this action needs `hosts:`".to_owned());
+        }
+        let mut calls = Vec::new();
+        for host in hosts {
+            let here = self.on_host(scope, host);
+            calls.push((Some(host.clone()), self.named(keyed, &here)?));
+        }
+        self.planned(step, path, calls, scope)
+    }
+
+    /// Plans a step with these calls, unless none of their hosts can take part.
+    pub(super) fn planned(
+        &mut self,
+        step: &Step,
+        path: &str,
+        calls: Vec<(Option<String>, Named)>,
+        scope: &Scope,
+    ) -> Result<(), String> {
+        let mut planned = PlannedStep {
+            path: path.to_owned(),
+            title: step.title.as_ref().map(|title| scope.text(title)).transpose()?,
+            risk: step.risk.unwrap_or(Risk::Look),
+            calls: Vec::new(),
+            at_once: step.at_once,
+            within: step.within,
+            timeout: step.timeout,
+            hold: None,
+            allow: step.allow.clone(),
+            outage: None,
+            if_stuck: self.stuck.clone(),
+            model_before: None,
+            model_after: None,
+        };
+        let mut actions: Vec<(Box<dyn Action>, Option<String>)> = Vec::new();
+        for (host, named) in calls {
+            if !self.takes_part(host.as_deref(), path) {
+                continue;
+            }
+            let named = self.name_deletions(action(&named)?.as_ref(), named, path);
+            let action = action(&named)?;
+            let is_idle = action.nothing_to_do(&self.site(host.as_deref(), path)).is_some();
+            planned.risk = planned.risk.max(if is_idle { Risk::Look } else { action.risk() });
+            let call = self.call(step, path, host.as_deref(), named, (action.as_ref(), scope))?;
+            self.guards(path, host.as_deref(), &call.guard)?;
+            self.check_majority(action.as_ref(), host.as_deref(), path);
+            planned.calls.push(call);
+            actions.push((action, host));
+        }
+        if planned.calls.is_empty() {
+            return Ok(());
+        }
+        self.check_support(&planned);
+        self.check_units(&planned);
+        self.check_starts(&planned);
+        self.check_removed(&planned);
+        for (action, _) in &actions {
+            if let Some(remark) = action.remark(&self.model) {
+                self.note_once(&remark);
+            }
+        }
+        self.simulate(&mut planned, &actions)?;
+        self.steps.push(planned);
+        Ok(())
+    }
+
+    fn call(
+        &self,
+        step: &Step,
+        path: &str,
+        host: Option<&str>,
+        named: Named,
+        (action, scope): (&dyn Action, &Scope),
+    ) -> Result<PlannedCall, String> {
+        let here = host.map_or_else(|| scope.clone(), |host| self.on_host(scope, host));
+        let bind = |list: &[Keyed]| -> Result<Vec<Named>, String> {
+            list.iter()
+                .map(|keyed| {
+                    let mut named = self.named(keyed, &here)?;
+                    // The call itself names no host then.
+                    match (host, asks_steps_host(&named.name, &named.with), here.host()) {
+                        (None, Some(_), Some(only)) => name_steps_host(&mut named, only),
+                        (None, Some(parameter), None) => {
+                            return Err(format!(
+                                "`{}` asks a host, and this step has several: name it, `{parameter}: …`",
+                                named.name
+                            ));
+                        }
+                        _ => {}
+                    }
+                    condition(&named).map(|_| named)
+                })
+                .collect()
+        };
+        let site = self.site(host, path);
+        Ok(PlannedCall {
+            host: host.map(str::to_owned),
+            describe: self.in_names(&action.describe(&site)),
+            takes_member_down: action.takes_member_down(),
+            loses: action.loses(&site).map(|loses| self.in_names(&loses)),
+            guard: bind(&step.guard)?,
+            done_when: bind(&step.done_when)?,
+            expect: bind(&step.expect)?,
+            action: named,
+        })
+    }
+
+    /// Refuses the plan if the host cannot be reached. False: the operator has declared it dead, and its part is left out with a note.
+    fn takes_part(&mut self, host: Option<&str>, path: &str) -> bool {
+        let Some(host) = host else { return true };
+        if self.request.is_dead(host) {
+            self.notes.push(format!("{host} is declared dead: {path} is left out there and is still to do"));
+            return false;
+        }
+        if let Some(Err(error)) = self.service(host) {
+            let why = format!("{host} cannot be worked on: {}", error.message);
+            // A host that refuses the login is not lost.
+            let hint = Some(match error.fault {
+                Fault::HostKey | Fault::Auth | Fault::Sudo => "etcdops config check".to_owned(),
+                // Nothing can be done there, and it cannot be left out of what is asked for.
+                _ if self.request.words().any(|word| word == host) && self.model.on_host(host).is_some() => format!(
+                    "switch {host} on (etcdops config check tries the way to it); if it is permanently lost: etcdops replace-member {host}"
+                ),
+                _ => format!("etcdops config check; if {host} is permanently lost: --dead {host}"),
+            });
+            if !self.refusals.iter().any(|refusal| refusal.why == why) {
+                self.refusals.push(Refusal { hint, ..Refusal::at(path, why) });
+            }
+        }
+        true
+    }
+
+    /// Applies the step to the model, and refuses it if it is impossible or costs the quorum.
+    fn simulate(
+        &mut self,
+        planned: &mut PlannedStep,
+        actions: &[(Box<dyn Action>, Option<String>)],
+    ) -> Result<(), String> {
+        if planned.risk == Risk::Look {
+            return Ok(());
+        }
+        if planned.calls.iter().any(|call| call.action.name == "leader.move") {
+            let from = planned.calls.first().and_then(|call| call.action.with.get("away_from"));
+            self.moved_from = from.and_then(Value::as_str).map(str::to_owned);
+        }
+        self.check_unknown_voters(planned);
+        let calls: Vec<_> =
+            actions.iter().map(|(action, host)| (action.as_ref(), self.site(host.as_deref(), &planned.path))).collect();
+        // Only stops and restarts may cost the quorum on purpose. Other changes that would cost it are refused by etcd itself.
+        let may_be_accepted = planned.calls.iter().any(|call| call.takes_member_down);
+        let accepts = may_be_accepted && self.request.accept.iter().any(|name| name == QUORUM);
+        let mut allow = planned.allow.clone();
+        allow.extend(accepts.then_some(Allow::QuorumLoss));
+        let (why, accept) = match quorum::simulate(&self.model, &calls, planned.at_once, &allow) {
+            Ok(simulated) => return self.simulated(planned, simulated, allow),
+            // This only follows from an earlier refusal, which is reported.
+            Err(_) if self.impossible => return Ok(()),
+            Err(Impossible::Effect(why)) => (why, None),
+            Err(Impossible::Outage(why)) => (why, may_be_accepted.then(|| QUORUM.to_owned())),
+        };
+        self.impossible = true;
+        let one_is_down = self.observed.model().tolerates().is_none_or(|count| count == 0);
+        let hint =
+            (!why.contains("etcdops ") && (one_is_down || accept.is_none())).then(|| "etcdops health".to_owned());
+        self.refusals.push(Refusal { hint, accept, ..Refusal::at(&planned.path, why) });
+        Ok(())
+    }
+
+    /// Completes the step with the result of the simulation, which is the model of the next step.
+    fn simulated(&mut self, planned: &mut PlannedStep, simulated: Simulated, allow: Vec<Allow>) -> Result<(), String> {
+        if simulated.outage.is_some() && allow != planned.allow && self.model.voter_count() > 1 {
+            planned.allow = allow;
+            self.accepted.insert(QUORUM.to_owned());
+        }
+        self.check_leader_moved(planned, simulated.outage.is_some())?;
+        planned.outage = simulated.outage;
+        planned.model_before = Some(self.model.clone());
+        planned.model_after = Some(simulated.after.clone());
+        self.model = simulated.after;
+        Ok(())
+    }
+
+    /// Refuses a stop that may cost the quorum of a serving cluster: its members are unknown (this bastion may be the only one that does not
+    /// reach it), not all members of its quorum answer here, or it is unclear which member stops.
+    fn check_unknown_voters(&mut self, planned: &PlannedStep) {
+        if planned.allow.contains(&Allow::QuorumLoss) || self.impossible {
+            return;
+        }
+        let no_list = self.model.members.is_empty();
+        let homeless = self.model.voters().filter(|member| member.up && member.host.is_none());
+        let homeless: Vec<String> = homeless.map(scope::word).collect();
+        let out_of_sight = self.model.is_out_of_sight();
+        if !no_list && !out_of_sight && (homeless.is_empty() || !self.model.has_quorum()) {
+            return;
+        }
+        // This includes hosts whose member an earlier step of the plan removes.
+        let carries_member = |host: &&str| {
+            let mut members = self.observed.members.iter().filter(|seen| seen.member.is_some());
+            members.any(|seen| seen.host.as_deref() == Some(*host))
+        };
+        let runs = |host: &&str| matches!(self.service(host), Some(Ok(service)) if service.is_active());
+        let votes = |host: &&str| self.model.on_host(host).is_some_and(|member| !member.learner);
+        let going = planned.calls.iter().filter(|call| call.takes_member_down);
+        let mut going = going.filter_map(|call| call.host.as_deref());
+        let Some(host) = going.find(|host| runs(host) && (!carries_member(host) || out_of_sight && votes(host))) else {
+            return;
+        };
+        let condition = Named { name: QUORUM.to_owned(), with: json!({ "survives": "stop", "of": host }) };
+        if self.accepted.contains(&condition.name) {
+            return;
+        }
+        let (saw, hint) = if no_list {
+            ("no member says who belongs to its cluster".to_owned(), ELSEWHERE)
+        } else if out_of_sight {
+            let saw = format!("not all who make the quorum answer here: {}", self.model.strip());
+            (saw, ELSEWHERE)
+        } else {
+            (
+                format!("it may be any member whose host is not known: {}", homeless.join(", ")),
+                "give each host of the inventory its `client_url`; etcdops members shows those of the members",
+            )
+        };
+        let found = Checked {
+            text: format!("quorum survives the stop of {host}"),
+            saw: format!("etcd runs on {host}, and {saw}"),
+            accepted: false,
+            condition,
+        };
+        self.unmet(&planned.path, found, Some(hint.to_owned()), true);
+        self.impossible = !self.accepted.contains(QUORUM);
+    }
+
+    /// Refuses to stop or restart a voter without a `leader.move` before it.
+    fn check_leader_moved(&self, planned: &PlannedStep, outage: bool) -> Result<(), String> {
+        let going: Vec<&str> = planned
+            .calls
+            .iter()
+            .filter(|call| call.takes_member_down)
+            .filter_map(|call| call.host.as_deref())
+            .collect();
+        let [host] = going.as_slice() else { return Ok(()) };
+        let Some(member) = self.model.on_host(host).filter(|member| !member.learner && member.up) else {
+            return Ok(());
+        };
+        if outage || !self.model.has_quorum() {
+            return Ok(());
+        }
+        let moved = self.moved_from.as_deref();
+        if moved.and_then(|word| self.model.find_at(word).ok()?) == Some(member) {
+            return Ok(());
+        }
+        Err(format!("{host} would go down without `leader.move: {{away_from: {host}}}` right before it"))
+    }
+}

@@ -1,0 +1,163 @@
+//! Checks that every plan gets, whatever its runbook requires: whether a step can be carried out on a host, and whether an etcd that it starts
+//! continues with its data.
+
+use serde_json::{Value, json};
+
+use crate::action::{Action, Named, Risk};
+use crate::base::quote::quote;
+use crate::cluster::host::ServiceKind;
+use crate::cluster::member::Id;
+use crate::condition::Unmet;
+
+use crate::condition::next_start::{NEXT_START, prepares};
+use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
+use crate::engine::registry::condition;
+use crate::host::service;
+use crate::host::settings::next_start::uses_certificates;
+use crate::op;
+
+use super::Builder;
+use crate::engine::plan::request::Refusal;
+
+impl Builder<'_> {
+    /// Refuses actions that the host's kind of service does not support, and hosts on which something prevents changes.
+    pub(super) fn check_support(&mut self, planned: &PlannedStep) {
+        if planned.risk == Risk::Look {
+            return;
+        }
+        for call in &planned.calls {
+            let Some(host) = call.host.as_deref() else { continue };
+            let Some(Ok(seen)) = self.service(host) else {
+                continue;
+            };
+            let kind = service::of_kind(seen.kind);
+            let lacks = kind.lacks(&call.action.name, seen).map(|why| (why, None));
+            let blocked = seen.config.blocked.as_ref();
+            let blocked = blocked.map(|blocked| (blocked.says.clone(), Some(&blocked.remedy)));
+            let Some((why, remedy)) = blocked.or(lacks) else {
+                continue;
+            };
+            // If the reason is the same on several hosts, one refusal names them all.
+            let next = self.refusals.len();
+            let (index, hosts) = self.unsupported.entry(why.clone()).or_insert((next, Vec::new()));
+            if hosts.iter().any(|known| known == host) {
+                continue;
+            }
+            hosts.push(host.to_owned());
+            let (index, hosts) = (*index, hosts.join(", "));
+            let refusal = Refusal {
+                hint: remedy.map(|remedy| format!("on {hosts}: {remedy}; then type the command again")),
+                ..Refusal::at(&planned.path, format!("{hosts}: {why}"))
+            };
+            match self.refusals.get_mut(index) {
+                Some(known) => *known = refusal,
+                None => self.refusals.push(refusal),
+            }
+        }
+    }
+
+    /// Refuses to start or stop etcd on a host that the request names and that has no such unit, unless an earlier step may install it.
+    /// Processes without systemd have none.
+    pub(super) fn check_units(&mut self, planned: &PlannedStep) {
+        let needs_unit = |call: &&PlannedCall| {
+            matches!(call.action.name.as_str(), "service.start" | "service.stop" | "service.restart")
+        };
+        for host in planned.calls.iter().filter(needs_unit).filter_map(|call| call.host.as_deref()) {
+            let kind = self.request.cluster.host(host).map(|host| host.service.kind);
+            let is_named = self.request.words().any(|word| word == host);
+            if is_named && kind != Some(ServiceKind::Process) && !self.is_prepared(host) {
+                self.check(&planned.path, "service", json!({ "on": host, "exists": true }));
+            }
+        }
+    }
+
+    /// Refuses to start an etcd that would not continue with its data. This is found out before any change.
+    pub(super) fn check_starts(&mut self, planned: &PlannedStep) {
+        let starts = planned.calls.iter().filter(|call| call.starts_member());
+        for host in starts.filter_map(|call| call.host.as_deref()) {
+            // What blocks every change on a host is reported as that.
+            let service = self.service(host).and_then(Result::ok);
+            let Some(service) = service.filter(|service| service.config.blocked.is_none()) else {
+                continue;
+            };
+            if uses_certificates(&service.config) {
+                // With an expired certificate etcd starts, but cannot join its peers.
+                self.check(&planned.path, "certificates", json!({ "of": [host] }));
+            }
+            let prepared = self.is_prepared(host);
+            self.check(&planned.path, NEXT_START, json!({ "on": [host], "prepared": prepared }));
+        }
+    }
+
+    /// Refuses a change that could lose the majority's data. Later changes of the same plan would repeat the advice.
+    pub(super) fn check_majority(&mut self, action: &dyn Action, host: Option<&str>, path: &str) {
+        let site = self.site(host, path);
+        let Some(Err(risk)) = self.known.decide(|seen| action.check_majority(&site, &self.model, seen)) else {
+            return;
+        };
+        if !self.refusals.iter().any(|refusal| refusal.hint.as_ref() == Some(&risk.hint)) {
+            self.refusals.push(Refusal { hint: Some(risk.hint), ..Refusal::at("", risk.why) });
+        }
+    }
+
+    /// Whether an earlier step writes settings or data on the host.
+    fn is_prepared(&self, host: &str) -> bool {
+        let mut earlier = self.steps.iter().flat_map(|step| &step.calls);
+        earlier.any(|call| call.host.as_deref() == Some(host) && prepares(&call.action))
+    }
+
+    /// Refuses the plan if this condition does not hold, although no runbook names it.
+    fn check(&mut self, path: &str, name: &str, with: Value) {
+        let named = Named { name: name.to_owned(), with };
+        let Ok(condition) = condition(&named) else {
+            return;
+        };
+        let site = self.site(None, path);
+        let Some(Err(Unmet::No { saw, hint })) = self.known.decide(|seen| condition.judge(&site, seen, None)) else {
+            return;
+        };
+        let may_accept = condition.may_accept(&site, self.known);
+        let found = Checked { text: condition.text(&site), condition: named, saw, accepted: false };
+        let is_refused = self.refusals.iter().any(|refusal| refusal.why.contains(&found.saw));
+        let is_accepted = self.requires.iter().any(|check| check.accepted && check.saw.contains(&found.saw));
+        if !is_refused && !is_accepted {
+            self.unmet(path, found, hint, may_accept);
+        }
+    }
+
+    /// Refuses to start a member that was removed from the cluster: it is fenced, or would end once another member reports the removal.
+    pub(super) fn check_removed(&mut self, planned: &PlannedStep) {
+        let starts = |call: &&PlannedCall| {
+            matches!(call.action.name.as_str(), "service.start" | "service.restart")
+                && call.action.with["unfence"] != true
+        };
+        let Some(cluster_id) = self.observed.cluster_id.filter(|_| self.observed.quorum_proved) else {
+            return;
+        };
+        for host in planned.calls.iter().filter(starts).filter_map(|call| call.host.as_deref()) {
+            let service = self.service(host).and_then(Result::ok);
+            if self.model.on_host(host).is_some() || self.is_prepared(host) {
+                continue;
+            }
+            let has_data = service.is_some_and(|service| service.data_dir_exists && !service.data_dir_empty);
+            let why = if service.is_some_and(|service| service.fenced) {
+                format!("{host} is not a member of the cluster, and etcd is fenced there")
+            } else if has_data && self.is_of_removed_member(host, cluster_id) {
+                format!("the member on {host} was removed from the cluster: etcd would end again at once")
+            } else {
+                continue;
+            };
+            if !self.refusals.iter().any(|refusal| refusal.why == why) {
+                let hint = format!("to make {host} a member again: etcdops add-member {}", quote(host));
+                self.refusals.push(Refusal { hint: Some(hint), ..Refusal::at(&planned.path, why) });
+            }
+        }
+    }
+
+    /// Whether the data on the host is that of a member that this cluster no longer has.
+    fn is_of_removed_member(&self, host: &str, cluster: Id) -> bool {
+        let copy = self.known.ask(host, op::ReadCopy).ok();
+        let is_removed = |member: Id| self.observed.by_id(member).is_none();
+        copy.is_some_and(|copy| copy.cluster == Some(cluster) && copy.member.is_some_and(is_removed))
+    }
+}

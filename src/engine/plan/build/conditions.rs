@@ -1,0 +1,173 @@
+//! The conditions of a runbook: `requires` and guards. All that do not hold are reported together.
+
+use serde_json::Value;
+
+use crate::action::{Named, messages};
+use crate::condition::Unmet;
+use crate::engine::plan::bind::Scope;
+use crate::engine::plan::types::Checked;
+use crate::engine::registry::{condition, host_fields, is_acceptable};
+use crate::engine::runbook::embedded::is_part;
+use crate::engine::runbook::types::Keyed;
+use crate::op::{Look, Observations};
+
+use super::Builder;
+use crate::engine::plan::request::Refusal;
+
+impl Builder<'_> {
+    /// The entry of a map `{name: {parameters}}`, which must have exactly one, with its expressions evaluated.
+    pub(super) fn named(&self, keyed: &Keyed, scope: &Scope) -> Result<Named, String> {
+        let mut entries = keyed.iter();
+        let (Some((name, with)), None) = (entries.next(), entries.next()) else {
+            return Err("exactly one name is expected here".to_owned());
+        };
+        let with = if with.is_null() { Value::Object(serde_json::Map::new()) } else { with.clone() };
+        let mut with = scope.value(&with)?;
+        for field in host_fields(name) {
+            if let Some(words) = with.get_mut(field) {
+                self.name_hosts(words);
+            }
+        }
+        let mut named = Named { name: name.clone(), with };
+        messages::fold(&mut named);
+        Ok(named)
+    }
+
+    /// Replaces members by their hosts, if these are known.
+    fn name_hosts(&self, words: &mut Value) {
+        match words {
+            Value::Array(items) => items.iter_mut().for_each(|item| self.name_hosts(item)),
+            Value::String(word) if self.request.cluster.host(word).is_none() => {
+                if let Ok(Some(member)) = self.model.find(word)
+                    && let Some(host) = member.host.clone()
+                {
+                    *word = host;
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Refuses a step if the model already shows that one of its guards will not hold.
+    pub(super) fn guards(&mut self, path: &str, host: Option<&str>, guards: &[Named]) -> Result<(), String> {
+        for named in guards {
+            let condition = condition(named)?;
+            let site = self.site(host, path);
+            let Some(Err(Unmet::No { saw, hint })) = condition.on_model(&site, &self.model) else {
+                continue;
+            };
+            let checked = Checked { condition: named.clone(), text: condition.text(&site), saw, accepted: false };
+            let may_accept = condition.may_accept(&site, &Observations::default());
+            self.unmet(path, checked, hint, may_accept);
+        }
+        Ok(())
+    }
+
+    /// Refuses the plan because of a condition that does not hold, unless `--accept` overrides it.
+    pub(super) fn unmet(&mut self, at: &str, found: Checked, hint: Option<String>, may_accept: bool) {
+        let name = found.condition.name.clone();
+        let may_accept = may_accept && is_acceptable(&name);
+        if may_accept && self.request.accept.contains(&name) {
+            self.accepted.insert(name);
+            self.requires.push(Checked { accepted: true, ..found });
+            return;
+        }
+        let why = self.in_names(&format!("needed: {}; found: {}", found.text, found.saw));
+        self.refusals.push(Refusal { hint, accept: may_accept.then_some(name), ..Refusal::at(at, why) });
+    }
+
+    /// Checks what a runbook requires; `place` is the path of the include, empty at the top.
+    pub(super) fn requires(&mut self, place: &str, wanted: &[Keyed], scope: &Scope) {
+        for keyed in wanted {
+            let at = keyed.keys().next().map_or(place.to_owned(), |name| {
+                if place.is_empty() { format!("requires {name}") } else { format!("{place}: requires {name}") }
+            });
+            let checked = match keyed.iter().next().filter(|(name, _)| is_part(name)) {
+                Some((name, with)) => {
+                    let with = with.as_object().into_iter().flatten();
+                    self.inside(name, with, scope, |builder, part, inner| {
+                        builder.requires(place, &part.requires, inner);
+                    })
+                }
+                None => self.require(&at, keyed, scope),
+            };
+            if let Err(why) = checked {
+                self.refusals.push(Refusal::at(&at, why));
+            }
+        }
+    }
+
+    fn require(&mut self, at: &str, keyed: &Keyed, scope: &Scope) -> Result<(), String> {
+        let named = self.named(keyed, scope)?;
+        if needs_no_look(&named) {
+            return Ok(());
+        }
+        let condition = condition(&named)?;
+        let host = scope.root("host").and_then(|host| host.get("name")?.as_str());
+        let site = self.site(host, at);
+        let text = self.in_names(&condition.text(&site));
+        let untouched = self.steps.iter().all(|step| step.model_before.is_none());
+        let (mut blind, mut may_accept) = (None, true);
+        let verdict = match condition.on_model(&site, &self.model) {
+            Some(verdict) if !untouched => verdict,
+            _ => {
+                let judge = |seen: &Observations| condition.judge(&site, seen, None);
+                let Some(verdict) = self.known.decide(judge) else {
+                    return Ok(());
+                };
+                if matches!(verdict, Err(Unmet::Unknown(_))) {
+                    blind = self.beyond_reach(&Observations::wanted(judge));
+                }
+                may_accept = condition.may_accept(&site, self.known);
+                verdict
+            }
+        };
+        let (saw, hint) = match verdict {
+            Ok(saw) => {
+                let found = Checked { condition: named, text, saw: self.in_names(&saw), accepted: false };
+                // A requirement that an include repeats is shown once.
+                if !self.requires.contains(&found) {
+                    self.requires.push(found);
+                }
+                return Ok(());
+            }
+            Err(Unmet::No { saw, hint }) => (saw, hint),
+            Err(Unmet::Unknown(why)) => (format!("could not be found out: {why}"), blind),
+        };
+        let found = Checked { condition: named, text, saw, accepted: false };
+        let (missing_peer_url, refused_before) = (condition.missing_peer_url(&site), self.refusals.len());
+        self.unmet(at, found, hint, may_accept);
+        if self.refusals.len() > refused_before && self.without_peer_url.is_none() {
+            self.without_peer_url = missing_peer_url;
+        }
+        Ok(())
+    }
+
+    /// The advice for hosts that did not answer.
+    fn beyond_reach(&self, looks: &[Look]) -> Option<String> {
+        let mut hosts: Vec<&str> = Vec::new();
+        for look in looks {
+            if let Look::Host { host, .. } = look
+                && self.known.has_failed(look)
+                && !hosts.contains(&host.as_str())
+            {
+                hosts.push(host);
+            }
+        }
+        hosts.first()?;
+        if let Some(dead) = hosts.iter().copied().find(|host| self.request.is_dead(host)) {
+            return Some(format!("{dead} is declared dead: do not ask for it as well"));
+        }
+        if self.takes_the_word_for_dead() {
+            return Some(self.without(&hosts));
+        }
+        Some("etcdops config check".to_owned())
+    }
+}
+
+/// The condition is about hosts, and its list of hosts is empty.
+fn needs_no_look(named: &Named) -> bool {
+    let fields = host_fields(&named.name);
+    let none = |field: &String| matches!(named.with.get(field), Some(Value::Array(hosts)) if hosts.is_empty());
+    !fields.is_empty() && fields.iter().all(none)
+}

@@ -1,0 +1,134 @@
+//! The facts that a runbook looks up before its steps are planned, and the advice if a host for them does not answer.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value};
+
+use crate::action::Undone;
+use crate::base::quote::quote;
+use crate::engine::registry;
+use crate::engine::runbook::embedded::is_part;
+use crate::engine::runbook::types::{Fact, Keyed, Unreachable};
+
+use super::super::bind::{self, Scope};
+use super::Builder;
+use crate::engine::plan::request::Refusal;
+
+impl Builder<'_> {
+    pub(super) fn facts(&mut self, facts: &BTreeMap<String, Fact>, scope: &Scope) -> Option<Map<String, Value>> {
+        let mut found = Map::new();
+        for (name, fact) in facts {
+            let place = format!("facts.{name}");
+            match self.fact(fact, scope) {
+                Ok(Some(value)) => {
+                    found.insert(name.clone(), value);
+                }
+                // Not seen yet. The loop continues, so that the looks of all facts are requested together.
+                Ok(None) => {}
+                Err(why) => {
+                    let hint = self.other_host(fact, scope);
+                    self.refusals.push(Refusal { hint, ..Refusal::at(&place, why) });
+                    return None;
+                }
+            }
+        }
+        // The steps need all facts.
+        (found.len() == facts.len()).then_some(found)
+    }
+
+    /// The advice for hosts that do not answer: how to run the command without them, or with another host.
+    fn other_host(&self, fact: &Fact, scope: &Scope) -> Option<String> {
+        let hosts = bind::names(scope.value(fact.hosts.as_ref()?).ok()?).ok()?;
+        let mute = hosts.iter().filter(|host| matches!(self.service(host), Some(Err(_))));
+        let mute: Vec<&str> = mute.map(String::as_str).collect();
+        let first = *mute.first()?;
+        let chosen = &self.request.runbook.parameters;
+        if self.takes_the_word_for_dead() {
+            return Some(self.without(&mute));
+        }
+        let check = "etcdops config check";
+        let others: Vec<&str> = hosts.iter().map(String::as_str).filter(|host| !mute.contains(host)).collect();
+        if chosen.contains_key("hosts") && !others.is_empty() {
+            return Some(format!(
+                "{check}; to go without {}, name only the others: {}",
+                mute.join(", "),
+                others.join(" ")
+            ));
+        }
+        // For a replaced or a new member another host does as well: nothing is lost with this one.
+        let flag = match chosen.get("host") {
+            Some(host) if chosen.contains_key("member") && host.default.is_some() => "--host ",
+            Some(host) if host.suggest.is_some() => "",
+            _ => return Some(check.to_owned()),
+        };
+        let carries = |name: &str| self.model.on_host(name).is_some();
+        let spare = self.request.cluster.hosts.iter().map(|host| host.name.as_str());
+        let spare: Vec<&str> = spare.filter(|name| *name != first && !carries(name)).collect();
+        let other = if spare.is_empty() {
+            format!("{flag}HOST (the inventory names none that is free)")
+        } else {
+            format!("{flag}{}", spare.join(&format!(" or {flag}")))
+        };
+        Some(format!("{check}; if {first} is permanently lost, run the same command with another host: {other}"))
+    }
+
+    /// Whether the runbook supports `--dead`, and checks that such hosts do not answer.
+    pub(super) fn takes_the_word_for_dead(&self) -> bool {
+        let checks = |keyed: &Keyed| keyed.contains_key("dead") || keyed.contains_key("newest");
+        let requires = &self.request.runbook.requires;
+        let mut parts = requires.iter().flat_map(Keyed::keys).filter(|name| is_part(name));
+        requires.iter().any(checks)
+            || parts.any(|name| (self.request.includes)(name).is_ok_and(|part| part.requires.iter().any(checks)))
+    }
+
+    /// How to continue without hosts that do not answer.
+    pub(super) fn without(&self, mute: &[&str]) -> String {
+        let flags: Vec<String> = mute.iter().map(|host| format!("--dead {}", quote(host))).collect();
+        let elsewhere = self.request.runbook.parameters.contains_key("members");
+        let first = mute.first().filter(|_| elsewhere).map(|host| quote(host));
+        let other = first.map(|host| format!("; with another host in its place: besides --host-map {host}=NEW"));
+        let other = other.unwrap_or_default();
+        format!(
+            "make it reachable again (etcdops config check), or, if it is permanently lost: {}, which is checked first{other}",
+            flags.join(" ")
+        )
+    }
+
+    /// The output of the fact's call. With `hosts`, `all` contains each host's output and name, and the other fields are those of a single
+    /// host.
+    fn fact(&self, fact: &Fact, scope: &Scope) -> Result<Option<Value>, String> {
+        let Some(hosts) = &fact.hosts else {
+            return self.fact_on(fact, scope, None);
+        };
+        let hosts = bind::names(scope.value(hosts)?)?;
+        let mut all = Vec::new();
+        let mut skipped = 0;
+        for host in &hosts {
+            if fact.unreachable == Unreachable::Skip && matches!(self.service(host), Some(Err(_))) {
+                skipped += 1;
+            } else if let Some(Value::Object(mut output)) = self.fact_on(fact, scope, Some(host))? {
+                output.insert("host".to_owned(), Value::from(host.as_str()));
+                all.push(Value::Object(output));
+            }
+        }
+        if all.len() + skipped < hosts.len() {
+            return Ok(None);
+        }
+        let mut found = match all.as_slice() {
+            [Value::Object(only)] => only.clone(),
+            _ => Map::new(),
+        };
+        found.insert("all".to_owned(), Value::Array(all));
+        Ok(Some(Value::Object(found)))
+    }
+
+    fn fact_on(&self, fact: &Fact, scope: &Scope, host: Option<&str>) -> Result<Option<Value>, String> {
+        let named = self.named(&fact.action, scope)?;
+        let action = registry::action(&named)?;
+        let site = self.site(host, "facts");
+        match self.known.decide(|seen| action.probe(&site, None, seen)).transpose() {
+            Ok(value) => Ok(value),
+            Err(Undone::NotYet(why) | Undone::Conflict(why) | Undone::Unknown(why)) => Err(why),
+        }
+    }
+}

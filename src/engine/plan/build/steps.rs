@@ -1,0 +1,275 @@
+//! Turns the steps, groups, includes and holds of a runbook into a flat list of steps.
+
+use serde_json::Value;
+
+use crate::action::{Action, Named};
+use crate::engine::plan::bind::{self, Scope};
+use crate::engine::plan::types::{HoldRole, NO_HOST};
+use crate::engine::registry;
+use crate::engine::runbook::scope::plain;
+use crate::engine::runbook::types::{Keyed, Runbook, Step, Unreachable};
+
+use super::Builder;
+use crate::engine::plan::request::Refusal;
+
+/// The maximum nesting of groups and includes.
+const DEEPEST: usize = 32;
+
+impl<'a> Builder<'a> {
+    pub(super) fn walk(&mut self, steps: &[Step], parent: &str, hosts: &[String], scope: &mut Scope<'a>) {
+        for step in steps {
+            let path = if parent.is_empty() { step.id.clone() } else { format!("{parent}/{}", step.id) };
+            if path.matches('/').count() > DEEPEST {
+                self.refusals.push(Refusal::at(&path, "steps are nested too deep"));
+                return;
+            }
+            let around = self.stuck.clone();
+            if let Err(why) = self.step(step, &path, hosts, scope) {
+                self.refusals.push(Refusal::at(&path, why));
+            }
+            self.stuck = around;
+        }
+    }
+
+    fn step(&mut self, step: &Step, path: &str, inherited: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
+        scope.follow(self.expression_cache());
+        if let Some(list) = &step.for_each {
+            let Value::Array(items) = scope.decide(list)? else {
+                return Err(format!("`{list}` is not a list"));
+            };
+            let name = step.item.clone().unwrap_or_else(|| "item".to_owned());
+            for item in items {
+                let key = match plain(item.clone()) {
+                    Value::String(key) => key,
+                    other => other.to_string(),
+                };
+                let mut inner = scope.clone();
+                inner.set(&name, item.into());
+                let once = Step { for_each: None, ..step.clone() };
+                self.step(&once, &format!("{path}[{key}]"), inherited, &mut inner)?;
+            }
+            return Ok(());
+        }
+        if let Some(text) = &step.if_stuck {
+            self.stuck = Some(scope.text(text)?);
+        }
+        let hosts = match &step.hosts {
+            Some(hosts) => self.known_hosts(&bind::names(scope.value(hosts)?)?)?,
+            None => inherited.to_vec(),
+        };
+        if let Some(when) = &step.when
+            && !self.holds_now(when, &hosts, scope)?
+        {
+            return Ok(());
+        }
+        let hosts = match step.unreachable {
+            Unreachable::Refuse => hosts,
+            Unreachable::Skip => self.answering(hosts, path),
+        };
+        if hosts.is_empty() && step.hosts.is_some() {
+            if step.unreachable == Unreachable::Refuse {
+                self.notes.push(format!("{path} {NO_HOST}"));
+            }
+            return Ok(());
+        }
+        if let Some(name) = &step.include {
+            return self.include(name, step, path, &hosts, scope);
+        }
+        if let Some(action) = &step.action {
+            // An action on the whole cluster has one output, even in a group with hosts.
+            let outputs = if runs_on_hosts(action) { hosts.clone() } else { Vec::new() };
+            scope.earlier.add(&step.id, path, outputs);
+            return self.action(action, step, path, &hosts, scope);
+        }
+        self.group(step, path, &hosts, scope)
+    }
+
+    pub(super) fn note_once(&mut self, note: &str) {
+        if !self.notes.iter().any(|known| known == note) {
+            self.notes.push(note.to_owned());
+        }
+    }
+
+    /// The hosts that answer. A note for each of the others says that its part is still to do.
+    fn answering(&mut self, hosts: Vec<String>, path: &str) -> Vec<String> {
+        let (mute, answering): (Vec<String>, Vec<String>) =
+            hosts.into_iter().partition(|host| matches!(self.service(host), Some(Err(_))));
+        for host in mute {
+            self.notes.push(format!("{host} does not answer: {path} is left out there and is still to do"));
+        }
+        answering
+    }
+
+    /// `when` may use the host if there is exactly one.
+    fn holds_now(&self, when: &str, hosts: &[String], scope: &Scope) -> Result<bool, String> {
+        let value = self.on_only_host(scope, hosts).decide(when)?;
+        value.as_bool().ok_or_else(|| format!("`{when}` is neither true nor false"))
+    }
+
+    fn group(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
+        let Some(hold) = &step.hold else {
+            self.walk(&step.steps, path, hosts, scope);
+            return Ok(());
+        };
+        let take = Step { id: "hold".to_owned(), allow: step.allow.clone(), ..Step::default() };
+        let places = self.places_to_hold(hold, path, hosts, scope)?;
+        let taken_at = self.steps.len();
+        if !places.is_empty() {
+            let takers: Vec<String> = places.into_iter().flatten().collect();
+            let hosts = if takers.is_empty() { hosts } else { &takers };
+            self.action(hold, &take, &format!("{path}/hold"), hosts, scope)?;
+        }
+        let Some(taken) = self.steps.get_mut(taken_at) else {
+            // Nothing is held, but the steps inside are still needed.
+            self.walk(&step.steps, path, hosts, scope);
+            return Ok(());
+        };
+        let mut releases = Vec::new();
+        for call in &taken.calls {
+            let action = registry::action(&call.action)?;
+            let (give_back, named) =
+                action.release().ok_or_else(|| format!("`{}` cannot be held", call.action.name))?;
+            releases.push((call.host.clone(), give_back, named));
+        }
+        let Some((_, give_back, _)) = releases.first() else {
+            return Ok(());
+        };
+        let give_back = *give_back;
+        taken.hold = Some(HoldRole::Take { hold: path.to_owned(), give_back });
+        let given: Vec<(Option<String>, Named)> = releases.into_iter().map(|(host, _, named)| (host, named)).collect();
+        let around = self.held.len();
+        self.held.extend(given.iter().cloned());
+        self.walk(&step.steps, path, hosts, scope);
+        self.held.truncate(around);
+        let given_at = self.steps.len();
+        scope.follow(self.expression_cache());
+        self.planned(&Step::default(), &format!("{path}/give-back"), given, scope)?;
+        if let Some(step) = self.steps.get_mut(given_at) {
+            step.hold = Some(HoldRole::Give { hold: path.to_owned(), give_back });
+        }
+        Ok(())
+    }
+
+    /// The places at which a hold must take something. Where an outer hold has taken the same, this one would give it back too early. Where a
+    /// host was in that state before this plan, another run has made that change, and this one must not revert it. A hold that would change
+    /// nothing at any of these places is left out. Other steps without an effect stay in the plan, because their output may be used.
+    fn places_to_hold(
+        &mut self,
+        hold: &Keyed,
+        path: &str,
+        hosts: &[String],
+        scope: &Scope<'_>,
+    ) -> Result<Vec<Option<String>>, String> {
+        let mut places: Vec<Option<String>> = vec![None];
+        if runs_on_hosts(hold) {
+            places = hosts.iter().cloned().map(Some).collect();
+        }
+        let (mut free, mut idle) = (Vec::new(), Vec::new());
+        for place in places {
+            let here = self.on_only_host(scope, place.as_slice());
+            let action = registry::action(&self.named(hold, &here)?)?;
+            if action.release().is_some_and(|(_, named)| self.held.contains(&(place.clone(), named))) {
+                continue;
+            }
+            match place.as_deref().and_then(|host| self.held_before(action.as_ref(), host)) {
+                Some(note) => self.note_once(&note),
+                None => {
+                    idle.extend(action.nothing_to_do(&self.site(place.as_deref(), path)));
+                    free.push(place);
+                }
+            }
+        }
+        if let Some(why) = idle.last()
+            && idle.len() == free.len()
+        {
+            self.note_once(why);
+            free.clear();
+        }
+        Ok(free)
+    }
+
+    /// The note about a host that was in the state of this hold before the plan.
+    fn held_before(&self, hold: &dyn Action, host: &str) -> Option<String> {
+        let mut earlier = self.steps.iter().flat_map(|step| &step.calls);
+        if earlier.any(|call| call.host.as_deref() == Some(host) && call.action.name.starts_with("service.")) {
+            return None;
+        }
+        let what = hold.already_holds(self.service(host)?.ok()?)?;
+        Some(format!("{host}: {what}"))
+    }
+
+    fn include(
+        &mut self,
+        name: &str,
+        step: &Step,
+        path: &str,
+        hosts: &[String],
+        scope: &Scope<'_>,
+    ) -> Result<(), String> {
+        let outer = self.on_only_host(scope, hosts);
+        self.inside(name, &step.with, &outer, |builder, runbook, inner| {
+            builder.requires(path, &runbook.requires, inner);
+            builder.walk(&runbook.steps, path, &[], inner);
+        })
+    }
+
+    /// Calls `work` with another runbook and its scope, unless that has parameters or facts that are refused or not known yet.
+    pub(super) fn inside<'w>(
+        &mut self,
+        name: &str,
+        with: impl IntoIterator<Item = (&'w String, &'w Value)>,
+        outer: &Scope<'_>,
+        work: impl FnOnce(&mut Self, &Runbook, &mut Scope<'a>),
+    ) -> Result<(), String> {
+        if self.including.iter().any(|known| known == name) {
+            return Err(format!("runbooks include each other in a circle: {} → {name}", self.including.join(" → ")));
+        }
+        let runbook = (self.request.includes)(name)?;
+        let mut given = std::collections::BTreeMap::new();
+        for (parameter, value) in with {
+            given.insert(parameter.clone(), outer.value(value)?);
+        }
+        self.including.push(name.to_owned());
+        if let Some(mut inner) = self.enter(&runbook, &given) {
+            work(self, &runbook, &mut inner);
+        }
+        self.including.pop();
+        Ok(())
+    }
+
+    /// The scope of one host, see [`Scope::on_host`].
+    pub(super) fn on_host<'s>(&self, scope: &Scope<'s>, name: &str) -> Scope<'s> {
+        scope.on_host(name, self.request.cluster.host(name))
+    }
+
+    /// The scope of the only host; the given one, if there are several or none.
+    pub(super) fn on_only_host<'s>(&self, scope: &Scope<'s>, hosts: &[String]) -> Scope<'s> {
+        match hosts {
+            [only] => self.on_host(scope, only),
+            _ => scope.clone(),
+        }
+    }
+
+    fn known_hosts(&self, words: &[String]) -> Result<Vec<String>, String> {
+        let mut hosts = Vec::new();
+        for word in words {
+            let host = match self.request.cluster.host(word) {
+                Some(host) => Some(&host.name),
+                None => {
+                    self.model.find(word).map_err(|twice| twice.to_string())?.and_then(|member| member.host.as_ref())
+                }
+            };
+            let host = host.ok_or_else(|| format!("`{word}` is not a host in the inventory"))?;
+            if !hosts.contains(host) {
+                hosts.push(host.clone());
+            }
+        }
+        Ok(hosts)
+    }
+}
+
+/// Whether the action has a call for each host, or one for the cluster.
+pub(super) fn runs_on_hosts(keyed: &Keyed) -> bool {
+    let name = keyed.keys().next();
+    name.and_then(|name| registry::action_kind(name)).is_some_and(|kind| kind.on_hosts)
+}

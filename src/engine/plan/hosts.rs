@@ -1,0 +1,243 @@
+//! The hosts of a plan: URLs that the inventory lacks are added, and hosts that no longer exist are left out.
+
+use std::collections::BTreeSet;
+
+use super::request::{Refusal, Request};
+use crate::assess::{Assessment, History};
+use crate::cluster::host::{ClusterConfig, Host};
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::member::Member;
+use crate::cluster::member_lookup::host_of;
+use crate::cluster::observed::Observed;
+use crate::cluster::url_policy::UrlPolicy;
+use crate::host::service::ServiceSeen;
+use crate::op::{self, CopySeen, Fault, Look, Observation, Observations};
+
+/// The cluster as a plan needs it, and the hosts that are left out.
+pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observations) -> (ClusterConfig, Vec<String>) {
+    let mut cluster = request.cluster.clone();
+    let listed = observed.members.iter().filter_map(|seen| seen.member.as_ref());
+    let mut members: Vec<&Member> = listed.collect();
+    // Without a quorum the member list may be outdated.
+    let assessment = (!observed.quorum_proved).then(|| assess_copies_read(request, observed, known));
+    if let Some(assessment) = &assessment {
+        members.extend(assessment.newest_members());
+        members.extend(&request.remembered.members);
+    }
+    let gone = gone(request, observed, &members, known);
+    cluster.hosts.retain(|host| !gone.contains(&host.name));
+    add_urls(&mut cluster, observed, &members, known);
+    (cluster, gone)
+}
+
+/// Hosts that carry no member and do not answer, for example because they were replaced long ago. Hosts that the request names are kept.
+fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: &Observations) -> Vec<String> {
+    let config = request.cluster;
+    let carriers: Vec<Option<&str>> = members.iter().map(|member| host_of(config, member, observed)).collect();
+    // A member whose host is unknown may be on any of them.
+    if carriers.is_empty() || carriers.contains(&None) {
+        return Vec::new();
+    }
+    let is_named = |host: &str| request.words().any(|word| word == host) || request.is_dead(host);
+    let hosts = config.hosts.iter().map(|host| host.name.as_str());
+    let gone = hosts.filter(|host| !carriers.contains(&Some(*host)) && is_away(known, host) && !is_named(host));
+    gone.map(str::to_owned).collect()
+}
+
+/// Whether a look at the host failed because nothing answered there.
+fn is_away(known: &Observations, host: &str) -> bool {
+    known.all().any(|made| match made {
+        (Look::Host { host: asked, .. }, Observation::Blind(error)) => {
+            asked == host && matches!(error.fault, Fault::Name | Fault::Connect | Fault::Timeout)
+        }
+        _ => false,
+    })
+}
+
+/// Assesses the data directories that were read for the plan. It asks for no further ones.
+fn assess_copies_read<'a>(request: &Request<'a>, observed: &Observed, known: &'a Observations) -> Assessment<'a> {
+    let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
+    let read = hosts.filter_map(|host| Some((host, Ok(known.peek::<CopySeen>(&Look::on_host(host, op::ReadCopy))?))));
+    Assessment::of(request.cluster, read, History::of(&observed.or_remembered(request.remembered)))
+}
+
+/// The refusal for a host whose peer URL is not known, with the line to add to the inventory. It replaces the many refusals that follow from it.
+pub(super) fn missing_peer_url(cluster: &ClusterConfig, name: &str) -> Refusal {
+    let scheme = if cluster.endpoints.iter().any(|url| url.starts_with("https:")) { "https" } else { "http" };
+    let cluster = &cluster.name;
+    Refusal {
+        hint: Some(format!(
+            "write below `hosts:` of {cluster}, with the address at which the other members reach it: {name}: {{peer_url: \"{scheme}://{name}:2380\"}}"
+        )),
+        ..Refusal::at(
+            "",
+            format!("the peer URL of {name} is not known, neither from the inventory nor from its own settings"),
+        )
+    }
+}
+
+/// Adds URLs that the inventory lacks, from the member list or else from etcd's settings on the host. Steps need them to find the host of a
+/// member, also after that member was removed.
+fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member], known: &Observations) {
+    let before = cluster.clone();
+    let policy = UrlPolicy::of(&before);
+    let urls = before.hosts.iter().flat_map(|host| [&host.peer_url, &host.client_url]);
+    let mut taken: BTreeSet<String> = urls.flatten().cloned().collect();
+    for host in &mut cluster.hosts {
+        let here = |member: &&&Member| host_of(&before, member, observed) == Some(host.name.as_str());
+        let member = members.iter().find(here).copied();
+        let service = known.peek::<ServiceSeen>(&Look::service(&host.name));
+        let mut fill = |url: &mut Option<String>, listed: Option<&str>, configured: Option<&str>| {
+            if url.is_none() {
+                let found = listed.or_else(|| configured.and_then(usable_from_settings)).map(str::to_owned);
+                // If the settings were copied from another host, they contain that host's URLs.
+                *url = found.filter(|url| taken.insert(url.clone()));
+            }
+        };
+        let Host { peer_url, client_url, service: kept, .. } = host;
+        if let Some(seen) = service.filter(|seen| kept.assumed && seen.exists) {
+            (kept.kind, kept.assumed) = (seen.kind, false);
+        }
+        let setting = |key: &str| service.and_then(|seen| seen.setting(key)).unwrap_or_default().split(',');
+        let listed = member.and_then(|member| member.peer_urls.first());
+        fill(peer_url, listed.map(String::as_str), setting("initial-advertise-peer-urls").next());
+        let listed = member.and_then(|member| policy.pick(&member.client_urls));
+        fill(client_url, listed, policy.pick(setting("advertise-client-urls")));
+    }
+}
+
+/// A URL of a setting. Loopback addresses are ignored: they come from a package's sample settings, unless the whole cluster runs on
+/// one machine.
+fn usable_from_settings(url: &str) -> Option<&str> {
+    let url = url.trim().trim_end_matches('/');
+    (!parse_url(url)?.is_loopback()).then_some(url)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use serde_json::{Value, json};
+
+    use super::known as hosts;
+    use crate::base::id::RunId;
+    use crate::cluster::host::{ClusterConfig, Host};
+    use crate::cluster::inventory::ClusterEntry;
+    use crate::cluster::member::{Id, Member};
+    use crate::cluster::observed::{MemberSeen, Observed, Remembered};
+    use crate::engine::plan::request::Request;
+    use crate::engine::runbook::types::Runbook;
+    use crate::host::service::ServiceSeen;
+    use crate::host::settings::{Setting, SettingFrom};
+    use crate::op::host::HostAnswer;
+    use crate::op::{CallError, Fault, Look, Observation, Observations};
+
+    fn member(number: u64, peer: &str) -> Member {
+        Member {
+            id: Id(number),
+            name: format!("etcd-{number}"),
+            peer_urls: vec![peer.to_owned()],
+            client_urls: vec![format!("http://etcd-{number}:2379")],
+            learner: false,
+        }
+    }
+
+    /// Four hosts, of which only the client URLs are written down.
+    fn of(
+        observed: &Observed,
+        members: Vec<Member>,
+        known: &Observations,
+        named: &str,
+    ) -> (ClusterConfig, Vec<String>) {
+        let host = |number: u8| Host {
+            client_url: Some(format!("http://etcd-{number}:2379")),
+            ..Host::named(&format!("etcd-{number}"))
+        };
+        let cluster = ClusterConfig { hosts: (1..=4).map(host).collect(), ..ClusterEntry::empty("c").config };
+        let remembered = Remembered { members, ..Remembered::default() };
+        let request = Request {
+            name: "x",
+            runbook: &serde_json::from_value::<Runbook>(json!({"title": "x", "steps": []})).unwrap(),
+            includes: &|_| Err(String::new()),
+            cluster: &cluster,
+            parameters: &BTreeMap::from([("host".to_owned(), Value::from(named))]),
+            run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
+            dead: &[],
+            remembered: &remembered,
+            accept: &[],
+        };
+        hosts(&request, observed, known)
+    }
+
+    /// The peer URL in a host's own settings.
+    fn set(known: &mut Observations, host: &str, peer: &str) {
+        let setting = Setting { value: peer.to_owned(), from: SettingFrom::EnvFile("/etc/default/etcd".to_owned()) };
+        let service = ServiceSeen {
+            settings: [("initial-advertise-peer-urls".to_owned(), setting)].into(),
+            ..ServiceSeen::default()
+        };
+        known.add(Look::service(host), Observation::Host(HostAnswer::Service(Box::new(service))));
+    }
+
+    #[test]
+    fn urls_come_from_the_member_list_or_from_the_hosts_own_settings() {
+        let seen = MemberSeen {
+            member: Some(member(1, "http://10.0.0.1:2380")),
+            host: Some("etcd-1".to_owned()),
+            ..MemberSeen::without_answer("http://etcd-1:2379")
+        };
+        let observed = Observed { members: vec![seen], quorum_proved: true, ..Observed::default() };
+        let mut known = Observations::default();
+        set(&mut known, "etcd-1", "http://unit:2380");
+        set(&mut known, "etcd-3", "http://10.0.0.3:2380/");
+        let peers = |observed: &Observed, known: &Observations| -> Vec<Option<String>> {
+            let before = vec![member(1, "http://10.0.0.1:2380"), member(2, "http://10.0.0.2:2380")];
+            let (cluster, _) = of(observed, before, known, "");
+            cluster.hosts.into_iter().map(|host| host.peer_url).collect()
+        };
+        let url = |number: u8| Some(format!("http://10.0.0.{number}:2380"));
+        assert_eq!(peers(&observed, &known), [url(1), None, url(3), None]);
+        // No member answers: the last known list.
+        assert_eq!(peers(&Observed::default(), &known), [url(1), url(2), url(3), None]);
+        assert!(known.take_missing().is_empty(), "nothing is looked at only for this");
+        for useless in ["http://localhost:2380", "http://10.0.0.1:2380"] {
+            set(&mut known, "etcd-4", useless);
+            assert_eq!(peers(&observed, &known)[3], None, "{useless}");
+        }
+    }
+
+    #[test]
+    fn a_host_without_a_member_that_does_not_answer_is_left_out_unless_it_is_named() {
+        let members = || (1..=3).map(|number| member(number, &format!("http://etcd-{number}:2380"))).collect();
+        let mut known = Observations::default();
+        let gone =
+            |known: &Observations, members: Vec<Member>, named: &str| of(&Observed::default(), members, known, named).1;
+        assert_eq!(gone(&known, members(), ""), [""; 0], "it has not been asked");
+        for host in ["etcd-3", "etcd-4"] {
+            let error = CallError::new(Fault::Connect, "look at the unit", host, "No route to host");
+            known.add(Look::service(host), Observation::Blind(error));
+        }
+        assert_eq!(gone(&known, members(), ""), ["etcd-4"]);
+        assert_eq!(gone(&known, members(), "etcd-4"), [""; 0]);
+        assert_eq!(gone(&known, members(), "etcd-1, etcd-4"), [""; 0], "one of a list");
+        assert_eq!(gone(&known, Vec::new(), ""), [""; 0], "the members are unknown");
+        let mut stranger = member(9, "http://elsewhere:2380");
+        stranger.client_urls = vec!["http://elsewhere:2379".to_owned()];
+        let with = [members(), vec![stranger]].concat();
+        assert_eq!(gone(&known, with, ""), [""; 0], "it may be there");
+    }
+
+    #[test]
+    fn the_hosts_of_a_tls_cluster_get_no_plain_client_url() {
+        let mut cluster = ClusterConfig {
+            endpoints: vec!["https://balancer:2379".to_owned()],
+            hosts: vec![Host::named("etcd-1"), Host::named("etcd-2")],
+            ..ClusterConfig::default()
+        };
+        let (mut both, plain) = (member(1, "https://etcd-1:2380"), member(2, "https://etcd-2:2380"));
+        both.client_urls.push("https://etcd-1:2479".to_owned());
+        super::add_urls(&mut cluster, &Observed::default(), &[&both, &plain], &Observations::default());
+        let urls: Vec<_> = cluster.hosts.iter().map(|host| host.client_url.as_deref()).collect();
+        assert_eq!(urls, [Some("https://etcd-1:2479"), None]);
+    }
+}

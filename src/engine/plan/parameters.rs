@@ -1,0 +1,319 @@
+//! The parameters of a runbook: given values and defaults, checked against their types and the inventory.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::base::duration::Span;
+use crate::base::expr::{EngineValue, Expr};
+use crate::base::nearest::nearest;
+use crate::base::secret::SecretSource;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Id;
+use crate::cluster::model::Model;
+use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
+
+use crate::engine::runbook::scope::plain;
+
+use super::bind::Roots;
+use super::request::Refusal;
+use super::scope::{self, ExpressionCache};
+
+/// Binds every declared parameter. A `default:` sees the roots and the other parameters.
+///
+/// # Errors
+/// All problems.
+pub fn bind(
+    declared: &BTreeMap<String, Parameter>,
+    given: &BTreeMap<String, Value>,
+    cache: &ExpressionCache<'_>,
+) -> Result<BTreeMap<String, Value>, Vec<Refusal>> {
+    let mut seen = Roots::new();
+    let mut bound = BTreeMap::new();
+    let mut problems = Vec::new();
+    for name in given.keys().filter(|name| !declared.contains_key(*name)) {
+        let known = declared.keys().map(String::as_str);
+        problems.push(no_such(format!("there is no parameter `{name}`"), name, known, "").into());
+    }
+    // Parameters without a value, because of a mistake.
+    let mut missing = BTreeSet::new();
+    // A default may read other parameters, so each round binds those that read no open one.
+    let mut open: Vec<(&String, &Parameter)> = declared.iter().collect();
+    while !open.is_empty() {
+        let waits = |(name, parameter): &(&String, &Parameter)| {
+            !given.contains_key(*name) && reads(parameter).iter().any(|read| open.iter().any(|(name, _)| *name == read))
+        };
+        let (mut later, mut now): (Vec<_>, Vec<_>) = open.iter().copied().partition(waits);
+        if now.is_empty() {
+            // They depend on each other. Each is evaluated, and its message names what it lacks.
+            now = std::mem::take(&mut later);
+        }
+        for (name, parameter) in now {
+            // Not a mistake of its own: its default reads a parameter that has one.
+            if !given.contains_key(name) && reads(parameter).iter().any(|read| missing.contains(read)) {
+                missing.insert(name.clone());
+                continue;
+            }
+            let known = |root: &str| seen.get(root).cloned().or_else(|| cache.root(root));
+            match bind_one(name, parameter, given.get(name), cache, &known) {
+                Ok(value) => {
+                    seen.insert(name.clone(), cache.parameter(parameter.kind, &value).into());
+                    bound.insert(name.clone(), value);
+                }
+                Err(problem) => {
+                    missing.insert(name.clone());
+                    problems.push(problem);
+                }
+            }
+        }
+        open = later;
+    }
+    if problems.is_empty() { Ok(bound) } else { Err(problems) }
+}
+
+/// What is missing, with the name that was probably meant, or else with `other`.
+fn no_such<'a>(what: String, name: &str, known: impl Iterator<Item = &'a str>, other: &str) -> String {
+    match nearest(name, known) {
+        Some(close) => format!("{what}; did you mean `{close}`?"),
+        None => what + other,
+    }
+}
+
+/// The parameters (and roots) that a default reads.
+fn reads(parameter: &Parameter) -> Vec<String> {
+    let Some(DefaultValue::Expression(text)) = parameter.default_value() else {
+        return Vec::new();
+    };
+    Expr::parse(&text).map(|expression| expression.roots().map(str::to_owned).collect()).unwrap_or_default()
+}
+
+fn bind_one(
+    name: &str,
+    parameter: &Parameter,
+    given: Option<&Value>,
+    cache: &ExpressionCache<'_>,
+    known: &dyn Fn(&str) -> Option<EngineValue>,
+) -> Result<Value, Refusal> {
+    let value = match (given, parameter.default_value()) {
+        (Some(value), _) => value.clone(),
+        (None, Some(DefaultValue::Expression(text))) => {
+            let wrong = |error| format!("default of `{name}`: {error}");
+            let expression = Expr::parse(&text).map_err(wrong)?;
+            let seen: Vec<(&str, EngineValue)> =
+                expression.roots().filter_map(|root| Some((root, known(root)?))).collect();
+            let value = expression.eval_with(&seen).map_err(wrong)?;
+            if value.is_null() && parameter.kind == ParameterType::Backup && text.trim() != "none" {
+                return Err(no_backup(name, cache).into());
+            }
+            if value.is_null() && text.trim() != "none" {
+                let why =
+                    format!("parameter `{name}` is needed: --set {name}=… (its default, `{text}`, is nothing here)");
+                return Err(why.into());
+            }
+            value
+        }
+        (None, Some(DefaultValue::Value(literal))) => literal,
+        // The operator is asked for it.
+        (None, None) if parameter.kind == ParameterType::Secret => {
+            SecretSource::Asked(name.to_owned()).to_string().into()
+        }
+        (None, None) => return Err(format!("parameter `{name}` is needed: --set {name}=…").into()),
+    };
+    let value = plain(value);
+    if value.is_null() {
+        return Ok(value);
+    }
+    let value = if parameter.many { as_list(value) } else { value };
+    let check = |value: &Value| typed(name, parameter, value, cache);
+    match (&value, parameter.many) {
+        (Value::Array(items), true) => items.iter().map(check).collect::<Result<_, _>>().map(Value::Array),
+        (Value::Array(_), false) => Err(format!("parameter `{name}` takes one value, not a list").into()),
+        _ => check(&value),
+    }
+}
+
+/// The list in a text such as `a,b`, or a list of one value.
+fn as_list(value: Value) -> Value {
+    match value {
+        Value::String(text) => {
+            Value::Array(text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(Value::from).collect())
+        }
+        list @ Value::Array(_) => list,
+        other => Value::Array(vec![other]),
+    }
+}
+
+fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
+    let (config, model) = (cache.sources.config, &cache.model);
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let wrong = |what: &str| Err(format!("parameter `{name}`: `{text}` is not {what}").into());
+    match parameter.kind {
+        ParameterType::Text | ParameterType::Path => Ok(Value::String(text)),
+        ParameterType::Number => match text.parse::<i64>() {
+            Ok(number) => Ok(Value::from(number)),
+            Err(_) => wrong("a whole number"),
+        },
+        ParameterType::Bool => match text.as_str() {
+            "true" | "yes" => Ok(Value::Bool(true)),
+            "false" | "no" => Ok(Value::Bool(false)),
+            _ => wrong("yes or no"),
+        },
+        ParameterType::Duration => match text.parse::<Span>() {
+            Ok(span) => Ok(Value::String(span.to_string())),
+            Err(error) => Err(format!("parameter `{name}`: {error}").into()),
+        },
+        ParameterType::Url => match url::Url::parse(&text) {
+            Ok(url) if ["http", "https"].contains(&url.scheme()) => Ok(Value::String(text)),
+            _ => wrong("a URL (expected something like https://host:2380)"),
+        },
+        ParameterType::Choice => {
+            if parameter.values.contains(&text) {
+                return Ok(Value::String(text));
+            }
+            wrong(&format!("choice; one of: {}", parameter.values.join(", ")))
+        }
+        ParameterType::Host => known_host(name, &text, cache),
+        ParameterType::Backup => Ok(known_backup(name, &text, cache)?),
+        ParameterType::Secret => secret(name, &text),
+        ParameterType::Member => match known_member(name, &text, model) {
+            Err(no) if no.usage && parameter.gone && may_be_gone(&text, config) => Ok(Value::String(text)),
+            known => known,
+        },
+    }
+}
+
+/// The parameter's value is only the source of the secret, and no message contains the secret itself.
+fn secret(name: &str, text: &str) -> Result<Value, Refusal> {
+    if let Ok(source) = text.parse::<SecretSource>() {
+        return Ok(Value::String(source.to_string()));
+    }
+    let why = format!("parameter `{name}` is a secret: a command line can be read by every user of this machine");
+    Err(Refusal {
+        hint: Some(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH; without it you are asked")),
+        ..Refusal::usage(why)
+    })
+}
+
+fn no_backup(name: &str, cache: &ExpressionCache<'_>) -> String {
+    if let Err(why) = cache.sources.library {
+        return format!("parameter `{name}`: the backup library cannot be read: {why}");
+    }
+    let library = cache.sources.library();
+    let newest = library.newest_verified(None, cache.sources.run.reference_time());
+    let damaged = library.backups.iter().find_map(|kept| {
+        let damage = kept.manifest.damage.as_ref()?;
+        Some(format!("; {} is damaged: {damage}", kept.manifest.name))
+    });
+    let other = newest.map_or_else(|| damaged.unwrap_or_default(), |kept| {
+        let backup = &kept.manifest.name;
+        format!(
+            "; {backup}, the newest of all, is from before the cluster was restored, or of another one: etcdops recover --from-backup \
+             {backup} --accept backup takes it all the same"
+        )
+    });
+    format!(
+        "parameter `{name}`: the library has no verified backup of this cluster{other}; `etcdops backups list` shows what it has, \
+         `etcdops backups add FILE` takes in what others made"
+    )
+}
+
+fn known_backup(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Value, String> {
+    if cache.sources.library().find(text).is_some() {
+        return Ok(Value::String(text.to_owned()));
+    }
+    if cache.sources.library.is_err() {
+        return Err(no_backup(name, cache));
+    }
+    let names = cache.sources.library().backups.iter().map(|kept| kept.manifest.name.as_str());
+    Err(no_such(format!("parameter `{name}`: there is no backup `{text}`"), text, names, ": etcdops backups list"))
+}
+
+/// Finds a host by its name, or by that of its member.
+fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
+    let config = cache.sources.config;
+    if config.host(text).is_some() {
+        return Ok(Value::String(text.to_owned()));
+    }
+    if !text.is_empty()
+        && let Ok(Some(member)) = cache.model.find(text)
+    {
+        return member.host.clone().map(Value::String).ok_or_else(|| Refusal {
+            hint: Some("`etcdops config check` shows the line that the inventory lacks".to_owned()),
+            ..Refusal::usage(format!("parameter `{name}`: the inventory has no host for member `{text}`"))
+        });
+    }
+    let names = config.hosts.iter().map(|host| host.name.as_str());
+    let other = format!("; it has: {}", names.clone().collect::<Vec<_>>().join(", "));
+    let what = format!("parameter `{name}`: there is no host `{text}` in the inventory");
+    let why = no_such(what, text, names, &other);
+    // Usually the host is a new one.
+    let is_https = config.endpoints.iter().any(|url| url.starts_with("https:"));
+    let scheme = if is_https { "https" } else { "http" };
+    let hint = format!(
+        "a new host is one line below `hosts:` of {} in the inventory, as `etcdops config check` proves:\n{text}: {{peer_url: \"{scheme}://{text}:2380\"}}",
+        config.name
+    );
+    Err(Refusal { hint: Some(hint).filter(|_| !text.is_empty()), ..Refusal::usage(why) })
+}
+
+/// Whether the text can name a removed member: a host, or an ID. IDs are longer than common words that consist of hex digits.
+fn may_be_gone(text: &str, config: &ClusterConfig) -> bool {
+    const SHORTEST_ID: usize = 10;
+    config.host(text).is_some() || (text.len() >= SHORTEST_ID && text.parse::<Id>().is_ok())
+}
+
+/// Finds a member by host, name or hex ID. The value is the ID, which is unambiguous.
+fn known_member(name: &str, text: &str, model: &Model) -> Result<Value, Refusal> {
+    let found = model.find(text).map_err(|twice| Refusal {
+        hint: Some(twice.hint()),
+        ..Refusal::at("", format!("parameter `{name}`: {twice}"))
+    })?;
+    if let Some(member) = found {
+        let id = member.id.map(|id| id.to_string());
+        return Ok(Value::String(id.unwrap_or_else(|| scope::word(member))));
+    }
+    let words: Vec<String> = model.members.iter().map(scope::word).collect();
+    let other = format!("; the cluster has: {}", words.join(", "));
+    let what = format!("parameter `{name}`: there is no member `{text}`");
+    Err(no_such(what, text, words.iter().map(String::as_str), &other).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::RunId;
+    use crate::cluster::host::Host;
+    use crate::cluster::inventory::ClusterEntry;
+    use crate::cluster::model::ModelMember;
+    use crate::cluster::observed::{Observed, Remembered};
+    use crate::engine::plan::scope::{NO_LIBRARY, ValueSources};
+
+    /// Without an inventory, hosts are called by their addresses, and `health` shows the names of members.
+    #[test]
+    fn a_host_is_found_by_the_name_of_its_member() {
+        let config = ClusterConfig { hosts: vec![Host::named("10.0.0.2")], ..ClusterEntry::empty("c").config };
+        let member = |name: &str, host: Option<&str>| ModelMember {
+            name: name.to_owned(),
+            host: host.map(str::to_owned),
+            up: true,
+            ..ModelMember::default()
+        };
+        let members = vec![member("etcd-2", Some("10.0.0.2")), member("etcd-3", None), member("", None)];
+        let model = Model { members, ..Model::default() };
+        let sources = ValueSources {
+            config: &config,
+            observed: &Observed::default(),
+            library: Ok(&NO_LIBRARY),
+            run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 0),
+            dead: &[],
+            remembered: &Remembered::default(),
+        };
+        let cache = ExpressionCache::new(sources, model);
+        let found = |text: &str| known_host("hosts", text, &cache);
+        assert_eq!(found("etcd-2"), Ok("10.0.0.2".into()));
+        assert_eq!(found("10.0.0.2"), Ok("10.0.0.2".into()));
+        assert!(found("etcd-3").unwrap_err().why.contains("no host for member `etcd-3`"));
+        assert!(found("etcd-4").unwrap_err().hint.unwrap().contains("a new host"));
+        assert!(found("").unwrap_err().why.contains("there is no host"));
+    }
+}

@@ -1,0 +1,98 @@
+//! Simulates a step on the model: its effect, and whether the cluster has a quorum before, during and after it.
+
+use crate::action::{Action, Site};
+use crate::cluster::model::Model;
+use crate::engine::runbook::types::Allow;
+
+/// The effect on the model.
+#[derive(Debug)]
+pub struct Simulated {
+    pub after: Model,
+    /// The quorum is lost during or after the step, and this is allowed. The operator is asked about this text.
+    pub outage: Option<String>,
+}
+
+/// Why a step must not be planned.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Impossible {
+    /// The action cannot be applied to the model.
+    Effect(String),
+    /// The quorum would be lost, and this is not allowed.
+    Outage(String),
+}
+
+/// Applies a step's calls to the model.
+///
+/// # Errors
+/// Why the step must not be planned.
+pub fn simulate(
+    model: &Model,
+    calls: &[(&dyn Action, Site<'_>)],
+    at_once: Option<u32>,
+    allow: &[Allow],
+) -> Result<Simulated, Impossible> {
+    let mut after = model.clone();
+    for (action, site) in calls {
+        action.effect(site, &mut after).map_err(Impossible::Effect)?;
+    }
+    let during = worst_moment(model, &after, calls, at_once);
+    if !model.has_quorum() || (after.has_quorum() && during.has_quorum()) {
+        return Ok(Simulated { after, outage: None });
+    }
+    let lost = if after.has_quorum() { &during } else { &after };
+    let text = format!("now: {}; then: {}", model.strip(), lost.strip());
+    if model.voter_count() == 1 || allow.contains(&Allow::QuorumLoss) {
+        return Ok(Simulated { after, outage: Some(text) });
+    }
+    Err(Impossible::Outage(format!("quorum would be lost ({text})")))
+}
+
+/// The model while the calls run. The members of all calls that run in parallel are down together.
+fn worst_moment(before: &Model, after: &Model, calls: &[(&dyn Action, Site<'_>)], at_once: Option<u32>) -> Model {
+    let mut moment = if after.healthy_voters() < before.healthy_voters() { after.clone() } else { before.clone() };
+    // Any of the hosts may be first, so the voters that are up count before all others.
+    let votes = |host: &&str| before.on_host(host).is_some_and(|member| member.up && !member.learner);
+    let going = calls.iter().filter(|(action, _)| action.takes_member_down());
+    let limit = at_once.map_or(usize::MAX, |limit| limit as usize);
+    for host in going.map(|(_, site)| site.host_name()).filter(votes).take(limit) {
+        if let Some(member) = moment.on_host_mut(host) {
+            member.up = false;
+        }
+    }
+    moment
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::action::Named;
+    use crate::action::membership::tests::{member, observed, site_on};
+    use crate::cluster::observed::Standing;
+    use crate::engine::registry::action;
+
+    #[test]
+    fn a_restart_of_one_host_at_a_time_is_judged_by_the_worst_of_them() {
+        let mut members: Vec<_> =
+            (1..=4).map(|number| member(number, &format!("etcd-{number}"), number == 1)).collect();
+        let restart = action(&Named { name: "service.restart".to_owned(), with: json!({}) }).unwrap();
+        let mut simulated = |is_down: bool| {
+            members[3].standing = if is_down { Standing::Unreachable } else { Standing::Healthy };
+            let model = observed(members.clone()).model();
+            let mut found = None;
+            site_on("etcd-1", |learner| {
+                site_on("etcd-2", |voter| {
+                    let calls = [(restart.as_ref(), *learner), (restart.as_ref(), *voter)];
+                    found = Some(simulate(&model, &calls, Some(1), &[]).err());
+                });
+            });
+            found.unwrap()
+        };
+        assert_eq!(simulated(false), None);
+        assert!(
+            matches!(simulated(true), Some(Impossible::Outage(_))),
+            "the learner goes first, and the voter follows"
+        );
+    }
+}

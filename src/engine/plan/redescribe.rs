@@ -1,0 +1,47 @@
+//! Replaces the texts of a plan that comes from a file or a host: the operator must read this program's own descriptions.
+
+use super::quorum::{self, Impossible};
+use super::types::Plan;
+use crate::action::Risk;
+use crate::engine::registry;
+use crate::engine::runbook::types::Allow;
+
+impl Plan {
+    /// The plan with all texts that the operator agrees to, made again from its calls: a file, or a host's copy of a journal, can contain any
+    /// text. Titles come from the runbook, and are removed.
+    ///
+    /// # Errors
+    /// An action that this program does not know, or that is impossible in such a cluster.
+    pub fn redescribed(&self) -> Result<Self, String> {
+        let mut redescribed = self.clone();
+        let mut model = self.baseline.model.clone();
+        for (step, new) in self.steps.iter().zip(&mut redescribed.steps) {
+            let mut actions = Vec::new();
+            for (call, new_call) in step.calls.iter().zip(&mut new.calls) {
+                let action = registry::action(&call.action).map_err(|why| format!("{}: {why}", step.path))?;
+                let site = self.site(step, call);
+                let is_idle = action.nothing_to_do(&site).is_some();
+                new.risk = new.risk.max(if is_idle { Risk::Look } else { action.risk() });
+                new_call.describe = self.in_names(&action.describe(&site));
+                new_call.loses = action.loses(&site).map(|loses| self.in_names(&loses));
+                new_call.takes_member_down = action.takes_member_down();
+                actions.push((action, site));
+            }
+            new.title = None;
+            if new.risk == Risk::Look {
+                continue;
+            }
+            let calls: Vec<_> = actions.iter().map(|(action, site)| (action.as_ref(), *site)).collect();
+            // The loss of the quorum is always allowed here, so that the operator is asked about it.
+            let simulated = match quorum::simulate(&model, &calls, step.at_once, &[Allow::QuorumLoss]) {
+                Ok(simulated) => simulated,
+                Err(Impossible::Effect(why) | Impossible::Outage(why)) => return Err(format!("{}: {why}", step.path)),
+            };
+            new.outage = simulated.outage;
+            new.model_before = Some(model);
+            new.model_after = Some(simulated.after.clone());
+            model = simulated.after;
+        }
+        Ok(redescribed.with_lasting_losses())
+    }
+}

@@ -1,0 +1,71 @@
+//! The input of the planner, and its reason for refusing to make a plan.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::parameters;
+use crate::base::id::RunId;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Remembered;
+use crate::engine::runbook::types::Runbook;
+
+pub struct Request<'a> {
+    pub name: &'a str,
+    pub runbook: &'a Runbook,
+    /// Finds included runbooks.
+    pub includes: &'a dyn Fn(&str) -> Result<Runbook, String>,
+    pub cluster: &'a ClusterConfig,
+    pub parameters: &'a BTreeMap<String, Value>,
+    pub run: &'a RunId,
+    /// Hosts that the operator declared dead.
+    pub dead: &'a [String],
+    /// What was known when the cluster was last seen.
+    pub remembered: &'a Remembered,
+    /// The names of checks that `--accept` overrides.
+    pub accept: &'a [String],
+}
+
+impl Request<'_> {
+    /// All texts among the parameters, lists such as `etcd-1,etcd-2` word by word.
+    pub fn words(&self) -> impl Iterator<Item = &str> {
+        let values = self.parameters.values().flat_map(|value| match value {
+            Value::Array(list) => list.as_slice(),
+            one => std::slice::from_ref(one),
+        });
+        values.filter_map(Value::as_str).flat_map(|text| text.split(',')).map(str::trim)
+    }
+
+    pub fn is_dead(&self, host: &str) -> bool {
+        self.dead.iter().any(|dead| dead == host)
+    }
+}
+
+/// Why there is no plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The step or `requires` that is refused; empty for parameters.
+    pub at: String,
+    pub why: String,
+    pub hint: Option<String>,
+    /// The name with which `--accept` overrides this.
+    pub accept: Option<String>,
+    /// The mistake is in the request, not in the state of the cluster.
+    pub usage: bool,
+}
+
+impl From<String> for Refusal {
+    fn from(why: String) -> Self {
+        Self::usage(why)
+    }
+}
+
+impl Refusal {
+    pub(super) fn usage(why: impl Into<String>) -> Self {
+        Self { at: String::new(), why: why.into(), hint: None, accept: None, usage: true }
+    }
+
+    pub fn at(at: &str, why: impl Into<String>) -> Self {
+        Self { at: at.to_owned(), why: why.into(), hint: None, accept: None, usage: false }
+    }
+}

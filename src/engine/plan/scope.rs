@@ -1,0 +1,355 @@
+//! The values that expressions see. Their names and types are in `runbook::scope`; a test compares this file with that table.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::base::expr::EngineValue;
+use crate::base::id::RunId;
+use crate::cluster::host::{ClusterConfig, Host, Keep};
+use crate::cluster::member::Member;
+use crate::cluster::member_lookup::restored_hosts;
+use crate::cluster::model::{Model, ModelMember};
+use crate::cluster::observed::{MemberSeen, Observed, Remembered};
+use crate::cluster::url_policy::UrlPolicy;
+use crate::cluster::version::Version;
+use crate::engine::runbook::scope::entity;
+use crate::engine::runbook::types::ParameterType;
+use crate::op::CallError;
+use crate::snapshot::{Shelf, StoredBackup};
+
+/// The sources of values, for the whole plan.
+#[derive(Clone, Copy)]
+pub struct ValueSources<'a> {
+    pub config: &'a ClusterConfig,
+    pub observed: &'a Observed,
+    pub library: Result<&'a Shelf, &'a CallError>,
+    pub run: &'a RunId,
+    pub dead: &'a [String],
+    /// What was known when the cluster was last seen.
+    pub remembered: &'a Remembered,
+}
+
+/// The place of a library that cannot be read, or is not needed.
+pub(super) static NO_LIBRARY: Shelf = Shelf { backups: Vec::new(), broken: Vec::new() };
+
+impl ValueSources<'_> {
+    /// Empty if it cannot be read.
+    pub fn library(&self) -> &Shelf {
+        self.library.unwrap_or(&NO_LIBRARY)
+    }
+}
+
+/// The values that expressions read from one model. Each is computed on first use.
+pub struct ExpressionCache<'a> {
+    pub(super) sources: ValueSources<'a>,
+    pub(super) model: Model,
+    /// The cluster as it is, or else as it was seen last.
+    known: Remembered,
+    roots: RefCell<BTreeMap<String, Option<EngineValue>>>,
+    hosts: RefCell<BTreeMap<String, EngineValue>>,
+}
+
+impl<'a> ExpressionCache<'a> {
+    pub fn new(sources: ValueSources<'a>, model: Model) -> Self {
+        let known = sources.observed.or_remembered(sources.remembered);
+        Self { sources, model, known, roots: RefCell::default(), hosts: RefCell::default() }
+    }
+
+    pub fn root(&self, name: &str) -> Option<EngineValue> {
+        cached(&self.roots, name, || self.root_value(name).map(EngineValue::from))
+    }
+
+    pub fn host(&self, host: &Host) -> EngineValue {
+        cached(&self.hosts, &host.name, || self.host_value(host).into())
+    }
+}
+
+fn cached<T: Clone>(known: &RefCell<BTreeMap<String, T>>, name: &str, compute: impl FnOnce() -> T) -> T {
+    if let Some(value) = known.borrow().get(name) {
+        return value.clone();
+    }
+    let value = compute();
+    known.borrow_mut().insert(name.to_owned(), value.clone());
+    value
+}
+
+/// The name of a member in questions and messages: its host if the inventory has it, otherwise its name, otherwise its ID.
+pub fn word(member: &ModelMember) -> String {
+    if let Some(host) = &member.host {
+        return host.clone();
+    }
+    if member.name.is_empty() {
+        return member.id.map(|id| id.to_string()).unwrap_or_default();
+    }
+    member.name.clone()
+}
+
+impl ExpressionCache<'_> {
+    /// One of the names that every expression sees.
+    fn root_value(&self, name: &str) -> Option<Value> {
+        Some(match name {
+            "cluster" => self.cluster(),
+            "inventory" => self.inventory(),
+            "backups" => self.backups(),
+            "run" => json!({
+                "id": self.sources.run.as_str(),
+                "dead": self.sources.dead,
+                "dead_quorum": self.dead_quorum(&self.known.members),
+            }),
+            _ => return None,
+        })
+    }
+
+    fn cluster(&self) -> Value {
+        let known = &self.known.members;
+        let version = self.model.lowest_version();
+        let leader = self.model.members.iter().find(|member| self.leads(member));
+        let tolerates = self.model.tolerates().map_or(-1, |count| i64::try_from(count).unwrap_or(i64::MAX));
+        json!({
+            "name": self.sources.config.name,
+            "id": self.model.cluster_id,
+            "known": self.known,
+            "known_id": self.known.cluster_id,
+            "known_members": known,
+            "known_peer_urls": known.iter().flat_map(|member| &member.peer_urls).collect::<Vec<_>>(),
+            "known_member_ids": known.iter().map(|member| member.id.to_string()).collect::<Vec<_>>(),
+            "login": self.sources.config.auth.user,
+            "endpoints": self.sources.config.endpoints,
+            "members": self.members(|_| true),
+            "voters": self.members(|member| !member.learner),
+            "learners": self.members(|member| member.learner),
+            "hosts": self.hosts(|host| self.model.on_host(&host.name).is_some()),
+            "leader": leader.map(|member| self.member(member)),
+            "version": version,
+            "has_learners": version.is_none_or(Version::has_learners),
+            "has_quorum": self.model.has_quorum(),
+            "size": self.model.voter_count(),
+            "tolerates": tolerates,
+            "client_urls": self.listed(|member| &member.client_urls),
+            "peer_urls": self.listed(|member| &member.peer_urls),
+            "named_peers": self.named_peers(),
+            "revision": self.known.revision,
+            "alarms": self.alarms(),
+            "db_size": self.sources.observed.members.iter().filter_map(|seen| seen.db_size).max().unwrap_or(0),
+        })
+    }
+
+    /// All members as `name=url`, for the settings of a joining member. A member without a unique name gets that of its host.
+    fn named_peers(&self) -> Vec<String> {
+        let bearers = |name: &str| self.model.members.iter().filter(|member| member.name == name).count();
+        let called = |member: &ModelMember| match member.name.as_str() {
+            name if name.is_empty() || bearers(name) > 1 => {
+                let id = || member.id.map(|id| id.to_string()).unwrap_or_default();
+                member.host.clone().unwrap_or_else(id)
+            }
+            name => name.to_owned(),
+        };
+        let members = self.model.members.iter();
+        members.flat_map(|member| member.peer_urls.iter().map(move |url| format!("{}={url}", called(member)))).collect()
+    }
+
+    fn alarms(&self) -> std::collections::BTreeSet<&String> {
+        let members = self.sources.observed.members.iter();
+        members.filter_map(|seen| seen.alarms.as_ref()).flatten().collect()
+    }
+
+    /// Whether the members on dead hosts make a quorum of their own.
+    fn dead_quorum<'m>(&self, members: impl IntoIterator<Item = &'m Member>) -> bool {
+        let voters = members.into_iter().filter(|member| !member.learner);
+        self.sources.config.quorum_on(voters, self.sources.dead)
+    }
+
+    /// The URLs of all members before the first step.
+    fn listed(&self, urls: fn(&Member) -> &Vec<String>) -> Vec<&String> {
+        let members = self.sources.observed.members.iter().filter_map(|seen| seen.member.as_ref());
+        let mut found: Vec<&String> = members.flat_map(urls).collect();
+        found.sort();
+        found
+    }
+
+    fn inventory(&self) -> Value {
+        let member_hosts = self.member_hosts();
+        let is_alive = |host: &&Value| {
+            host["name"].as_str().is_some_and(|name| !self.sources.dead.iter().any(|dead| dead == name))
+        };
+        json!({
+            "alive_members": member_hosts.iter().filter(is_alive).collect::<Vec<_>>(),
+            "hosts": self.hosts(|_| true),
+            "alive": self.hosts(|host| self.is_alive(host)),
+            "spare_hosts": self.hosts(|host| self.model.on_host(&host.name).is_none()),
+            "member_hosts": member_hosts,
+            "has_retention": self.sources.config.backups.keep != Keep::default(),
+            "has_copies": !self.sources.config.backups.copies.is_empty(),
+            "has_clients": self.sources.config.clients.is_some(),
+        })
+    }
+
+    fn is_alive(&self, host: &Host) -> bool {
+        !self.sources.dead.contains(&host.name)
+    }
+
+    /// The host's peer URL from the inventory, or else from the member list.
+    fn peer_url(&self, host: &Host) -> Option<String> {
+        let listed = || self.model.on_host(&host.name)?.peer_urls.first().cloned();
+        host.peer_url.clone().or_else(listed)
+    }
+
+    /// The hosts of known members; if these are unknown, the hosts in `endpoints`, or else all.
+    fn member_hosts(&self) -> Vec<Value> {
+        let config = self.sources.config;
+        let homes = self.known.members.iter().map(|member| Some(config.host_of_member(member)?.name.as_str()));
+        let homes: Option<Vec<&str>> = homes.collect();
+        let homes = homes.unwrap_or_default();
+        let carried = |host: &Host| homes.contains(&host.name.as_str());
+        let called = |host: &Host| host.client_url.as_ref().is_some_and(|url| config.endpoints.contains(url));
+        let found = [self.hosts(carried), self.hosts(called), self.hosts(|_| true)];
+        found.into_iter().find(|hosts| !hosts.is_empty()).unwrap_or_default()
+    }
+
+    fn host_value(&self, host: &Host) -> Value {
+        let member = self.model.on_host(&host.name);
+        let advertised = member.and_then(|member| UrlPolicy::of(self.sources.config).pick(&member.client_urls));
+        let version = member.and_then(|member| member.version);
+        let fields = json!({
+            "name": host.name,
+            "peer_url": self.peer_url(host),
+            "client_url": host.client_url.as_deref().or(advertised),
+            "as_member": format!("{}={}", host.name, self.peer_url(host).unwrap_or_default()),
+            "data_dir": host.data_dir,
+            "wal_dir": host.wal_dir,
+            "unit": host.service.unit,
+            "service_kind": host.service.kind.name(),
+            "has_freeze": host.freeze.is_some(),
+            "is_member": member.is_some(),
+            "member": member.map(|member| self.member(member)),
+            "member_id": member.and_then(|member| member.id).map(|id| id.to_string()).unwrap_or_default(),
+            "voter": member.is_some_and(|member| !member.learner),
+            "up": member.is_some_and(|member| member.up),
+            "leads": member.is_some_and(|member| self.leads(member)),
+            "version": version.map(|version| version.to_string()).unwrap_or_default(),
+            "log_level_needs_restart": version.is_none_or(Version::log_level_needs_restart),
+        });
+        standing_for(&host.name, fields)
+    }
+
+    fn member(&self, member: &ModelMember) -> Value {
+        let seen = member.id.and_then(|id| self.sources.observed.by_id(id));
+        let fields = json!({
+            "is_member": true,
+            "id": member.id,
+            "name": member.name,
+            "host": member.host,
+            "peer_urls": member.peer_urls,
+            "client_urls": member.client_urls,
+            "learner": member.learner,
+            "up": member.up,
+            "leads": self.leads(member),
+            "version": member.version,
+            "endpoint": seen.map(|seen| &seen.endpoint),
+            "db_free_percent": seen.and_then(MemberSeen::free_percent).unwrap_or(100),
+        });
+        let stands_for = member.id.map_or_else(|| word(member), |id| id.to_string());
+        standing_for(&stands_for, fields)
+    }
+
+    /// A member that etcd no longer lists.
+    fn gone(&self, word: &str) -> Value {
+        let host = self.sources.config.host(word).map(|host| host.name.clone());
+        let mut gone = self.member(&ModelMember { name: word.to_owned(), host, ..ModelMember::default() });
+        gone["is_member"] = Value::Bool(false);
+        gone
+    }
+
+    fn backups(&self) -> Value {
+        let library = self.sources.library();
+        let all: Vec<Value> = library.backups.iter().map(|kept| self.backup(kept)).collect();
+        let (id, now) = (self.known.cluster_id, self.sources.run.reference_time());
+        let verified = library.newest_verified(id, now);
+        let v2 = library.newest_v2(id, now);
+        json!({
+            "newest": all.first(),
+            "newest_verified": verified.map(|kept| self.backup(kept)),
+            "newest_v2": v2.map(|kept| self.backup(kept)),
+            "all": all,
+        })
+    }
+
+    fn members(&self, wanted: impl Fn(&ModelMember) -> bool) -> Vec<Value> {
+        let mut members: Vec<&ModelMember> = self.model.members.iter().filter(|member| wanted(member)).collect();
+        members.sort_by(|one, other| one.name.cmp(&other.name));
+        members.into_iter().map(|member| self.member(member)).collect()
+    }
+
+    fn hosts(&self, wanted: impl Fn(&Host) -> bool) -> Vec<Value> {
+        self.sources.config.hosts.iter().filter(|host| wanted(host)).map(|host| self.host_value(host)).collect()
+    }
+
+    fn leads(&self, member: &ModelMember) -> bool {
+        self.sources.observed.leader.is_some() && member.id == self.sources.observed.leader
+    }
+
+    /// A bound parameter as expressions see it: hosts, members and backups with their fields.
+    pub fn parameter(&self, kind: ParameterType, value: &Value) -> Value {
+        match (kind, value) {
+            (_, Value::Array(items)) => Value::Array(items.iter().map(|item| self.parameter(kind, item)).collect()),
+            (ParameterType::Host, Value::String(name)) => {
+                self.sources.config.host(name).map_or_else(|| value.clone(), |host| self.host_value(host))
+            }
+            (ParameterType::Member, Value::String(name)) => match self.model.find(name) {
+                Ok(Some(member)) => self.member(member),
+                Ok(None) => self.gone(name),
+                Err(_) => value.clone(),
+            },
+            (ParameterType::Backup, Value::String(name)) => {
+                let found = self.sources.library().find(name);
+                found.map_or_else(|| value.clone(), |kept| self.backup(kept))
+            }
+            _ => value.clone(),
+        }
+    }
+
+    fn backup(&self, kept: &StoredBackup) -> Value {
+        let manifest = &kept.manifest;
+        let forced = manifest.forced_ids();
+        let fields = json!({
+            "name": manifest.name,
+            "form": manifest.form,
+            "path": kept.path,
+            "size": manifest.size,
+            "sha256": manifest.sha256,
+            "revision": manifest.content.revision,
+            "store_revision": manifest.content.store_revision(),
+            "keys": manifest.content.readable_keys(),
+            "cluster_id": manifest.source.cluster_id,
+            "version": manifest.source.version,
+            "storage_version": manifest.content.storage_version,
+            "taken": crate::base::clock::rfc3339(manifest.taken),
+            "age": manifest.age(self.sources.run.reference_time()),
+            "verified": manifest.is_good(),
+            "peer_urls": manifest.content.peer_urls().collect::<Vec<_>>(),
+            "member_hosts": restored_hosts(self.sources.config, &self.known.members, &manifest.content.members),
+            "alarms": manifest.content.alarms,
+            "auth": manifest.content.auth,
+            "v2_data": manifest.v2_data,
+            "fell": self.sources.library().key_loss_warning(kept).unwrap_or_default(),
+            "suspect": manifest.suspicion().unwrap_or_default(),
+            "lacks": manifest.lacks().unwrap_or_default(),
+            "dead_quorum": self.dead_quorum(&manifest.content.members),
+            "forced_member": forced.map(|forced| forced.member_id.to_string()).unwrap_or_default(),
+            "forced_cluster": forced.map(|forced| forced.cluster_id.to_string()).unwrap_or_default(),
+        });
+        standing_for(&manifest.name, fields)
+    }
+}
+
+fn standing_for(name: &str, fields: Value) -> Value {
+    match fields {
+        Value::Object(fields) => entity(name, fields),
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,69 @@
+use super::{ExpressionCache, NO_LIBRARY, ValueSources};
+use crate::cluster::host::{Become, ClusterConfig, Host, Shell};
+use crate::cluster::model::{Model, ModelMember};
+use crate::cluster::observed::{Observed, Remembered};
+use crate::engine::runbook::scope::ROOTS;
+use crate::engine::runbook::scope::tests::differences;
+
+#[test]
+fn spare_hosts_are_left_out_also_if_no_member_answers() {
+    let host = |number: u8| Host {
+        client_url: Some(format!("http://etcd-{number}:2379")),
+        ..Host::named(&format!("etcd-{number}"))
+    };
+    let mut config = ClusterConfig {
+        endpoints: (1..=2).map(|number| format!("http://etcd-{number}:2379")).collect(),
+        hosts: (1..=3).map(host).collect(),
+        ..crate::cluster::inventory::ClusterEntry::empty("c").config
+    };
+    let names = |config: &ClusterConfig| -> Vec<String> {
+        let sources = ValueSources {
+            config,
+            observed: &Observed::default(),
+            library: Ok(&NO_LIBRARY),
+            run: &crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
+            dead: &[],
+            remembered: &Remembered::default(),
+        };
+        let hosts = ExpressionCache::new(sources, Model::default()).member_hosts();
+        hosts.iter().map(|host| host["name"].as_str().unwrap().to_owned()).collect()
+    };
+    assert_eq!(names(&config), ["etcd-1", "etcd-2"]);
+    config.endpoints = vec!["http://balancer:2379".to_owned()];
+    assert_eq!(names(&config), ["etcd-1", "etcd-2", "etcd-3"]);
+}
+
+#[test]
+fn every_value_has_the_fields_and_types_of_the_table() {
+    let host = Host { shell: Shell::Local, elevate: Become::None, ..Host::named("etcd-1") };
+    let config = ClusterConfig {
+        endpoints: vec!["http://127.0.0.1:2379".to_owned()],
+        hosts: vec![host],
+        ..crate::cluster::inventory::ClusterEntry::empty("c").config
+    };
+    let member = ModelMember {
+        id: Some(crate::cluster::member::Id(0x1a)),
+        name: "etcd-1".to_owned(),
+        host: Some("etcd-1".to_owned()),
+        peer_urls: vec!["http://127.0.0.1:2380".to_owned()],
+        client_urls: Vec::new(),
+        learner: false,
+        up: true,
+        version: "3.5.30".parse().ok(),
+    };
+    let model = Model { cluster_id: None, members: vec![member], ..Model::default() };
+    let run = crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1);
+    let observed = Observed::default();
+    let sources = ValueSources {
+        config: &config,
+        observed: &observed,
+        library: Ok(&NO_LIBRARY),
+        run: &run,
+        dead: &[],
+        remembered: &Remembered::default(),
+    };
+    let cache = ExpressionCache::new(sources, model);
+    let value = |name: &str| cache.root_value(name).unwrap();
+    let found: Vec<String> = ROOTS.iter().flat_map(|root| differences(&value(root.name), root.of, root.name)).collect();
+    assert_eq!(found, Vec::<String>::new());
+}

@@ -1,0 +1,242 @@
+//! The plan as data: everything decided except the outputs of earlier steps.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::action::{Named, ReleaseWhen, Risk, Site};
+use crate::base::duration::Span;
+use crate::base::id::RunId;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Id;
+use crate::cluster::member_lookup;
+use crate::cluster::model::Model;
+use crate::engine::registry;
+use crate::engine::runbook::types::Allow;
+
+/// Format of plan files and of the plan inside journals. 2: without the commands of the inventory, and with secrets by their source.
+pub const FORMAT: u32 = 2;
+pub const SCHEMA: &str = "etcdops/plan/v2";
+/// The end of the note of a plan for a step without hosts.
+pub const NO_HOST: &str = "is left out: it has no host";
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Plan {
+    pub schema: String,
+    /// The version of etcdops that made the plan.
+    pub made_by: String,
+    pub run: RunId,
+    /// The runbook's name in the catalogue, or its path.
+    pub runbook: String,
+    pub title: String,
+    pub parameters: BTreeMap<String, Value>,
+    pub cluster: ClusterConfig,
+    pub baseline: Baseline,
+    pub requires: Vec<Checked>,
+    pub steps: Vec<PlannedStep>,
+    /// The names of checks that `--accept` has overridden.
+    pub accepted: Vec<String>,
+    /// Hosts that `--dead` named.
+    pub dead: Vec<String>,
+    /// Notes shown with the plan and at the end of the run: what is left out, and what others must do.
+    pub notes: Vec<String>,
+}
+
+/// The facts that must still hold when the run begins; any difference is drift.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Baseline {
+    pub cluster_id: Option<Id>,
+    pub model: Model,
+    /// Member ID → alarms.
+    pub alarms: BTreeMap<String, Vec<String>>,
+    /// Host → identity of its unit and data directory (unit file, drop-ins, data directory).
+    pub services: BTreeMap<String, String>,
+}
+
+/// A `requires` and what was found.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Checked {
+    pub condition: Named,
+    pub text: String,
+    pub saw: String,
+    /// Refused, but `--accept` named it.
+    pub accepted: bool,
+}
+
+/// One step of the plan; groups and includes are flattened into the path.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PlannedStep {
+    /// Identity: `grow[etcd-2]/joined/add`.
+    pub path: String,
+    pub title: Option<String>,
+    pub risk: Risk,
+    pub calls: Vec<PlannedCall>,
+    /// The maximum number of parallel calls; `None`: all.
+    pub at_once: Option<u32>,
+    /// The time limit for the end and the expectations.
+    pub within: Option<Span>,
+    pub timeout: Option<Span>,
+    pub hold: Option<HoldRole>,
+    pub allow: Vec<Allow>,
+    /// The quorum is lost during or after this step, and this is allowed. The operator must agree to this text.
+    pub outage: Option<String>,
+    /// What else can be done if it fails and its cause cannot be removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_stuck: Option<String>,
+    /// The model before this step, for steps that change something.
+    pub model_before: Option<Model>,
+    pub model_after: Option<Model>,
+}
+
+/// One call of a step: on one host, or on the cluster.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PlannedCall {
+    pub host: Option<String>,
+    pub action: Named,
+    /// What the call does, in words.
+    pub describe: String,
+    /// The member on the host is down during the call.
+    pub takes_member_down: bool,
+    /// The losses (destroy steps).
+    pub loses: Option<String>,
+    pub guard: Vec<Named>,
+    pub done_when: Vec<Named>,
+    pub expect: Vec<Named>,
+}
+
+/// A call, with its step.
+pub type StepCall<'p> = (&'p PlannedStep, &'p PlannedCall);
+
+/// A step that takes or gives back a hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum HoldRole {
+    /// `hold` is the path of the group.
+    Take {
+        hold: String,
+        give_back: ReleaseWhen,
+    },
+    Give {
+        hold: String,
+        give_back: ReleaseWhen,
+    },
+}
+
+/// A hold: the places of the steps that take it and that give it back.
+#[derive(Clone, Copy, Debug)]
+pub struct Hold {
+    pub take: usize,
+    pub give: usize,
+    pub give_back: ReleaseWhen,
+}
+
+impl Plan {
+    /// The plan without losses that do not last: a stop loses nothing if etcd runs again at the end.
+    #[must_use]
+    pub(super) fn with_lasting_losses(mut self) -> Self {
+        let last = self.steps.iter().rev().find_map(|step| step.model_after.as_ref());
+        let stopped = last.map(|model| model.stopped.clone()).unwrap_or_default();
+        let calls = self.steps.iter_mut().flat_map(|step| &mut step.calls);
+        for call in calls.filter(|call| call.action.name == "service.stop") {
+            call.loses = call.loses.take().filter(|_| call.host.as_ref().is_some_and(|host| stopped.contains(host)));
+        }
+        self
+    }
+
+    /// The holds, in the order in which they are given back: inner ones first.
+    pub fn holds(&self) -> impl Iterator<Item = Hold> {
+        self.steps.iter().enumerate().filter_map(|(give, step)| {
+            let Some(HoldRole::Give { hold, give_back }) = &step.hold else {
+                return None;
+            };
+            let take = self.steps[..give].iter().position(|step| step.takes(hold))?;
+            Some(Hold { take, give, give_back: *give_back })
+        })
+    }
+
+    /// SHA-256 of the plan, without the run's name and the measured values of its requirements (free bytes, clocks): the same command and
+    /// parameters give the same hash on the same cluster.
+    pub fn hash(&self) -> String {
+        let mut plan = self.clone();
+        for check in plan.requires.iter_mut().filter(|check| !check.accepted) {
+            check.saw.clear();
+        }
+        let text = serde_json::to_string(&plan).unwrap_or_default().replace(self.run.as_str(), "RUN");
+        crate::base::hash::sha256_hex(text.as_bytes())
+    }
+
+    /// All calls, each with its step, in order.
+    pub fn calls(&self) -> impl Iterator<Item = StepCall<'_>> {
+        self.steps.iter().flat_map(PlannedStep::with_calls)
+    }
+
+    /// Whether any step does more than look.
+    pub fn changes_anything(&self) -> bool {
+        self.steps.iter().any(|step| step.risk > Risk::Look)
+    }
+
+    /// Whether the cluster or a host is changed, so that no other run may be active. A plan that only fills the library needs no lock: a
+    /// backup that failed in the night must not block the next one, nor anything else.
+    pub fn locks_hosts(&self) -> bool {
+        let in_library =
+            |call: &PlannedCall| registry::action_kind(&call.action.name).is_some_and(|kind| kind.in_library);
+        let mut changes = self.steps.iter().filter(|step| step.risk > Risk::Look);
+        changes.any(|step| !step.calls.iter().all(in_library))
+    }
+
+    /// The context of a call that has not been made yet.
+    pub fn site<'p>(&'p self, step: &'p PlannedStep, call: &PlannedCall) -> Site<'p> {
+        Site {
+            cluster: &self.cluster,
+            host: call.host.as_deref().and_then(|name| self.cluster.host(name)),
+            run: &self.run,
+            step: &step.path,
+            dead: &self.dead,
+            timeout: step.timeout.unwrap_or(CALL_BOUND),
+            attempts: 0,
+            last_attempt: 0,
+        }
+    }
+
+    /// A text for people: members as they were called when the plan was made.
+    pub fn in_names(&self, text: &str) -> String {
+        member_lookup::in_names(&self.baseline.model.members, text)
+    }
+
+    /// The hosts that steps run on, in name order: the order in which locks are tried.
+    pub fn hosts(&self) -> Vec<&str> {
+        let mut hosts: Vec<&str> =
+            self.steps.iter().flat_map(|step| &step.calls).filter_map(|call| call.host.as_deref()).collect();
+        hosts.sort_unstable();
+        hosts.dedup();
+        hosts
+    }
+}
+
+impl PlannedStep {
+    /// Whether this step takes the hold of that group.
+    fn takes(&self, group: &str) -> bool {
+        matches!(&self.hold, Some(HoldRole::Take { hold, .. }) if hold == group)
+    }
+
+    /// Whether this step gives a hold back.
+    pub fn gives_back(&self) -> bool {
+        matches!(self.hold, Some(HoldRole::Give { .. }))
+    }
+
+    /// The calls, each together with this step.
+    pub fn with_calls(&self) -> impl Iterator<Item = StepCall<'_>> {
+        self.calls.iter().map(move |call| (self, call))
+    }
+}
+
+impl PlannedCall {
+    /// Whether etcd is started by it.
+    pub fn starts_member(&self) -> bool {
+        registry::action_kind(&self.action.name).is_some_and(|kind| kind.starts_member)
+    }
+}
+
+/// The time limit of a call if its step has none.
+pub const CALL_BOUND: Span = Span(std::time::Duration::from_secs(30));

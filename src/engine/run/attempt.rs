@@ -1,0 +1,332 @@
+//! One call of a step, from the first look to its end. The first run, a retry and a resume use the same loop: wait for an earlier call that
+//! still runs → probe → done? otherwise guards → record "started" → call → probe until done or out of time → record "ended".
+
+mod doubt;
+mod guards;
+mod holding;
+mod patience;
+mod release;
+mod reply;
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::action::{Action, Named, Probe, Site, Undone, deferred};
+use crate::engine::event::{CallEnd, EventKind};
+use crate::engine::plan::types::{PlannedCall, PlannedStep};
+use crate::engine::registry;
+use crate::op::host::Tag;
+use crate::op::{Call, CallError, FIND_OUT, Observations, To};
+
+use self::doubt::is_change_on_host;
+use self::guards::{EarlyGuards, not_begun};
+use self::patience::SILENCE;
+pub(super) use self::release::{give_back, hold_lost, probe};
+use self::reply::check_exit_status;
+use super::driver::{Driver, Halt};
+use super::state::CallState;
+
+/// The first pause between two looks, and the longest.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// One call being carried out.
+pub(super) struct Attempt<'d, 'a, 'r> {
+    driver: &'d Driver<'a, 'r>,
+    step: &'d PlannedStep,
+    call: &'d PlannedCall,
+    action: Box<dyn Action>,
+    /// The last call made by this process. It is not repeated before this is cleared.
+    last_call: Option<Call>,
+    /// The failure of the last call, until the probe has shown whether it took effect.
+    failure: Option<CallError>,
+    /// The last call was refused: it cannot take effect later.
+    refused: bool,
+    /// The last call, possibly of an earlier process, was not answered: it may still run on the host.
+    unanswered: bool,
+    /// The pause before the next look.
+    pause: Duration,
+    deadline: jiff::Timestamp,
+    /// All calls made by this process, without tags.
+    made: Vec<Call>,
+    /// The time of the last progress message.
+    progress_shown: Mutex<Option<jiff::Timestamp>>,
+    /// When the probe began to see nothing.
+    blind_since: Option<jiff::Timestamp>,
+    /// What the call has given, for its own expectations: it is recorded only when they hold.
+    output: Value,
+}
+
+/// The result of one turn of the loop.
+enum Turn {
+    Again,
+    End(CallEnd),
+}
+
+impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
+    pub(super) fn new(
+        driver: &'d Driver<'a, 'r>,
+        step: &'d PlannedStep,
+        call: &'d PlannedCall,
+    ) -> Result<Self, String> {
+        let with = driver.recorder.with_state(|state| deferred::fill(&call.action.with, &|slot| state.output(slot)))?;
+        let action = registry::action(&Named { name: call.action.name.clone(), with })?;
+        let deadline = driver.deadline(step.within.unwrap_or_else(|| action.patience()));
+        let unanswered = driver.recorder.with_state(|state| {
+            let so_far = state.call(&step.path, call.host.as_deref());
+            so_far.is_some_and(CallState::in_doubt)
+        });
+        Ok(Self {
+            driver,
+            step,
+            call,
+            action,
+            last_call: None,
+            failure: None,
+            refused: false,
+            unanswered,
+            pause: SHORTEST_PAUSE,
+            deadline,
+            made: Vec::new(),
+            progress_shown: Mutex::default(),
+            blind_since: None,
+            output: Value::Null,
+        })
+    }
+
+    /// Makes the call, and waits for its end and the step's expectations.
+    pub(super) async fn carry_out(mut self) -> Result<CallEnd, Halt> {
+        loop {
+            if let Some(end) = self.drain().await? {
+                return Ok(end);
+            }
+            match self.turn().await? {
+                Turn::Again => self.pause().await?,
+                Turn::End(CallEnd::Done { output, already }) => {
+                    let end = self.expectations(output, already).await?;
+                    return self.check_member_list(end).await;
+                }
+                Turn::End(end) => return Ok(end),
+            }
+        }
+    }
+
+    fn site(&self) -> Site<'d> {
+        let (attempts, last_attempt) = self.with_so_far(|so_far| (so_far.attempts, so_far.last_attempt()));
+        Site { attempts, last_attempt, ..self.driver.plan.site(self.step, self.call) }
+    }
+
+    fn so_far(&self) -> CallState {
+        self.with_so_far(CallState::clone)
+    }
+
+    fn with_so_far<T>(&self, read: impl FnOnce(&CallState) -> T) -> T {
+        self.driver.recorder.with_state(|state| {
+            let known = state.call(&self.step.path, self.call.host.as_deref());
+            read(known.unwrap_or(&CallState::default()))
+        })
+    }
+
+    /// The probe. Unless the goal is reached, it also asks for all that the next call needs: the call is made from the same observations.
+    fn ask(&self, before: Option<&Value>, seen: &Observations) -> Probe {
+        let site = self.site();
+        let probe = self.action.probe(&site, before, seen);
+        if probe.is_err() {
+            let _asked = (self.action.call(&site, seen), self.action.before(&site, seen), self.service_to_start(seen));
+        }
+        probe
+    }
+
+    async fn turn(&mut self) -> Result<Turn, Halt> {
+        let so_far = self.so_far();
+        if so_far.attempts == 0 && self.last_call.is_none() && self.holds_already().await? {
+            return Ok(Turn::End(CallEnd::Done { output: Value::Null, already: true }));
+        }
+        let (probe, seen, early_guards) = self.look(&so_far).await?;
+        if !matches!(probe, Err(Undone::Unknown(_))) {
+            self.blind_since = None;
+        }
+        match probe {
+            Ok(output) => {
+                let already = so_far.attempts == 0 && self.action.risk() > crate::action::Risk::Look;
+                Ok(Turn::End(CallEnd::Done { output, already }))
+            }
+            Err(Undone::Conflict(why)) => Ok(Turn::End(CallEnd::Failed { why, hint: None })),
+            Err(Undone::Unknown(why)) => Ok(self.unknown(why, &so_far, &seen)),
+            Err(Undone::NotYet(saw)) => self.not_yet(saw, &so_far, &seen, early_guards).await,
+        }
+    }
+
+    /// The probe cannot see the state: waits for at most [`SILENCE`]. After that a started call is in doubt, and any other has failed.
+    fn unknown(&mut self, mut why: String, so_far: &CallState, seen: &Observations) -> Turn {
+        let now = self.driver.transport.now();
+        let since = *self.blind_since.get_or_insert(now);
+        if self.has_time() {
+            if now < later(since, SILENCE.0) {
+                self.waiting(&why);
+                return Turn::Again;
+            }
+            why = format!("nothing could be seen for {SILENCE}: {why}");
+        }
+        if so_far.in_doubt() {
+            return Turn::End(CallEnd::InDoubt { why });
+        }
+        let hint = self.action.instead(seen).unwrap_or_else(|| FIND_OUT.to_owned());
+        Turn::End(CallEnd::Failed { why, hint: Some(hint) })
+    }
+
+    async fn not_yet(
+        &mut self,
+        saw: String,
+        so_far: &CallState,
+        seen: &Observations,
+        early_guards: Option<EarlyGuards<'d>>,
+    ) -> Result<Turn, Halt> {
+        if self.action.is_under_way(&self.site(), seen) {
+            return Ok(self.wait_for_effect(&saw));
+        }
+        if let Some(error) = self.failure.take() {
+            return Ok(self.after_failure(&error, &saw, seen));
+        }
+        let doubt = self.action.may_take_effect_for().0;
+        if self.last_call.is_none()
+            && !self.refused
+            && so_far.in_doubt()
+            && so_far.started_at.is_some_and(|at| self.driver.transport.now() < later(at, doubt))
+        {
+            self.waiting(&format!("{saw}; an earlier call may still take effect"));
+            return Ok(Turn::Again);
+        }
+        let next = self.action.call(&self.site(), seen);
+        match next.filter(|next| self.last_call.as_ref() != Some(next)) {
+            Some(call) if self.unanswered && is_change_on_host(&call) => {
+                let why = format!("{saw}; whether an earlier call still runs on {} is not known", self.place());
+                Ok(self.unknown(why, so_far, seen))
+            }
+            Some(call) => self.start(call, so_far, seen, early_guards).await,
+            None => Ok(self.wait_for_effect(&saw)),
+        }
+    }
+
+    /// Repeats the probe without a call, until the step's timeout.
+    fn wait_for_effect(&self, saw: &str) -> Turn {
+        if !self.has_time() {
+            return Turn::End(CallEnd::Failed { why: format!("out of time; last seen: {saw}"), hint: None });
+        }
+        self.waiting(saw);
+        Turn::Again
+    }
+
+    async fn start(
+        &mut self,
+        call: Call,
+        so_far: &CallState,
+        seen: &Observations,
+        early_guards: Option<EarlyGuards<'d>>,
+    ) -> Result<Turn, Halt> {
+        if self.stops_here() {
+            return Err(Halt::Stop);
+        }
+        let mut refusal = self.check_settings(seen);
+        if refusal.is_none() {
+            refusal = self.check_data(seen).await?;
+        }
+        if refusal.is_none() {
+            refusal = self.guards(early_guards).await?;
+        }
+        if let Some(refusal) = refusal {
+            return Ok(Turn::End(not_begun(refusal)));
+        }
+        let attempt = so_far.last_attempt() + 1;
+        let before = so_far.before.clone().unwrap_or_else(|| self.action.before(&self.site(), seen));
+        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before })?;
+        if let Some(end) = self.record_on_hosts().await? {
+            return Ok(Turn::End(end));
+        }
+        let tagged = self.tagged(call.clone(), attempt);
+        // Only a new call sets a new deadline: otherwise repeated calls could continue without end. It is set again after the call, so that the
+        // call's own duration, which has its own time limit, does not shorten the wait that follows.
+        let is_new = !self.made.contains(&call);
+        if is_new {
+            self.made.push(call.clone());
+            self.deadline = self.new_deadline();
+        }
+        self.last_call = Some(call);
+        self.refused = false;
+        self.pause = SHORTEST_PAUSE;
+        let reply = self.driver.perform(&tagged, self).await;
+        if is_new {
+            self.deadline = self.new_deadline();
+        }
+        let is_checked = self.action.is_checked(&self.site());
+        match check_exit_status(reply, &tagged, &self.call.describe, &self.place()) {
+            Ok(reply) => {
+                if let Some(output) = self.action.output_from_reply(&reply).filter(|_| !is_checked) {
+                    return Ok(Turn::End(CallEnd::Done { output, already: false }));
+                }
+            }
+            Err(error) => {
+                self.unanswered = error.maybe_done && is_change_on_host(&tagged);
+                self.failure = Some(error);
+            }
+        }
+        // The probe decides how the call ended, not the reply: look again at once.
+        self.pause = Duration::ZERO;
+        Ok(Turn::Again)
+    }
+
+    /// Changes on hosts carry a tag, by which `drain` finds them while they run.
+    fn tagged(&self, mut call: Call, attempt: u32) -> Call {
+        if let To::Host { op, tag, .. } = &mut call.to
+            && op.is_change()
+        {
+            *tag = Some(self.tag(attempt));
+        }
+        call
+    }
+
+    fn tag(&self, attempt: u32) -> Tag {
+        Tag::of(&self.driver.plan.run, &self.step.path, self.call.host.as_deref(), attempt)
+    }
+
+    fn new_deadline(&self) -> jiff::Timestamp {
+        self.driver.deadline(self.step.within.unwrap_or_else(|| self.action.patience()))
+    }
+
+    fn has_time(&self) -> bool {
+        self.driver.transport.now() < self.deadline
+    }
+
+    /// After the first Ctrl-C a call that has not started is dropped, unless it gives a hold back.
+    fn stops_here(&self) -> bool {
+        self.driver.interrupt.stop_after_this() && !self.step.gives_back() && self.so_far().attempts == 0
+    }
+
+    async fn pause(&mut self) -> Result<(), Halt> {
+        if self.stops_here() {
+            return Err(Halt::Stop);
+        }
+        let pause = self.pause;
+        // Pauses grow with the wait: a change is noticed late by at most a fifth of the time that it took.
+        self.pause = (pause * 5 / 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+        self.driver.transport.pause(pause).await;
+        Ok(())
+    }
+
+    fn place(&self) -> String {
+        self.call.host.clone().unwrap_or_else(|| self.driver.plan.cluster.name.clone())
+    }
+
+    fn waiting(&self, text: &str) {
+        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        self.driver.recorder.show(EventKind::Waiting { step, host, text: text.to_owned() });
+    }
+}
+
+pub(super) fn later(at: jiff::Timestamp, by: Duration) -> jiff::Timestamp {
+    let by = jiff::SignedDuration::try_from(by).unwrap_or(jiff::SignedDuration::MAX);
+    at.checked_add(by).unwrap_or(jiff::Timestamp::MAX)
+}

@@ -1,0 +1,98 @@
+//! Calls that have failed: some may still run, or have taken effect, and some succeed at another attempt.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::{Attempt, LONGEST_PAUSE, SHORTEST_PAUSE, Turn, later};
+use crate::engine::event::CallEnd;
+use crate::engine::run::driver::Halt;
+use crate::op::host::{DetachedState, HostAnswer};
+use crate::op::{self, Call, CallError, Fault, Look, Observation, Observations, To};
+
+impl Attempt<'_, '_, '_> {
+    /// The call has failed, and the probe reports "not yet".
+    pub(super) fn after_failure(&mut self, error: &CallError, saw: &str, seen: &Observations) -> Turn {
+        let again = error.maybe_done || self.action.is_temporary(error);
+        if again && self.has_time() {
+            self.waiting(&format!("{error}; {saw}"));
+            // A call that may still take effect is repeated only after some time, unless repeating it does no harm.
+            self.refused = !error.maybe_done;
+            if self.refused || self.action.repeatable() {
+                self.pause = self.next_try(error);
+                self.last_call = None;
+            } else {
+                self.settle();
+            }
+            return Turn::Again;
+        }
+        if error.maybe_done {
+            return Turn::End(CallEnd::InDoubt { why: error.to_string() });
+        }
+        let left = self.action.left_behind(&self.site(), error, seen);
+        Turn::End(CallEnd::Failed { why: error.to_string(), hint: left.or_else(|| error.next_step()) })
+    }
+
+    /// The pause before the next attempt. If it is known when the refusal ends, the next attempt is made soon after that, and none before.
+    fn next_try(&self, error: &CallError) -> Duration {
+        let passes = self.action.passes_after_start(error).zip(self.last_start());
+        let Some(due) = passes.map(|(after, started)| later(started, after.0)) else {
+            return LONGEST_PAUSE;
+        };
+        let now = self.driver.transport.now();
+        let between = now.duration_since(due).unsigned_abs();
+        if now < due { between } else { (between / 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE) }
+    }
+
+    /// The time of this run's last call that starts a member.
+    fn last_start(&self) -> Option<Timestamp> {
+        let starts = self.driver.plan.calls().filter(|(_, call)| call.starts_member());
+        self.driver.recorder.with_state(|state| {
+            starts.filter_map(|(step, call)| state.call(&step.path, call.host.as_deref())?.started_at).max()
+        })
+    }
+
+    /// After a lost reply: once the call can no longer take effect, "not yet" means that it had none, and it may be repeated.
+    fn settle(&mut self) {
+        let started = self.so_far().started_at;
+        let settled =
+            started.is_none_or(|at| self.driver.transport.now() >= later(at, self.action.may_take_effect_for().0));
+        if settled {
+            self.last_call = None;
+        } else {
+            self.failure = Some(CallError::new(Fault::Lost, &self.call.describe, self.place(), "the reply was lost"));
+        }
+    }
+
+    /// Waits for a change whose reply was lost and that still runs on the host, so that no other change starts in parallel. `Some`: it did
+    /// not end in time.
+    pub(super) async fn drain(&mut self) -> Result<Option<CallEnd>, Halt> {
+        let Some(host) = self.call.host.as_ref().filter(|_| self.unanswered) else {
+            return Ok(None);
+        };
+        let look =
+            Look::Host { host: host.clone(), op: op::Detached { tag: self.tag(self.so_far().last_attempt()) }.into() };
+        loop {
+            let seen = self.driver.see(std::slice::from_ref(&look)).await;
+            let seconds = match seen.first() {
+                Some(Observation::Host(HostAnswer::Detached(DetachedState::Running { seconds }))) => *seconds,
+                // The host does not answer, but the probe may still show the outcome.
+                Some(Observation::Blind(_)) => return Ok(None),
+                _ => {
+                    self.unanswered = false;
+                    return Ok(None);
+                }
+            };
+            let why = format!("an earlier call still runs on {host} after {seconds} s");
+            if !self.has_time() {
+                return Ok(Some(CallEnd::InDoubt { why }));
+            }
+            self.waiting(&why);
+            self.pause().await?;
+        }
+    }
+}
+
+pub(super) fn is_change_on_host(call: &Call) -> bool {
+    matches!(&call.to, To::Host { op, .. } if op.is_change())
+}

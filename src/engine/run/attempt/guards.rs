@@ -1,0 +1,316 @@
+//! The conditions right before a call: the lock, the model, the step's own guards, and the data of an etcd that is started.
+
+use futures_util::FutureExt;
+use futures_util::future::{Either, LocalBoxFuture, ready, select};
+use serde_json::json;
+
+use super::Attempt;
+use super::holding::{Conditions, Objection};
+use crate::action::explain::missing_data_dir;
+use crate::action::{Named, Probe, ReleaseWhen, Risk};
+use crate::base::duration::Span;
+use crate::cluster::model::Model;
+use crate::cluster::observed::Observed;
+use crate::condition::next_start::{self, NEXT_START};
+use crate::engine::event::{CallEnd, EventKind};
+use crate::engine::plan::types::{HoldRole, PlannedCall};
+use crate::engine::registry::{action_kind, is_acceptable};
+use crate::engine::run::driver::{Driver, Halt};
+use crate::engine::run::guard;
+use crate::engine::run::lock::LockLost;
+use crate::engine::run::state::CallState;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::next_start::StartOutcome;
+use crate::op::{Look, Observation, Observations};
+
+/// The time limit for a guard to become true, for example after a leader change or the start of a member.
+const PATIENCE: Span = Span::seconds(15);
+
+/// The condition that etcd is not started without data; also its name for `--accept`.
+const BOOTSTRAP: &str = "bootstrap";
+
+pub(super) struct Guards<'d> {
+    own: Conditions,
+    /// The model that the cluster must match, and the hosts whose member this step may have taken down already.
+    model: Option<(&'d Model, Vec<String>)>,
+}
+
+/// Guards whose looks were made together with those of the probe, so that one look at the cluster serves both. The lock is still being
+/// read.
+pub(super) struct EarlyGuards<'d> {
+    guards: Guards<'d>,
+    seen: Observations,
+    lost: LocalBoxFuture<'d, Option<LockLost>>,
+}
+
+impl<'d> Attempt<'d, '_, '_> {
+    /// The probe, with its observations. In the first turn, after which a call nearly always follows, the looks of the guards are made together with its own.
+    pub(super) async fn look(
+        &self,
+        so_far: &CallState,
+    ) -> Result<(Probe, Observations, Option<EarlyGuards<'d>>), Halt> {
+        let ask = |seen: &Observations| self.ask(so_far.before.as_ref(), seen);
+        let begins = so_far.attempts == 0 && self.last_call.is_none() && self.action.risk() > Risk::Look;
+        if !begins {
+            let (probe, seen) = self.driver.observe(ask).await;
+            return Ok((probe, seen, None));
+        }
+        let guards = self.guards_to_look_at()?;
+        let (probed, guarded) = (Observations::wanted(ask), Observations::wanted(|seen| self.refusal(&guards, seen)));
+        let looks = [&probed[..], &guarded].concat();
+        let driver: &'d Driver<'_, '_> = self.driver;
+        // The lock is read only before the first change. Later, copying the journal to the hosts proves it.
+        let first = !driver.recorder.with_state(|state| state.changes_began);
+        let lost: LocalBoxFuture<'d, Option<LockLost>> =
+            if first { Box::pin(driver.lost_before(&self.step.path)) } else { Box::pin(ready(None)) };
+        let (mut seen, lost) = match select(Box::pin(driver.see_or_recall(&looks)), lost).await {
+            Either::Left((seen, lost)) => (seen, lost),
+            Either::Right((lost, seeing)) => (seeing.await, ready(lost).boxed_local()),
+        };
+        let early = EarlyGuards { guards, seen: guarded.into_iter().zip(seen.split_off(probed.len())).collect(), lost };
+        let (probe, seen) = driver.complete(probed.into_iter().zip(seen).collect(), ask).await;
+        Ok((probe, seen, Some(early)))
+    }
+
+    /// Waits until all guards hold. `Some`: one still does not after [`PATIENCE`].
+    pub(super) async fn guards(&mut self, mut early: Option<EarlyGuards<'d>>) -> Result<Option<Objection>, Halt> {
+        let until = self.driver.deadline(PATIENCE);
+        loop {
+            let ((refusal, _), lost) = if let Some(EarlyGuards { guards, seen, lost }) = early.take() {
+                tokio::join!(self.driver.complete(seen, |seen| self.refusal(&guards, seen)), lost)
+            } else {
+                let guards = self.guards_to_look_at()?;
+                tokio::join!(self.driver.observe(|seen| self.refusal(&guards, seen)), self.driver.lost())
+            };
+            match lost {
+                None => {}
+                Some(LockLost::Other(why)) => return Ok(Some(why.into())),
+                Some(LockLost::Adopted(why) | LockLost::Gone(why)) => return Err(Halt::Taken(why)),
+            }
+            let Some(refusal) = refusal else {
+                return Ok(None);
+            };
+            if self.driver.transport.now() >= until {
+                return Ok(Some(refusal));
+            }
+            self.waiting(&format!("guard: {}", refusal.saw));
+            self.pause().await?;
+        }
+    }
+
+    /// Copies the record of the start to the hosts, which proves that this process still has the lock. `Some`: the call is not made.
+    pub(super) async fn record_on_hosts(&mut self) -> Result<Option<CallEnd>, Halt> {
+        if self.driver.copy_journal(true).await {
+            return Ok(None);
+        }
+        // A host has failed since the guards were checked, and may carry a voter.
+        match self.guards(None).await {
+            Ok(refusal) => Ok(refusal.map(not_begun)),
+            Err(Halt::Taken(why)) => {
+                // "Started" is recorded already: without this record the call would be in doubt.
+                self.driver.recorder.record(EventKind::CallEnded {
+                    step: self.step.path.clone(),
+                    host: self.call.host.clone(),
+                    end: not_begun(why.clone().into()),
+                })?;
+                Err(Halt::Taken(why))
+            }
+            Err(halt) => Err(halt),
+        }
+    }
+
+    /// Refuses to start an etcd that had data and has none: its host may have come back without its disk since the plan was made.
+    pub(super) async fn check_data(&self, seen: &Observations) -> Result<Option<Objection>, Halt> {
+        let is_empty = self.service_to_start(seen).is_some_and(|service| missing_data_dir(service, false).is_some());
+        if !is_empty || !self.had_data() {
+            return Ok(None);
+        }
+        let bootstrap = Named { name: BOOTSTRAP.to_owned(), with: json!({ "none_on": [self.place()] }) };
+        Ok(self.judge(&[bootstrap]).await?.err())
+    }
+
+    /// After a start the member list must be as planned: an unnoticed setting may have removed other members.
+    pub(super) async fn check_member_list(&mut self, end: CallEnd) -> Result<CallEnd, Halt> {
+        let has_started = self.call.starts_member() && matches!(end, CallEnd::Done { already: false, .. });
+        // Without a quorum no member answers yet.
+        let has_quorum = self.step.model_before.as_ref().is_some_and(Model::has_quorum);
+        let is_comparable = has_started && has_quorum && !self.always_gives_back();
+        let expected = self.step.model_after.as_ref();
+        let Some(model) = expected.filter(|model| is_comparable && !model.members.is_empty()) else {
+            return Ok(end);
+        };
+        let until = self.driver.deadline(PATIENCE);
+        loop {
+            let seen = self.driver.see_or_recall(&[Look::Cluster]).await;
+            let Some(Observation::Cluster(observed)) = seen.first() else {
+                return Ok(end);
+            };
+            let Some(why) = guard::members_removed(model, observed) else {
+                return Ok(end);
+            };
+            if self.driver.transport.now() >= until {
+                return Ok(CallEnd::Failed {
+                    why: format!("etcd on {} was started, and now {why}", self.place()),
+                    hint: Some("etcdops health; start no other member before it is known why".to_owned()),
+                });
+            }
+            self.waiting(&why);
+            self.pause().await?;
+        }
+    }
+
+    /// The service on the host, if the call starts its member.
+    pub(super) fn service_to_start<'s>(&self, seen: &'s Observations) -> Option<&'s ServiceSeen> {
+        seen.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?).ok()
+    }
+
+    /// Refuses to start etcd with settings that forbid it: they may have changed since the plan was made.
+    pub(super) fn check_settings(&self, seen: &Observations) -> Option<Objection> {
+        let service = self.service_to_start(seen)?;
+        // This action sets the override that forces a new cluster itself.
+        let own = self.call.action.name == "etcd.force_new_cluster";
+        let around = next_start::around(seen.peek(&Look::Cluster), &self.place());
+        let trouble = next_start::refused(service, &around, own)?;
+        let accepted = self.driver.plan.accepted.iter().any(|name| name == NEXT_START);
+        if accepted && trouble.outcome != StartOutcome::Forces {
+            return None;
+        }
+        Some(Objection {
+            saw: trouble.to_string(),
+            hint: Some(format!(
+                "on {}: {}; then: etcdops resume {}",
+                self.place(),
+                trouble.remedy,
+                self.driver.plan.run
+            )),
+        })
+    }
+
+    /// Whether etcd had data: the plan has required it, or this run has stopped or started that etcd before.
+    fn had_data(&self) -> bool {
+        let plan = self.driver.plan;
+        let required = plan.requires.iter().any(|check| check.condition.name == BOOTSTRAP);
+        let accepted = plan.accepted.iter().any(|name| name == BOOTSTRAP);
+        !accepted && (required || self.step.gives_back() || self.so_far().earlier > 0)
+    }
+
+    /// The first guard that does not hold.
+    fn refusal(&self, guards: &Guards<'_>, seen: &Observations) -> Option<Objection> {
+        let own = guards.own.judge(&self.site(), seen, None);
+        let begun = self.step.model_after.as_ref().filter(|_| self.so_far().attempts > 0);
+        let is_between =
+            |before: &Model, observed: &Observed| begun.is_some_and(|after| guard::is_between(before, after, observed));
+        let differs = guards.model.as_ref().and_then(|(model, down)| match seen.cluster() {
+            Ok(observed) if is_between(model, observed) => None,
+            Ok(observed) => guard::differs(model, observed, down).or_else(|| self.costs_quorum(model, observed)),
+            Err(error) => Some(error.to_string()),
+        });
+        differs.map(Objection::from).or(own.err())
+    }
+
+    /// Why the call would cost the quorum, although the operator has agreed to no outage.
+    fn costs_quorum(&self, model: &Model, observed: &Observed) -> Option<String> {
+        let is_promised = self.call.takes_member_down && self.step.outage.is_none() && model.has_quorum();
+        guard::costs_quorum(observed, self.call.host.as_deref().filter(|_| is_promised)?)
+    }
+
+    fn guards_to_look_at(&self) -> Result<Guards<'d>, Halt> {
+        let own = self.conditions(&self.own_guards()?)?;
+        Ok(Guards { own: Conditions(own), model: self.expected_model() })
+    }
+
+    /// The step works on a host on which the plan has stopped etcd: a restart of the host may have started it again.
+    fn needs_stopped(&self) -> Option<Named> {
+        let host = self.call.host.as_ref()?;
+        let changes_service = self.call.starts_member() || self.call.takes_member_down || self.step.gives_back();
+        let is_stopped = self.step.model_before.as_ref().is_some_and(|model| model.stopped.contains(host));
+        // An override that a restart of the host has removed is set again while the etcd runs that a later step has started.
+        let later = self.driver.plan.calls().skip_while(|(step, _)| step.path != self.step.path);
+        let mut starts = later.filter(|(_, call)| call.host.as_ref() == Some(host) && call.starts_member());
+        let is_started =
+            self.driver.recorder.with_state(|state| starts.any(|(step, call)| state.is_call_started(&step.path, call)));
+        let with = json!({ "on": host, "running": false });
+        (is_stopped && !is_started && !changes_service).then(|| Named { name: "service".to_owned(), with })
+    }
+
+    /// The step's guards without those that the operator accepted when the plan was made.
+    fn own_guards(&self) -> Result<Vec<Named>, Halt> {
+        let accepted = &self.driver.plan.accepted;
+        let mut kept: Vec<Named> = self.needs_stopped().into_iter().collect();
+        for guard in &self.call.guard {
+            let is_accepted = is_acceptable(&guard.name) && accepted.contains(&guard.name);
+            if !is_accepted || !self.condition(guard)?.may_accept(&self.site(), &Observations::default()) {
+                kept.push(guard.clone());
+            }
+        }
+        Ok(kept)
+    }
+
+    /// A hold that is given back in any case. The model cannot be compared then: it assumes that no earlier step has failed.
+    fn always_gives_back(&self) -> bool {
+        matches!(self.step.hold, Some(HoldRole::Give { give_back: ReleaseWhen::Always, .. }))
+    }
+
+    /// The model that the cluster must match now, with the hosts whose member may be down; `None`: it cannot be compared.
+    fn expected_model(&self) -> Option<(&'d Model, Vec<String>)> {
+        if self.always_gives_back() {
+            return None;
+        }
+        // A hold that is taken again: steps inside it may have changed the cluster already.
+        if self.so_far().earlier > 0 && !self.call.takes_member_down {
+            return None;
+        }
+        let model = self.step.model_before.as_ref()?;
+        if model.members.is_empty() || self.is_on_unused_hosts(model) {
+            return None;
+        }
+        if self.action.needs_only_quorum() {
+            let hosts = model.members.iter().filter_map(|member| member.host.clone());
+            return Some((model, hosts.collect()));
+        }
+        let down = self.driver.recorder.with_state(|state| {
+            let was_called = |call: &&PlannedCall| {
+                let so_far = state.call(&self.step.path, call.host.as_deref());
+                call.takes_member_down && so_far.is_some_and(|so_far| so_far.last_attempt() > 0)
+            };
+            let called = self.step.calls.iter().filter(was_called);
+            called.filter_map(|call| call.host.clone()).collect::<Vec<String>>()
+        });
+        // The operator has agreed to the whole outage: once it has begun, there is no quorum to compare.
+        if self.outage_agreed(model) && !guard::without(model, &down).has_quorum() {
+            return None;
+        }
+        Some((model, down))
+    }
+
+    /// All calls are on hosts that carry no member and that this plan has stopped: they cannot affect the cluster.
+    fn is_on_unused_hosts(&self, model: &Model) -> bool {
+        let is_unused = |host: &String| model.on_host(host).is_none() && model.stopped.contains(host);
+        self.step.calls.iter().all(|call| {
+            let on_hosts = action_kind(&call.action.name).is_some_and(|kind| kind.on_hosts);
+            on_hosts && !call.starts_member() && call.host.as_ref().is_some_and(is_unused)
+        })
+    }
+
+    /// The difference between the cluster and the model; `None` also if they cannot be compared.
+    pub(super) async fn model_differs(&self) -> Option<String> {
+        let guards = Guards { own: Conditions::default(), model: Some(self.expected_model()?) };
+        let (refusal, _) = self.driver.observe(|seen| self.refusal(&guards, seen)).await;
+        refusal.map(|refusal| refusal.saw)
+    }
+
+    /// The operator has agreed to an outage in this step, or to one that began in an earlier step and still lasts.
+    fn outage_agreed(&self, model: &Model) -> bool {
+        let steps = self.driver.plan.steps.iter();
+        let mut earlier = steps.take_while(|step| step.path != self.step.path);
+        let still_lasts = self.call.takes_member_down && !model.has_quorum();
+        self.step.outage.is_some() || still_lasts && earlier.any(|step| step.outage.is_some())
+    }
+}
+
+pub(super) fn not_begun(refusal: Objection) -> CallEnd {
+    CallEnd::Failed {
+        why: format!("not begun: {}", refusal.saw),
+        hint: refusal.hint.or_else(|| Some("etcdops health".to_owned())),
+    }
+}

@@ -1,0 +1,137 @@
+//! The conditions before and after a call.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::Attempt;
+use super::patience::Patience;
+use crate::action::deferred::{self, Slot};
+use crate::action::{Named, SAYS, Site};
+use crate::base::duration::Span;
+use crate::condition::{Condition, Unmet};
+use crate::engine::event::CallEnd;
+use crate::engine::registry;
+use crate::engine::run::driver::Halt;
+use crate::engine::run::state::field;
+use crate::op::Observations;
+
+/// The pause between polls while an expectation holds: some must hold several times in a row.
+const BETWEEN_POLLS: Duration = Duration::from_millis(20);
+/// The default time limit of expectations.
+const EXPECTED_WITHIN: Span = Span(Duration::from_secs(60));
+
+/// What each condition saw, or why the first does not hold.
+type Verdicts = Result<Vec<String>, Objection>;
+
+/// Why a call is not made, or does not count as done: what was seen, and what to do about it.
+pub(super) struct Objection {
+    pub(super) saw: String,
+    pub(super) hint: Option<String>,
+}
+
+impl From<String> for Objection {
+    fn from(saw: String) -> Self {
+        Self { saw, hint: None }
+    }
+}
+
+impl From<Unmet> for Objection {
+    fn from(unmet: Unmet) -> Self {
+        match unmet {
+            Unmet::No { saw, hint } => Self { saw, hint },
+            Unmet::Unknown(why) => why.into(),
+        }
+    }
+}
+
+impl Attempt<'_, '_, '_> {
+    /// Whether the step's `done_when` holds, so that there is nothing to do.
+    pub(super) async fn holds_already(&self) -> Result<bool, Halt> {
+        Ok(!self.call.done_when.is_empty() && self.judge(&self.call.done_when).await?.is_ok())
+    }
+
+    /// Polls the step's expectations until they have held often enough in a row, or [`Patience`] gives up.
+    pub(super) async fn expectations(&mut self, output: Value, already: bool) -> Result<CallEnd, Halt> {
+        let within = self.step.within.unwrap_or(EXPECTED_WITHIN);
+        let mut patience = Patience::new(within, self.driver.transport.now());
+        self.output = output;
+        self.pause = BETWEEN_POLLS;
+        let site = self.site();
+        let conditions = Conditions(self.conditions(&self.call.expect)?);
+        let needed = conditions.0.iter().map(|condition| condition.polls()).max().unwrap_or(0);
+        let (mut in_a_row, mut earlier, mut found) = (0, None, Vec::new());
+        while in_a_row < needed {
+            if earlier.is_some() {
+                self.pause().await?;
+            }
+            let judge = |seen: &Observations| conditions.judge(&site, seen, earlier.as_ref());
+            let (verdict, seen) = if earlier.is_some() {
+                self.driver.observe(judge).await
+            } else {
+                // Fresh observations of the step before are reused.
+                self.driver.observe_or_recall(judge).await
+            };
+            match verdict {
+                Err(Objection { saw: why, .. }) => {
+                    in_a_row = 0;
+                    match self.check_progress(&mut patience, &conditions, &seen, earlier.as_ref()).await {
+                        Ok(progress) => self.waiting(&format!("{why}{progress}")),
+                        Err(given_up) => {
+                            return Ok(CallEnd::Failed {
+                                why: format!("done, but {}: {why}", given_up.saw),
+                                hint: given_up.hint,
+                            });
+                        }
+                    }
+                }
+                Ok(saw) => {
+                    found = saw;
+                    in_a_row += 1;
+                    self.pause = BETWEEN_POLLS;
+                }
+            }
+            earlier = Some(seen);
+        }
+        // A step that only waits reports what its conditions saw.
+        let says = self.call.action.name == "wait" && !found.is_empty();
+        let output = if says { json!({ SAYS: found.join("; ") }) } else { self.output.take() };
+        Ok(CallEnd::Done { output, already })
+    }
+
+    pub(super) fn conditions(&self, list: &[Named]) -> Result<Vec<Box<dyn Condition>>, Halt> {
+        list.iter().map(|named| self.condition(named)).collect()
+    }
+
+    pub(super) fn condition(&self, named: &Named) -> Result<Box<dyn Condition>, Halt> {
+        let own = |slot: &Slot| {
+            let is_own = slot.step == self.step.path && slot.host == self.call.host;
+            field(&self.output, slot).filter(|_| is_own)
+        };
+        let filled = self
+            .driver
+            .recorder
+            .with_state(|state| deferred::fill(&named.with, &|slot| own(slot).or_else(|| state.output(slot))));
+        let with = filled.map_err(Halt::Bug)?;
+        registry::condition(&Named { name: named.name.clone(), with }).map_err(Halt::Bug)
+    }
+
+    /// What the conditions see now.
+    pub(super) async fn judge(&self, list: &[Named]) -> Result<Verdicts, Halt> {
+        let site = self.site();
+        let conditions = Conditions(self.conditions(list)?);
+        Ok(self.driver.observe(|seen| conditions.judge(&site, seen, None)).await.0)
+    }
+}
+
+/// Conditions that must all hold.
+#[derive(Default)]
+pub(super) struct Conditions(pub(super) Vec<Box<dyn Condition>>);
+
+impl Conditions {
+    /// Judges every one, also after a refusal, so that all of them ask in the same round.
+    pub(super) fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdicts {
+        let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(site, seen, earlier)).collect();
+        verdicts.into_iter().map(|verdict| verdict.map_err(Objection::from)).collect()
+    }
+}

@@ -1,0 +1,58 @@
+//! Probes and give-backs outside the loop of an attempt, without records.
+
+use super::{Attempt, LONGEST_PAUSE};
+use crate::action::{Probe, Undone};
+use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
+use crate::engine::run::driver::Driver;
+
+/// Looks whether a hold that was taken is gone and can be taken again: giving it back would find nothing to do, and the cluster is as the
+/// plan expects. `Some`: what was seen. If it is gone and cannot be taken again, the steps inside will report what they lack.
+pub(in crate::engine::run) async fn hold_lost(
+    driver: &Driver<'_, '_>,
+    (take, taken): StepCall<'_>,
+    (give, given): StepCall<'_>,
+) -> Option<String> {
+    let (take, give) = (Attempt::new(driver, take, taken).ok()?, Attempt::new(driver, give, given).ok()?);
+    if give.probe().await.is_err() {
+        return None;
+    }
+    let Err(Undone::NotYet(saw)) = take.probe().await else {
+        return None;
+    };
+    (!taken.takes_member_down || take.model_differs().await.is_none()).then_some(saw)
+}
+
+/// Looks at the outcome of an earlier call.
+pub(in crate::engine::run) async fn probe(
+    driver: &Driver<'_, '_>,
+    step: &PlannedStep,
+    call: &PlannedCall,
+) -> Option<Probe> {
+    Some(Attempt::new(driver, step, call).ok()?.probe().await)
+}
+
+/// Gives a hold back without records. True: the probe reports that it is done.
+pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &PlannedStep, call: &PlannedCall) -> bool {
+    let Ok(attempt) = Attempt::new(driver, step, call) else {
+        return false;
+    };
+    let site = attempt.site();
+    while attempt.has_time() {
+        let (probe, seen) = driver.observe(|seen| attempt.ask(None, seen)).await;
+        if probe.is_ok() {
+            return true;
+        }
+        if let Some(next) = attempt.action.call(&site, &seen) {
+            let _replied = driver.transport.perform(&next, &attempt).await;
+        }
+        driver.transport.pause(LONGEST_PAUSE).await;
+    }
+    false
+}
+
+impl Attempt<'_, '_, '_> {
+    async fn probe(&self) -> Probe {
+        let (site, before) = (self.site(), self.so_far().before);
+        self.driver.observe(|seen| self.action.probe(&site, before.as_ref(), seen)).await.0
+    }
+}

@@ -1,0 +1,56 @@
+//! The reply to a call: its progress, its exit status, and the advice after a failure.
+
+use std::sync::PoisonError;
+
+use super::Attempt;
+use crate::engine::event::EventKind;
+use crate::op::host::{HostAnswer, HostOp};
+use crate::op::{Call, CallError, Fault, Reply, THIS_MACHINE, To, Watch};
+
+impl Watch for Attempt<'_, '_, '_> {
+    fn bytes(&self, done: u64, total: Option<u64>) {
+        if !self.is_progress_due(done, total) {
+            return;
+        }
+        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        self.driver.recorder.show(EventKind::Progress { step, host, done, total });
+    }
+
+    fn line(&self, text: &str) {
+        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        self.driver.recorder.show(EventKind::Output { step, host, line: text.to_owned() });
+    }
+}
+
+/// The shortest time between two progress messages. The last one is always shown.
+const PROGRESS_EVERY: jiff::SignedDuration = jiff::SignedDuration::from_millis(200);
+
+impl Attempt<'_, '_, '_> {
+    fn is_progress_due(&self, done: u64, total: Option<u64>) -> bool {
+        let now = self.driver.transport.now();
+        let mut last = self.progress_shown.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due = total == Some(done) || last.is_none_or(|last| now.duration_since(last) >= PROGRESS_EVERY);
+        if is_due {
+            *last = Some(now);
+        }
+        is_due
+    }
+}
+
+/// A command that ended with another status than 0 counts as a refused call.
+pub(super) fn check_exit_status(
+    reply: Result<Reply, CallError>,
+    call: &Call,
+    what: &str,
+    place: &str,
+) -> Result<Reply, CallError> {
+    match (reply?, &call.to) {
+        (Reply::Host(HostAnswer::Ran(ran)), To::Host { op: HostOp::Run(_), .. }) if ran.code != 0 => {
+            Err(CallError::new(Fault::Refused, what, place, ran.failure()))
+        }
+        (Reply::Ran(ran), To::Bastion { .. }) if ran.code != 0 => {
+            Err(CallError::new(Fault::Refused, what, THIS_MACHINE, ran.failure()))
+        }
+        (reply, _) => Ok(reply),
+    }
+}

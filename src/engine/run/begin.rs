@@ -1,0 +1,223 @@
+//! A run from consent to its end: its first process, and every resume.
+//!
+//! The futures are boxed: otherwise the whole engine would be compiled again in each crate that awaits one, such as the tests.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::LocalBoxFuture;
+
+use crate::engine::event::{EventKind, Operator, Renderer, RunOutcome, SCHEMA};
+use crate::transport::Transport;
+
+use super::consent::Consent;
+use super::driver::{Driver, Ending};
+use super::interrupt::Interrupt;
+use super::journal::{Journal, JournalError, Record};
+use super::lock::{self, LockError, Locked};
+use super::other;
+use super::prepare;
+use super::reboots;
+use super::recorder::Recorder;
+use super::state::State;
+
+/// The inputs of a run besides its plan.
+pub struct RunContext<'a> {
+    pub transport: &'a dyn Transport,
+    pub journal: Box<dyn Journal + 'a>,
+    pub renderer: Box<dyn Renderer + 'a>,
+    pub interrupt: &'a Interrupt,
+    pub operator: Operator,
+}
+
+/// Where the plan of a process comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PlanOrigin {
+    Made,
+    /// A file: another operator may have it too.
+    Kept,
+    Resumed,
+}
+
+/// Carries out a plan that was agreed to. If the cluster has changed since the plan was made, this is refused before any change.
+pub fn begin<'a>(consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
+    begin_from(PlanOrigin::Made, consent, means)
+}
+
+/// The same for a plan from a file. It is refused if it was carried out before, from any machine.
+pub fn begin_kept<'a>(consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
+    begin_from(PlanOrigin::Kept, consent, means)
+}
+
+fn begin_from<'a>(origin: PlanOrigin, consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
+    Box::pin(async move {
+        let plan = consent.plan();
+        let (transport, own) = (means.transport, (&means.operator, means.interrupt));
+        let recorder = Recorder::new(plan, transport, State::default(), means.journal, means.renderer);
+        let created = EventKind::Created {
+            schema: SCHEMA.to_owned(),
+            plan: Box::new(plan.clone()),
+            hash: consent.hash().to_owned(),
+            operator: means.operator.clone(),
+        };
+        let opened = recorder.record(created).and_then(|()| recorder.record(consented(consent)));
+        if let Err(error) = opened {
+            return unrecorded(&error);
+        }
+        let drifted = prepare::drifted(plan, transport).await;
+        if !drifted.is_empty() {
+            // Another run is the usual cause; its marker names the operator to ask.
+            let other = lock::other_run(plan, transport).await;
+            let who = match other {
+                Some(other) => format!("; {}", other::explained(&other, &recorder).await),
+                None => String::new(),
+            };
+            let text = format!(
+                "the cluster has changed since the plan was made: {}{who}; nothing was changed",
+                drifted.join("; ")
+            );
+            return refused(&recorder, text);
+        }
+        lock_and_drive(consent, &recorder, own, origin).await
+    })
+}
+
+/// Continues a run after a crash, a stop, or on another bastion. Its stored plan is used.
+pub fn resume<'a>(
+    consent: &'a Consent<'a>,
+    records: &'a [Record],
+    adopted_from: Option<String>,
+    means: RunContext<'a>,
+) -> LocalBoxFuture<'a, Ending> {
+    Box::pin(async move {
+        let plan = consent.plan();
+        let own = (&means.operator, means.interrupt);
+        let state = State::of(plan, records.iter().map(|record| &**record));
+        let recorder = Recorder::new(plan, means.transport, state, means.journal, means.renderer);
+        // It is not known which records reached the hosts before the crash: all are copied again.
+        recorder.set_uncopied(records);
+        let resumed = EventKind::Resumed { operator: means.operator.clone(), adopted_from };
+        let opened = recorder.record(resumed).and_then(|()| recorder.record(consented(consent)));
+        if let Err(error) = opened {
+            return unrecorded(&error);
+        }
+        reboots::wait_for_hosts(&recorder, means.interrupt).await;
+        lock_and_drive(consent, &recorder, own, PlanOrigin::Resumed).await
+    })
+}
+
+async fn lock_and_drive(
+    consent: &Consent<'_>,
+    recorder: &Recorder<'_>,
+    (operator, interrupt): (&Operator, &Interrupt),
+    origin: PlanOrigin,
+) -> Ending {
+    let (plan, transport) = (recorder.plan, recorder.transport);
+    let mut locked = Locked::default();
+    if plan.locks_hosts() {
+        let (mut earlier, began) = recorder.with_state(|state| (state.locked.clone(), state.changes_began));
+        locked = match take(recorder, operator, origin == PlanOrigin::Resumed, &mut earlier).await {
+            Ok(taken) => taken,
+            Err((error, mut left)) => {
+                if !began {
+                    // The run ends here, so the markers of its earlier processes are removed as well.
+                    let markers: Vec<lock::LeftMarker> = earlier.into_iter().map(|host| (host, None)).collect();
+                    left.extend(lock::clear(&plan.run, transport, &markers).await);
+                    left.sort_unstable();
+                    left.dedup();
+                }
+                let left = lock::left_behind(plan, &left, began);
+                let error = other::explained(&error, recorder).await;
+                return refused(recorder, format!("{error}; nothing was changed{left}"));
+            }
+        };
+        locked.add_earlier_markers(&earlier);
+        if origin == PlanOrigin::Kept {
+            // Asked again under the lock: what hosts know of that run would be taken for results of this one.
+            let hosts: Vec<&str> = locked.hosts.iter().map(String::as_str).collect();
+            if let Some(run) = other::EarlierRun::on_hosts(&plan.run, &hosts, transport).await {
+                let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.life())).await;
+                let left = lock::left_behind(plan, &left, began);
+                return refused(recorder, format!("{}; {}; nothing was changed{left}", run.text, run.hint));
+            }
+        }
+        let event = EventKind::Locked { hosts: locked.hosts.clone(), unreachable: locked.unreachable.clone() };
+        if let Err(error) = recorder.record(event) {
+            let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.life())).await;
+            let mut ending = unrecorded(&error);
+            ending.text.push_str(&lock::left_behind(plan, &left, began));
+            return ending;
+        }
+    }
+    Driver::new(consent, recorder, (operator, interrupt), locked).run().await
+}
+
+/// Locks the hosts. A marker of a run that holds nothing, by its record on this machine, is taken away: its host was out of reach when the run
+/// ended. `earlier`: the hosts that may have a marker of this run; an attempt that fails can add some.
+async fn take(
+    recorder: &Recorder<'_>,
+    operator: &Operator,
+    resumed: bool,
+    earlier: &mut BTreeSet<String>,
+) -> Result<Locked, (LockError, Vec<String>)> {
+    let (plan, transport) = (recorder.plan, recorder.transport);
+    let mut freed = BTreeSet::new();
+    loop {
+        let taken = lock::take(plan, operator, resumed, transport).await;
+        let Err((LockError::Taken { host, marker }, left)) = &taken else {
+            return taken;
+        };
+        // Only the marker that was seen: if the run is resumed right now, it has a new one.
+        let seen = [(host.clone(), Some(marker.life()))];
+        let is_free = marker.run != plan.run
+            && freed.insert(host.clone())
+            && other::holder((host, marker), recorder).await.is_over_here()
+            && lock::clear(&marker.run, transport, &seen).await.is_empty();
+        if !is_free {
+            return taken;
+        }
+        let text = format!("run {} holds nothing; its marker was still on {host} and is taken away", marker.run);
+        recorder.show(EventKind::Said { text });
+        earlier.extend(left.iter().cloned());
+    }
+}
+
+/// Continues a run after any finished step as the same process, without a resume: what the driver knew is rebuilt from the records. Only
+/// for simulations that try many continuations of one run.
+pub fn go_on<'a>(consent: &'a Consent<'a>, records: &'a [Record], means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
+    Box::pin(async move {
+        let plan = consent.plan();
+        let state = State::of(plan, records.iter().map(|record| &**record));
+        let locked = records.iter().rev().find_map(|record| match &record.kind {
+            EventKind::Locked { hosts, unreachable } => {
+                let mut locked =
+                    Locked { hosts: hosts.clone(), unreachable: unreachable.clone(), maybe_marked: Vec::new() };
+                locked.add_earlier_markers(&state.locked);
+                Some(locked)
+            }
+            _ => None,
+        });
+        let recorder = Recorder::new(plan, means.transport, state, means.journal, means.renderer);
+        let copied = |record: &Record| matches!(record.kind, EventKind::CallStarted { .. } | EventKind::Locked { .. });
+        let from = records.iter().rposition(copied).map_or(0, |place| place + 1);
+        recorder.set_uncopied(&records[from..]);
+        let locked = locked.unwrap_or_default();
+        let own = (&means.operator, means.interrupt);
+        Driver::new(consent, &recorder, own, locked).go_on().await
+    })
+}
+
+fn consented(consent: &Consent<'_>) -> EventKind {
+    EventKind::Consented { hash: consent.hash().to_owned(), how: consent.how().to_owned(), from: 0 }
+}
+
+fn refused(recorder: &Recorder<'_>, text: String) -> Ending {
+    let began = recorder.with_state(|state| state.changes_began);
+    let outcome = if began { RunOutcome::Stopped } else { RunOutcome::Refused };
+    let ending = Ending::new(outcome, text);
+    recorder.record_end(&ending);
+    ending
+}
+
+fn unrecorded(error: &JournalError) -> Ending {
+    Ending::new(RunOutcome::Refused, format!("{error}; nothing was changed"))
+}

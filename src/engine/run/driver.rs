@@ -1,0 +1,270 @@
+//! The driver: asks `next` for a step, carries it out and records it, until nothing is left to do.
+
+mod halt;
+mod recent;
+mod recheck;
+
+use std::collections::BTreeMap;
+
+use futures_util::StreamExt;
+
+use crate::base::duration::Span;
+use crate::engine::event::{CallEnd, EventKind, Operator, Outcome, RunOutcome};
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::op::host::Life;
+use crate::op::{self, Call, CallError, Fault, Reply, Watch};
+use crate::transport::Transport;
+
+pub use self::halt::{Ending, Halt};
+pub use self::recheck::undone_services;
+use super::attempt::{Attempt, later};
+use super::consent::Consent;
+use super::interrupt::Interrupt;
+use super::left;
+use super::lock::{self, LockLost, Locked};
+use super::next::{Next, next};
+use super::recorder::Recorder;
+
+/// Carries out one consented plan.
+pub struct Driver<'a, 'r> {
+    pub(super) plan: &'a Plan,
+    pub(super) transport: &'a dyn Transport,
+    pub(super) recorder: &'a Recorder<'r>,
+    pub(super) interrupt: &'a Interrupt,
+    /// This process, as its markers name it.
+    life: Life,
+    locked: Locked,
+    /// By host: the part of the journal that its copy still lacks, as first sequence number and lines. The mutex is held while copies are
+    /// sent, so that they arrive in order.
+    missing_copies: tokio::sync::Mutex<BTreeMap<String, (u64, String)>>,
+    recent: recent::Recent,
+}
+
+impl<'a, 'r> Driver<'a, 'r> {
+    pub fn new(
+        consent: &Consent<'a>,
+        recorder: &'a Recorder<'r>,
+        (operator, interrupt): (&Operator, &'a Interrupt),
+        locked: Locked,
+    ) -> Self {
+        Self {
+            plan: consent.plan(),
+            transport: recorder.transport,
+            recorder,
+            interrupt,
+            life: operator.life(),
+            locked,
+            missing_copies: tokio::sync::Mutex::default(),
+            recent: recent::Recent::default(),
+        }
+    }
+
+    /// Carries out all steps that are left.
+    pub async fn run(&self) -> Ending {
+        // Before the first change, so that another bastion can continue the run from here on.
+        self.copy_journal(false).await;
+        let end = self.unless_stopped(async {
+            self.prove_holds().await?;
+            self.prove_services().await?;
+            self.prove_restores().await?;
+            self.all_steps().await
+        });
+        self.ended(end.await).await
+    }
+
+    /// Continues in the process that wrote the records: results of earlier processes need no second check.
+    pub(super) async fn go_on(&self) -> Ending {
+        let end = self.unless_stopped(self.all_steps()).await;
+        self.ended(end).await
+    }
+
+    /// The second Ctrl-C cancels everything at once, looks included.
+    async fn unless_stopped(&self, work: impl Future<Output = Result<RunOutcome, Halt>>) -> Result<RunOutcome, Halt> {
+        tokio::select! {
+            biased;
+            end = work => end,
+            () = self.interrupt.twice() => Err(Halt::Now),
+        }
+    }
+
+    async fn ended(&self, end: Result<RunOutcome, Halt>) -> Ending {
+        // The run may look finished because another process has continued it meanwhile.
+        let lost = match &end {
+            Ok(_) => self.lost().await,
+            Err(_) => None,
+        };
+        let end = match &lost {
+            Some(LockLost::Adopted(why)) => Err(Halt::Taken(why.clone())),
+            _ => end,
+        };
+        let taken = matches!(end, Err(Halt::Taken(_)));
+        let ending = match end {
+            Ok(outcome) => Ending::new(outcome, self.summary(outcome)),
+            Err(halt) => self.halted(halt).await,
+        };
+        let ending = match ending.outcome {
+            RunOutcome::Done | RunOutcome::Refused => self.unlock(ending, taken).await,
+            _ if taken => ending,
+            _ => self.unlock_unless_unfinished(ending).await,
+        };
+        self.recorder.record_end(&ending);
+        // If another process continues the run, the copies on the hosts are its own.
+        if !taken && !matches!(lost, Some(LockLost::Gone(_))) {
+            self.copy_journal(false).await;
+        }
+        ending
+    }
+
+    /// A run that has failed and holds nothing must not block its own cure: `resume` locks the hosts again. Otherwise the markers stay, and
+    /// the operator learns why.
+    async fn unlock_unless_unfinished(&self, ending: Ending) -> Ending {
+        let unfinished = self.recorder.with_state(|state| left::unfinished(self.plan, state));
+        if unfinished.is_empty() && ending.outcome != RunOutcome::InDoubt {
+            return self.unlock(ending, false).await;
+        }
+        if self.locked.hosts.is_empty() {
+            return ending;
+        }
+        // A call in doubt is named by the ending itself, and what was given back without a record as well.
+        let held =
+            if ending.outcome == RunOutcome::InDoubt { String::new() } else { format!(" ({})", unfinished.join("; ")) };
+        let text = format!(
+            "{}; no other run can begin before that, or before etcdops runs abandon {}{held}",
+            ending.text, self.plan.run
+        );
+        Ending { text, ..ending }
+    }
+
+    /// Removes the markers, before the end is recorded: a finished run must not block the next one. `taken`: another process continues the
+    /// run, and only markers that certainly belong to this process are removed.
+    async fn unlock(&self, ending: Ending, taken: bool) -> Ending {
+        let mut markers = self.locked.to_clear(&self.life);
+        markers.retain(|(_, life)| life.is_some() || !taken);
+        let left = lock::clear(&self.plan.run, self.transport, &markers).await;
+        if left.is_empty() {
+            return ending;
+        }
+        let began = self.recorder.with_state(|state| state.changes_began);
+        let text = ending.text + &lock::left_behind(self.plan, &left, began);
+        let outcome = match ending.outcome {
+            RunOutcome::Done => RunOutcome::DoneUncleanly,
+            other => other,
+        };
+        Ending { outcome, text, bug: ending.bug }
+    }
+
+    async fn all_steps(&self) -> Result<RunOutcome, Halt> {
+        loop {
+            if self.interrupt.stop_after_this() && !self.recorder.with_state(|state| state.stopping) {
+                self.recorder.record(EventKind::Interrupted { how: "after this call".to_owned() })?;
+            }
+            match self.recorder.with_state(|state| next(self.plan, state)) {
+                Next::Step(place) => match self.step(&self.plan.steps[place]).await {
+                    Err(Halt::Stop) => {}
+                    other => other?,
+                },
+                Next::End(outcome) => return Ok(outcome),
+            }
+        }
+    }
+
+    async fn step(&self, step: &PlannedStep) -> Result<(), Halt> {
+        self.recorder.record(EventKind::StepStarted { step: step.path.clone() })?;
+        let limit = step.at_once.map_or(step.calls.len(), |limit| limit as usize).max(1);
+        let ends: Vec<Result<Outcome, Halt>> =
+            futures_util::stream::iter(step.calls.iter().map(|call| self.call(step, call)))
+                .buffer_unordered(limit)
+                .collect()
+                .await;
+        let mut worst = Outcome::Done;
+        let mut halt: Option<Halt> = None;
+        for end in ends {
+            match end {
+                Ok(outcome) => worst = worst.max(outcome),
+                Err(found) if halt.as_ref().is_some_and(|known| known.weight() >= found.weight()) => {}
+                Err(found) => halt = Some(found),
+            }
+        }
+        match halt {
+            // A failed call is more important than calls that were not started.
+            Some(Halt::Stop) if worst != Outcome::Done => {}
+            Some(halt) => return Err(halt),
+            None => {}
+        }
+        self.recorder.record(EventKind::StepEnded { step: step.path.clone(), outcome: worst })?;
+        Ok(())
+    }
+
+    /// One call of a step. If an earlier process has finished it, it is not made again.
+    async fn call(&self, step: &PlannedStep, call: &PlannedCall) -> Result<Outcome, Halt> {
+        let host = call.host.clone();
+        let known = self.recorder.with_state(|state| state.call(&step.path, host.as_deref())?.end.clone());
+        let end = match known {
+            Some(end @ CallEnd::Done { .. }) => end,
+            _ => {
+                let end = match Attempt::new(self, step, call) {
+                    Ok(attempt) => Box::pin(attempt.carry_out()).await?,
+                    Err(why) => CallEnd::Failed { why, hint: None },
+                };
+                self.recorder.record(EventKind::CallEnded { step: step.path.clone(), host, end: end.clone() })?;
+                end
+            }
+        };
+        Ok(match end {
+            CallEnd::Done { .. } => Outcome::Done,
+            CallEnd::Failed { .. } => Outcome::Failed,
+            CallEnd::InDoubt { .. } => Outcome::InDoubt,
+        })
+    }
+
+    pub(super) async fn perform(&self, call: &Call, watch: &dyn Watch) -> Result<Reply, CallError> {
+        let reply = self.transport.perform(call, watch).await;
+        self.recent.forget(call);
+        reply
+    }
+
+    pub(super) fn deadline(&self, span: Span) -> jiff::Timestamp {
+        later(self.transport.now(), span.0)
+    }
+
+    /// Why this process no longer has the lock; `None`: it has.
+    pub(super) async fn lost(&self) -> Option<LockLost> {
+        lock::lost(self.plan, &self.life, self.transport, &self.locked.hosts).await
+    }
+
+    /// Copies new records to the hosts, so that another bastion can continue the run. False: a host lacks some of them. `change`: a change
+    /// follows, and hosts that this process no longer has locked refuse the copy.
+    pub(super) async fn copy_journal(&self, change: bool) -> bool {
+        if self.locked.hosts.is_empty() {
+            return true;
+        }
+        let mut missing = self.missing_copies.lock().await;
+        let Some((from_seq, text)) = self.recorder.take_uncopied() else {
+            return missing.is_empty();
+        };
+        for host in &self.locked.hosts {
+            let part = missing.entry(host.clone()).or_insert_with(|| (from_seq, String::new()));
+            part.1.push_str(&text);
+        }
+        let copies = missing.iter().map(|(host, (from_seq, text))| {
+            let op = op::AppendJournal {
+                run: self.plan.run.clone(),
+                life: Some(self.life.clone()),
+                held: change,
+                from_seq: *from_seq,
+                text: text.clone(),
+            };
+            lock::call_host(self.transport, host, op.into())
+        });
+        let mut ends = futures_util::future::join_all(copies).await.into_iter();
+        missing.retain(|_, _| match ends.next() {
+            Some(Err(error)) if error.fault != Fault::Unsupported => {
+                let text = format!("no copy of the record on {}: {}", error.place, error.message);
+                self.recorder.show(EventKind::Said { text });
+                true
+            }
+            _ => false,
+        });
+        missing.is_empty()
+    }
+}

@@ -1,0 +1,115 @@
+//! After a resume: whether the results of earlier processes, on which the remaining steps build, still hold.
+
+use futures_util::future::join_all;
+
+use super::{Driver, Halt};
+use crate::action::Undone;
+use crate::engine::event::EventKind;
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
+use crate::engine::run::attempt;
+use crate::engine::run::state::{State, doubtful_holds, doubtful_services};
+use crate::look::together::together;
+use crate::op::host::HostAnswer;
+use crate::op::{Look, Observation};
+use crate::transport::Transport;
+
+/// The steps that turn a backup into a data directory.
+const PREPARING: [&str; 5] = ["file.put", "etcd.restore", "etcd.restore_for", "file.carry", "file.discard"];
+
+/// Starts and stops of etcd that must be repeated, each with what was seen. The cause of an end may be gone by now: a port in use, a full disk.
+/// A stopped etcd runs again if an operator has started it or the host was restarted: the next step would change the data of a running member.
+pub async fn undone_services<'p>(
+    plan: &'p Plan,
+    state: &State,
+    transport: &dyn Transport,
+) -> Vec<(&'p PlannedStep, &'p PlannedCall, String)> {
+    let doubtful = doubtful_services(plan, state);
+    let looks: Vec<Look> = doubtful.iter().filter_map(|(_, call)| call.host.as_deref().map(Look::service)).collect();
+    let seen = together(&looks, &plan.cluster, transport, plan.cluster.call_timeout).await;
+    let mut undone = Vec::new();
+    for ((step, call), seen) in doubtful.into_iter().zip(seen) {
+        let Observation::Host(HostAnswer::Service(service)) = seen else { continue };
+        let saw = format!("its unit is {}", service.active);
+        if call.starts_member() {
+            undone.extend(service.proved_stopped().then_some((step, call, saw)));
+        } else if service.is_active() {
+            // It may lead by now.
+            let again = format!("etcd runs again on {}", call.host.as_deref().unwrap_or_default());
+            undone.extend(hand_over(plan, state, (step, call)).map(|(step, call)| (step, call, again)));
+            undone.push((step, call, saw));
+        }
+    }
+    undone
+}
+
+/// The move of leadership away from this host's member, right before its stop.
+fn hand_over<'p>(plan: &'p Plan, state: &State, (stop, stopped): StepCall<'_>) -> Option<StepCall<'p>> {
+    let earlier = plan.steps.iter().take_while(|earlier| earlier.path != stop.path);
+    let moves = earlier.flat_map(PlannedStep::with_calls).filter(|(_, call)| call.action.name == "leader.move");
+    let last = moves.last()?;
+    let from = plan.baseline.model.find_at(last.1.action.with["away_from"].as_str()?).ok()??;
+    (from.host == stopped.host && state.is_call_done(&last.0.path, last.1)).then_some(last)
+}
+
+impl Driver<'_, '_> {
+    /// Takes holds again that a restart of the host, or an unrecorded give-back, has undone.
+    pub(super) async fn prove_holds(&self) -> Result<(), Halt> {
+        for hold in self.recorder.with_state(|state| doubtful_holds(self.plan, state)) {
+            let (take, give) = (&self.plan.steps[hold.take], &self.plan.steps[hold.give]);
+            let done = |taken: &&PlannedCall| self.recorder.with_state(|state| state.is_call_done(&take.path, taken));
+            let pairs = take.calls.iter().filter(done).filter_map(|taken| {
+                let given = give.calls.iter().find(|given| given.host == taken.host)?;
+                Some(async move { Some((taken, attempt::hold_lost(self, (take, taken), (give, given)).await?)) })
+            });
+            for (taken, saw) in join_all(pairs).await.into_iter().flatten() {
+                self.done_again(take, taken, &saw)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts and stops etcd again where that no longer holds.
+    pub(super) async fn prove_services(&self) -> Result<(), Halt> {
+        for (step, call, saw) in undone_services(self.plan, &self.recorder.state(), self.transport).await {
+            self.done_again(step, call, &saw)?;
+        }
+        Ok(())
+    }
+
+    /// Restores a data directory again if it is missing by now, or has only an outdated proof. Its source has been removed meanwhile, so all
+    /// steps that prepared it are repeated; their probes recognise finished parts.
+    pub(super) async fn prove_restores(&self) -> Result<(), Halt> {
+        let steps = &self.plan.steps;
+        let last = self.recorder.with_state(|state| {
+            let is_open_swap = |step: &PlannedStep| {
+                let begun = |call: &PlannedCall| state.call(&step.path, call.host.as_deref()).is_some();
+                step.calls.iter().any(|call| call.action.name == "etcd.swap") && !step.calls.iter().any(begun)
+            };
+            steps.iter().position(is_open_swap)
+        });
+        let Some(last) = last else { return Ok(()) };
+        let prepared = |names: &[&str]| -> Vec<StepCall<'_>> {
+            let calls = steps[..last].iter().flat_map(PlannedStep::with_calls);
+            let named = calls.filter(|(_, call)| names.contains(&call.action.name.as_str()));
+            self.recorder
+                .with_state(|state| named.filter(|(step, call)| state.is_call_done(&step.path, call)).collect())
+        };
+        let looks = prepared(&["etcd.restore"]).into_iter().map(|(step, call)| attempt::probe(self, step, call));
+        let gone = join_all(looks).await.into_iter().find_map(|probe| match probe {
+            Some(Err(Undone::NotYet(saw))) => Some(saw),
+            _ => None,
+        });
+        if let Some(saw) = gone {
+            for (step, call) in prepared(&PREPARING) {
+                self.done_again(step, call, &saw)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn done_again(&self, step: &PlannedStep, call: &PlannedCall, saw: &str) -> Result<(), Halt> {
+        let place = call.host.as_deref().unwrap_or(&self.plan.cluster.name);
+        let text = format!("on {place} this no longer holds, and is done again: {} ({saw})", call.describe);
+        Ok(self.recorder.record(EventKind::HoldLost { step: step.path.clone(), host: call.host.clone(), text })?)
+    }
+}

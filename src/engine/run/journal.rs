@@ -1,0 +1,168 @@
+//! The journal: one JSON line for each event, which is on disk before the run continues.
+
+use std::fs;
+use std::ops::Deref;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use super::store::{Store, Stored};
+use crate::base::files::{Appender, FileError};
+use crate::base::format;
+use crate::base::id::RunId;
+use crate::engine::event::{Event, FORMAT};
+
+/// An event with its line in the journal. Clones share both.
+#[derive(Clone, Debug)]
+pub struct Record(Arc<(Event, String)>);
+
+impl Record {
+    /// # Errors
+    /// The event does not fit in a line.
+    pub fn of(event: Event) -> Result<Self, JournalError> {
+        let line = serde_json::to_string(&event).map_err(|error| JournalError::Other(error.to_string()))?;
+        Ok(Self(Arc::new((event, line))))
+    }
+
+    /// Without the line break.
+    pub fn line(&self) -> &str {
+        &self.0.1
+    }
+}
+
+impl Deref for Record {
+    type Target = Event;
+
+    fn deref(&self) -> &Event {
+        &self.0.0
+    }
+}
+
+/// The store of records. A record that cannot be stored stops the run before the next change.
+pub trait Journal: Send {
+    /// Returns once the record is on disk.
+    fn append(&mut self, record: &Record) -> Result<(), JournalError>;
+
+    /// The record of another run next to this one; `None`: there is none that can be read.
+    fn other_run(&self, _run: &RunId) -> Option<Stored> {
+        None
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum JournalError {
+    #[error("the journal cannot be written: {0}")]
+    Write(#[from] FileError),
+    #[error("{path}: cannot be read: {source}")]
+    Read { path: PathBuf, source: std::io::Error },
+    #[error("{path}, line {line}: {why}")]
+    Damaged { path: PathBuf, line: usize, why: String },
+    #[error("{path}: {why}")]
+    Newer { path: PathBuf, why: String },
+    #[error("{path} has {mebibytes} MiB: no run of etcdops writes more than {} MiB", LONGEST >> 20)]
+    TooLong { path: PathBuf, mebibytes: u64 },
+    #[error("{0}")]
+    Other(String),
+}
+
+#[derive(Debug)]
+pub struct FileJournal {
+    appender: Appender,
+    /// The runs of this machine.
+    store: Store,
+    /// Locked for as long as this process may write.
+    _lock: fs::File,
+}
+
+impl FileJournal {
+    pub fn open(path: &Path, store: Store, lock: fs::File) -> Result<Self, JournalError> {
+        drop_torn_line(path)?;
+        Ok(Self { appender: Appender::open(path)?, store, _lock: lock })
+    }
+}
+
+impl Journal for FileJournal {
+    fn append(&mut self, record: &Record) -> Result<(), JournalError> {
+        Ok(self.appender.append_line(record.line())?)
+    }
+
+    fn other_run(&self, run: &RunId) -> Option<Stored> {
+        self.store.load(run).ok()
+    }
+}
+
+/// Removes a last line without a line break: a crash has interrupted its write, so it is not a record.
+fn drop_torn_line(path: &Path) -> Result<(), JournalError> {
+    let read = |source| JournalError::Read { path: path.to_owned(), source };
+    let text = match fs::read(path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(read(error)),
+    };
+    let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+    if whole < text.len() {
+        let file = fs::OpenOptions::new().write(true).open(path).map_err(read)?;
+        file.set_len(whole as u64).map_err(read)?;
+        file.sync_all().map_err(read)?;
+    }
+    Ok(())
+}
+
+/// The size limit of journals that are read, in bytes. That of a run with a hundred steps on nine hosts has 1 MiB.
+pub const LONGEST: u64 = 256 << 20;
+
+pub fn read(path: &Path) -> Result<Vec<u8>, JournalError> {
+    let failed = |source| JournalError::Read { path: path.to_owned(), source };
+    let bytes = fs::metadata(path).map_err(failed)?.len();
+    if bytes > LONGEST {
+        return Err(JournalError::TooLong { path: path.to_owned(), mebibytes: bytes >> 20 });
+    }
+    fs::read(path).map_err(failed)
+}
+
+/// The format version in the first line. It is read separately, because a newer format may have changed all other fields.
+fn format_of(line: &str) -> Result<u32, String> {
+    #[derive(Deserialize)]
+    struct First {
+        kind: RecordKind,
+    }
+    #[derive(Deserialize)]
+    struct RecordKind {
+        created: Option<Created>,
+    }
+    #[derive(Deserialize)]
+    struct Created {
+        schema: Option<String>,
+        plan: MadeBy,
+    }
+    #[derive(Deserialize)]
+    struct MadeBy {
+        made_by: Option<String>,
+    }
+    // If even this part is missing, reading the whole record will fail with a better message.
+    let Some(created) = serde_json::from_str::<First>(line).ok().and_then(|first| first.kind.created) else {
+        return Ok(1);
+    };
+    format::known(created.schema.as_deref(), FORMAT, created.plan.made_by.as_deref())
+}
+
+/// All records of a journal. An incomplete last line is ignored; any other damage is an error with its line number.
+pub fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Event>, JournalError> {
+    let damaged = |line: usize, why: String| JournalError::Damaged { path: path.to_owned(), line, why };
+    let end = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+    let text = std::str::from_utf8(&bytes[..end]).map_err(|error| damaged(0, error.to_string()))?;
+    let mut events: Vec<Event> = Vec::new();
+    if let Some(first) = text.lines().next() {
+        format_of(first).map_err(|why| JournalError::Newer { path: path.to_owned(), why })?;
+    }
+    for (place, line) in text.lines().enumerate() {
+        let event: Event = serde_json::from_str(line).map_err(|error| damaged(place + 1, error.to_string()))?;
+        let last = events.last().map_or(0, |last| last.seq);
+        if event.seq != last + 1 {
+            return Err(damaged(place + 1, format!("record {} follows record {last}", event.seq)));
+        }
+        events.push(event);
+    }
+    Ok(events)
+}

@@ -1,0 +1,282 @@
+//! What a run has left behind: holds that were not given back, files that take up space, and calls with an unknown outcome.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::state::{CallState, State};
+use super::store::Stored;
+use crate::engine::event::RunOutcome;
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
+
+/// A hold that a run has taken, or may have, and not given back; or a host on which it has fenced etcd.
+pub struct Left<'a> {
+    pub step: &'a PlannedStep,
+    /// The call that took it.
+    pub call: &'a PlannedCall,
+    /// The call whose probe shows whether this is still so.
+    pub proof: &'a PlannedCall,
+    /// `proof` gives it back: nothing is left once its probe reports "done".
+    pub proof_is_end: bool,
+}
+
+impl Left<'_> {
+    pub fn text(&self) -> String {
+        if self.proof_is_end {
+            return on_host(self.call);
+        }
+        on_place(self.call.host.as_deref(), "etcd is stopped and fenced")
+    }
+}
+
+/// The texts of all that is left.
+pub fn texts(plan: &Plan, state: &State) -> Vec<String> {
+    all(plan, state).iter().map(Left::text).collect()
+}
+
+/// Holds that were not given back, and hosts on which etcd is prevented from starting.
+pub fn all<'a>(plan: &'a Plan, state: &'a State) -> Vec<Left<'a>> {
+    let mut found = Vec::new();
+    for (take, give) in still_held(plan, state) {
+        found.extend(take.calls.iter().map(|call| Left {
+            step: take,
+            call,
+            proof: give.calls.iter().find(|back| back.host == call.host).unwrap_or(call),
+            proof_is_end: true,
+        }));
+    }
+    found.extend(fenced(plan, state).into_iter().map(|(step, call)| Left {
+        step,
+        call,
+        proof: call,
+        proof_is_end: false,
+    }));
+    found
+}
+
+/// The calls by which an unfinished run has fenced etcd, or may have, without having started it again.
+fn fenced<'a>(plan: &'a Plan, state: &State) -> Vec<StepCall<'a>> {
+    let mut found: Vec<StepCall<'_>> = Vec::new();
+    if state.abandoned || state.ended == Some(RunOutcome::Done) {
+        return found;
+    }
+    let on_hosts = plan.calls().filter(|(_, call)| call.host.is_some());
+    for (step, call) in on_hosts.filter(|(step, call)| state.is_call_started(&step.path, call)) {
+        match call.action.name.as_str() {
+            "service.stop" if call.action.with["fence"] == true => found.push((step, call)),
+            "service.start" | "etcd.force_new_cluster" => found.retain(|(_, fenced)| fenced.host != call.host),
+            _ => {}
+        }
+    }
+    found
+}
+
+/// The hosts on which a run has fenced etcd, or may have. The fence may have been lifted since.
+pub fn fenced_hosts<'a>(plan: &'a Plan, state: &State) -> BTreeSet<&'a str> {
+    let stops =
+        plan.calls().filter(|(_, call)| call.action.name == "service.stop" && call.action.with["fence"] == true);
+    let begun = stops.filter(|(step, call)| state.call(&step.path, call.host.as_deref()).is_some());
+    begun.filter_map(|(_, call)| call.host.as_deref()).collect()
+}
+
+/// The files with settings of etcd that a run has changed, or may have: host and path. Each with the change as a diff, unless the run has built
+/// on it, so that the old file may not fit any more.
+pub fn changed_settings<'a>(plan: &'a Plan, state: &'a State) -> BTreeMap<(&'a str, &'a str), Option<&'a str>> {
+    let begun = || plan.calls().filter(|(step, call)| state.is_call_started(&step.path, call));
+    let members_changed = begun().any(|(_, call)| call.action.name.starts_with("member."));
+    let mut found = BTreeMap::new();
+    for (step, call) in begun().filter(|(_, call)| call.action.name == "etcd.configure") {
+        let (Some(host), Some(made)) = (call.host.as_deref(), state.call(&step.path, call.host.as_deref())) else {
+            continue;
+        };
+        // Until its end is known, the files are those that it was about to write.
+        let Some(output) = made.output().or(made.before.as_ref()) else { continue };
+        let with = &call.action.with;
+        let is_plain = ["initial_cluster", "state", "for_version"].iter().all(|key| with[*key].is_null());
+        let change = output["diff"].as_str().filter(|_| is_plain && !members_changed);
+        for path in output["files"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            found.entry((host, path)).and_modify(|first| *first = None).or_insert(change);
+        }
+    }
+    found
+}
+
+/// Why other runs must wait until this one has been resumed or given up: what it holds, calls that may still take effect, and a cluster that
+/// is only half recovered. Empty: it has failed or stopped, and blocks no other run.
+pub fn unfinished(plan: &Plan, state: &State) -> Vec<String> {
+    if !state.changes_began || state.abandoned || state.ended == Some(RunOutcome::Done) {
+        return Vec::new();
+    }
+    let mut found: Vec<String> = texts(plan, state).into_iter().map(|text| format!("not given back: {text}")).collect();
+    found.extend(in_doubt(plan, state).into_iter().map(|call| format!("{call}: begun, its end is not known")));
+    if found.is_empty() && has_replaced_cluster(plan, state) {
+        found.push("the cluster is only half recovered".to_owned());
+    }
+    found
+}
+
+/// The calls from which on another cluster takes the place of the old one.
+fn replacing(plan: &Plan) -> impl Iterator<Item = StepCall<'_>> {
+    let replaces = |call: &PlannedCall| matches!(call.action.name.as_str(), "etcd.swap" | "etcd.force_new_cluster");
+    plan.calls().filter(move |(_, call)| replaces(call))
+}
+
+/// Whether a recovery has begun to put another cluster in the place of the old one.
+pub fn has_replaced_cluster(plan: &Plan, state: &State) -> bool {
+    replacing(plan).any(|(step, call)| state.is_call_started(&step.path, call))
+}
+
+/// Whether a run has begun to give the cluster other data, or to found one: the cluster's ID may be another one because of it.
+pub fn may_have_changed_cluster_id(plan: &Plan, state: &State) -> bool {
+    let changes = |call: &PlannedCall| match call.action.name.as_str() {
+        "etcd.swap" | "file.swap" | "etcd.force_new_cluster" => true,
+        "etcd.configure" => call.action.with["state"] == "new",
+        _ => false,
+    };
+    plan.calls().any(|(step, call)| changes(call) && state.is_call_started(&step.path, call))
+}
+
+/// Whether a recovery has yet to put another cluster in the place of the old one.
+pub fn will_replace_cluster(plan: &Plan, state: &State) -> bool {
+    replacing(plan).next().is_some() && !has_replaced_cluster(plan, state)
+}
+
+/// Whether the next thing that a recovery does to the old cluster is to replace it, and no member may serve any more: there was no quorum when
+/// it began, or it has stopped all members.
+pub fn expects_silence(plan: &Plan, state: &State) -> bool {
+    let stops = |call: &PlannedCall| call.action.name == "service.stop" && call.action.with["fence"] == true;
+    let mut stopped = plan.calls().filter(|(_, call)| stops(call)).peekable();
+    let all_stopped = stopped.peek().is_some() && stopped.all(|(step, call)| state.is_call_done(&step.path, call));
+    will_replace_cluster(plan, state) && (all_stopped || !plan.baseline.model.has_quorum())
+}
+
+/// What takes up space on hosts: the run's own files, and old data that was moved aside.
+pub fn data(plan: &Plan, state: &State) -> Vec<String> {
+    let files = files(plan, state).into_iter();
+    let files = files.map(|(host, path)| format!("{host}: {path}"));
+    let moves_aside = |call: &PlannedCall| matches!(call.action.name.as_str(), "etcd.swap" | "file.move_aside");
+    let moved = plan.calls().filter(|(step, call)| moves_aside(call) && state.is_call_started(&step.path, call));
+    let moved = moved.map(|(_, call)| on_host(call));
+    files.chain(moved).collect()
+}
+
+/// Files that a run has put on hosts for itself and has not removed: host and path. Each may be as large as the database.
+pub fn files(plan: &Plan, state: &State) -> Vec<(String, String)> {
+    let own = format!("/{}/files/", plan.run);
+    let mut files = Vec::new();
+    for (step, call) in plan.calls() {
+        let Some(host) = call.host.as_deref() else { continue };
+        let Some(output) = state.call(&step.path, Some(host)).and_then(CallState::output) else {
+            continue;
+        };
+        let path = match call.action.name.as_str() {
+            "etcd.restore" => call.action.with.get("into"),
+            // The new data directory is in use from here on.
+            "etcd.swap" => call.action.with.get("new"),
+            _ => output.get("path").filter(|path| path.as_str().is_some_and(|path| path.contains(&own))),
+        };
+        let Some(path) = path.and_then(Value::as_str) else {
+            continue;
+        };
+        let file = (host.to_owned(), path.to_owned());
+        if matches!(call.action.name.as_str(), "etcd.swap" | "file.discard") {
+            files.retain(|known| *known != file);
+        } else {
+            files.push(file);
+        }
+    }
+    files
+}
+
+/// The holds that were taken and not given back: the steps that take and give back each, inner ones first.
+fn still_held<'a>(plan: &'a Plan, state: &'a State) -> impl Iterator<Item = (&'a PlannedStep, &'a PlannedStep)> {
+    let holds = plan.holds().map(move |hold| (&plan.steps[hold.take], &plan.steps[hold.give]));
+    holds.filter(move |(take, give)| state.is_begun(take) && !state.is_done(&give.path))
+}
+
+/// The steps that would give back what is still held.
+pub fn owed<'a>(plan: &'a Plan, state: &'a State) -> Vec<&'a PlannedStep> {
+    still_held(plan, state).map(|(_, give)| give).collect()
+}
+
+/// Calls that were started and have an unknown outcome.
+pub fn doubtful(stored: &Stored) -> Vec<String> {
+    in_doubt(&stored.plan, &stored.state)
+}
+
+fn in_doubt(plan: &Plan, state: &State) -> Vec<String> {
+    let in_doubt = plan.calls().filter(|(step, call)| {
+        let call = state.call(&step.path, call.host.as_deref());
+        call.is_some_and(CallState::in_doubt)
+    });
+    in_doubt.map(|(_, call)| on_host(call)).collect()
+}
+
+/// What a call does, and where.
+pub fn on_host(call: &PlannedCall) -> String {
+    on_place(call.host.as_deref(), &call.describe)
+}
+
+fn on_place(host: Option<&str>, what: &str) -> String {
+    host.map_or_else(|| what.to_owned(), |host| format!("{host}: {what}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::action::Risk;
+    use crate::engine::event::CallEnd;
+    use crate::engine::plan::sample;
+
+    /// A plan of these calls on etcd-3, and the state in which all of them were begun: each with what it was about to do, or has done.
+    fn begun(calls: &[(&str, Value, Value)], is_done: bool) -> (Plan, State) {
+        let mut state = State::default();
+        let steps = calls.iter().enumerate().map(|(number, (action, with, output))| {
+            let path = number.to_string();
+            let mut call = sample::call(Some("etcd-3"), action, action);
+            call.action.with = with.clone();
+            let end = is_done.then(|| CallEnd::Done { output: output.clone(), already: false });
+            let made = CallState { attempts: 1, before: Some(output.clone()), end, ..CallState::default() };
+            state.calls.insert((path.clone(), call.host.clone()), made);
+            sample::step(&path, Risk::Change, vec![call])
+        });
+        let plan = Plan { steps: steps.collect(), ..sample::plan() };
+        (plan, state)
+    }
+
+    #[test]
+    fn a_changed_file_fits_as_it_was_until_the_run_builds_on_it() {
+        let listen = json!({ "settings": { "listen-peer-urls": "http://0.0.0.0:2390" } });
+        let output = json!({ "files": ["/etc/default/etcd"], "diff": "+A=1" });
+        let write = |with: &Value| ("etcd.configure", with.clone(), output.clone());
+        let restart = ("service.restart", json!({}), Value::Null);
+        let update = ("member.update", json!({}), Value::Null);
+        let join = json!({ "state": "existing", "initial_cluster": "etcd-3=http://etcd-3:2380" });
+        for (calls, change) in [
+            (vec![write(&listen), restart.clone()], Some("+A=1")),
+            (vec![write(&listen), restart, update], None),
+            (vec![write(&join)], None),
+            (vec![write(&listen), write(&listen)], None),
+        ] {
+            for is_done in [true, false] {
+                let (plan, state) = begun(&calls, is_done);
+                let found = changed_settings(&plan, &state);
+                assert_eq!(found, BTreeMap::from([(("etcd-3", "/etc/default/etcd"), change)]), "{calls:?}");
+            }
+        }
+        let (plan, _) = begun(&[write(&listen)], true);
+        assert_eq!(changed_settings(&plan, &State::default()), BTreeMap::new(), "nothing was begun");
+    }
+
+    #[test]
+    fn only_a_stop_with_a_fence_has_fenced_a_host() {
+        let stop = |fence: bool| begun(&[("service.stop", json!({ "fence": fence }), Value::Null)], true);
+        let (plan, state) = stop(true);
+        assert_eq!(fenced_hosts(&plan, &state), BTreeSet::from(["etcd-3"]));
+        assert_eq!(fenced_hosts(&plan, &State::default()), BTreeSet::new(), "it was never begun");
+        let (plan, state) = stop(false);
+        assert_eq!(fenced_hosts(&plan, &state), BTreeSet::new());
+    }
+}

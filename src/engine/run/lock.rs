@@ -1,0 +1,298 @@
+//! The lock: a marker on every reachable host of the cluster, written in the order of host names. If another run has a host, the lock fails
+//! at once. Hosts that were just found silent are tried in parallel: the order matters only between two operators who both reach a host.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::base::duration::Span;
+use crate::base::id::RunId;
+use crate::engine::event::Operator;
+use crate::engine::plan::types::Plan;
+use crate::op::host::{HostOp, Life, Marker};
+use crate::op::{self, Call, CallError, Fault, Reply, To, Unwatched};
+use crate::transport::{SUSPICIOUS, Transport, ask_host};
+
+/// The time limit of one marker operation.
+pub(super) const TIME_LIMIT: Span = Span(Duration::from_secs(10));
+
+/// The number of attempts to remove a marker, one second apart.
+const CLEAR_ATTEMPTS: u32 = 3;
+
+/// Why the hosts could not be locked.
+#[derive(Debug, thiserror::Error)]
+pub enum LockError {
+    #[error(
+        "{host}: another run has not ended there: {run} by {} since {}, doing: {}",
+        .marker.who, .marker.since, .marker.doing, run = .marker.run
+    )]
+    Taken { host: String, marker: Box<Marker> },
+    #[error("{host}: another run may be at work: {why}")]
+    Unread { host: String, why: String },
+    #[error("{host}: the run's marker cannot be written: {error}; {next}")]
+    Failed { host: String, error: CallError, next: String },
+}
+
+/// The locked hosts, and the unreachable ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Locked {
+    pub hosts: Vec<String>,
+    pub unreachable: Vec<String>,
+    /// The unreachable hosts that may have a marker of the run: they fell silent while it was written, or an earlier process has set it.
+    pub maybe_marked: Vec<String>,
+}
+
+/// A host that may have a marker, and the process of the run that set it; `None`: any process.
+pub type LeftMarker = (String, Option<Life>);
+
+impl Locked {
+    /// `earlier`: the hosts on which an earlier process of the run has set its marker.
+    pub(super) fn add_earlier_markers(&mut self, earlier: &BTreeSet<String>) {
+        for host in self.unreachable.iter().filter(|host| earlier.contains(*host)) {
+            if !self.maybe_marked.contains(host) {
+                self.maybe_marked.push(host.clone());
+            }
+        }
+    }
+
+    /// The hosts from which markers of the run must be removed.
+    pub(super) fn to_clear(&self, life: &Life) -> Vec<LeftMarker> {
+        let ours = self.hosts.iter().map(|host| (host.clone(), Some(life.clone())));
+        ours.chain(self.maybe_marked.iter().map(|host| (host.clone(), None))).collect()
+    }
+}
+
+/// Locks every host of the cluster. Hosts that the plan works on must be reachable; others may be absent. `adopt`: the run continues and
+/// takes over the markers of an earlier process; a run that begins and finds such a marker shares its plan with another active run.
+///
+/// # Errors
+/// The reason, and the hosts that may still have the marker.
+pub async fn take(
+    plan: &Plan,
+    operator: &Operator,
+    adopt: bool,
+    transport: &dyn Transport,
+) -> Result<Locked, (LockError, Vec<String>)> {
+    let marker = Marker {
+        run: plan.run.clone(),
+        who: operator.who.clone(),
+        machine: operator.machine.clone(),
+        pid: operator.pid,
+        pid_started: operator.pid_started,
+        since: crate::base::clock::rfc3339(transport.now()),
+        doing: plan.title.clone(),
+        unit: None,
+    };
+    let mut names: Vec<&str> = plan.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
+    names.sort_unstable();
+    let needed = plan.hosts();
+    let is_dead = |host: &str| plan.dead.iter().any(|dead| dead == host);
+    // Hosts that were declared dead are not tried at all, and silent ones must not delay the others.
+    let is_away = |host: &&str| (is_dead(host) || is_silent(plan, transport, host)) && !needed.contains(host);
+    let (away, present): (Vec<&str>, Vec<&str>) = names.into_iter().partition(is_away);
+    let (dead, silent): (Vec<&str>, Vec<&str>) = away.into_iter().partition(|host| is_dead(host));
+    let locking = Locking { plan, marker, adopt, transport };
+    let in_order = async {
+        let mut results = Vec::new();
+        for host in present {
+            let result = locking.lock(host, needed.contains(&host)).await;
+            let failed = result.1.is_some();
+            results.push(result);
+            if failed {
+                break;
+            }
+        }
+        results
+    };
+    let in_parallel = join_all(silent.iter().map(|host| locking.lock(host, false)));
+    let (in_order, in_parallel) = tokio::join!(in_order, in_parallel);
+    let mut locked = Locked { unreachable: dead.into_iter().map(str::to_owned).collect(), ..Locked::default() };
+    let mut failure = None;
+    for (part, error) in in_order.into_iter().chain(in_parallel) {
+        locked.hosts.extend(part.hosts);
+        locked.unreachable.extend(part.unreachable);
+        locked.maybe_marked.extend(part.maybe_marked);
+        failure = failure.or(error);
+    }
+    locked.hosts.sort_unstable();
+    locked.unreachable.sort_unstable();
+    match failure {
+        Some(error) => {
+            let left = locked.to_clear(&operator.life());
+            Err((error, clear(&plan.run, transport, &left).await))
+        }
+        None => Ok(locked),
+    }
+}
+
+/// Another active run, on the first host by name that has one. Hosts that do not answer are ignored.
+pub(super) async fn other_run(plan: &Plan, transport: &dyn Transport) -> Option<LockError> {
+    let mut names: Vec<&str> = plan.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
+    names.sort_unstable();
+    names.retain(|host| !is_silent(plan, transport, host));
+    let markers = join_all(names.iter().map(|host| read(transport, host))).await;
+    names.into_iter().zip(markers).find_map(|(host, marker)| {
+        let marker = marker.ok()?.filter(|marker| marker.run != plan.run)?;
+        Some(LockError::Taken { host: host.to_owned(), marker: Box::new(marker) })
+    })
+}
+
+/// The host's client port has not answered for a while, so most likely its shell does not answer either.
+pub(super) fn is_silent(plan: &Plan, transport: &dyn Transport, host: &str) -> bool {
+    let url = plan.cluster.host(host).and_then(|host| host.client_url.as_deref());
+    url.is_some_and(|url| transport.silent_for(url) >= SUSPICIOUS)
+}
+
+struct Locking<'a> {
+    plan: &'a Plan,
+    marker: Marker,
+    adopt: bool,
+    transport: &'a dyn Transport,
+}
+
+impl Locking<'_> {
+    /// The host's part of the lock, and why it could not be locked: then the part only says whether a marker of the run may be there.
+    /// `needed`: the plan works there.
+    async fn lock(&self, host: &str, needed: bool) -> (Locked, Option<LockError>) {
+        let name = || vec![host.to_owned()];
+        let ours = Locked { hosts: name(), ..Locked::default() };
+        let unit = self.plan.cluster.host(host).map(|host| host.service.unit.clone());
+        let op = op::WriteMarker { marker: Marker { unit, ..self.marker.clone() }, adopt: self.adopt };
+        let Err(failed) = call_host(self.transport, host, op.into()).await else {
+            return (ours, None);
+        };
+        let never_arrived = matches!(failed.fault, Fault::Name | Fault::Connect | Fault::Timeout) && !failed.maybe_done;
+        if never_arrived && !needed {
+            return (Locked { unreachable: name(), ..Locked::default() }, None);
+        }
+        match read(self.transport, host).await {
+            Ok(Some(other)) if other.run != self.plan.run || !self.adopt && other.life() != self.marker.life() => {
+                let (host, marker) = (host.to_owned(), Box::new(other));
+                (Locked::default(), Some(LockError::Taken { host, marker }))
+            }
+            // The marker was written, and only the reply was lost.
+            Ok(Some(own)) if own.life() == self.marker.life() => (ours, None),
+            // A newer version of this program is active there.
+            Err(unread) if unread.fault == Fault::Garbage => {
+                (Locked::default(), Some(LockError::Unread { host: host.to_owned(), why: unread.message }))
+            }
+            // It fell silent, perhaps while the marker was written.
+            Err(_) if !needed => {
+                let maybe_marked = if failed.maybe_done { name() } else { Vec::new() };
+                (Locked { unreachable: name(), maybe_marked, ..Locked::default() }, None)
+            }
+            found => {
+                let is_earlier = matches!(found, Ok(Some(_)));
+                // An earlier process of the run has set that marker.
+                let part = if is_earlier { Locked { maybe_marked: name(), ..Locked::default() } } else { ours };
+                let next = self.after_failure(host, needed, &failed);
+                (part, Some(LockError::Failed { host: host.to_owned(), error: failed, next }))
+            }
+        }
+    }
+
+    /// What to do about a host that cannot be locked.
+    fn after_failure(&self, host: &str, needed: bool, error: &CallError) -> String {
+        if !needed {
+            return format!("put that right, or switch {host} off");
+        }
+        if !matches!(error.fault, Fault::Connect | Fault::Timeout) {
+            return "put that right: the run works there".to_owned();
+        }
+        let give_up = if self.adopt { format!("etcdops runs abandon {}; then ", self.plan.run) } else { String::new() };
+        format!(
+            "the run works there: switch {host} on (etcdops config check tries the way to it); if it is permanently lost: {give_up}etcdops \
+             health names the way to replace it"
+        )
+    }
+}
+
+/// The cluster's marker on a host.
+pub async fn read(transport: &dyn Transport, host: &str) -> Result<Option<Marker>, CallError> {
+    ask_host(host, op::ReadMarker, transport, TIME_LIMIT).await
+}
+
+/// Why this process no longer has the lock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum LockLost {
+    /// Another process continues this run.
+    Adopted(String),
+    /// Another run has locked a host.
+    Other(String),
+    /// The marker was removed: the run was abandoned, or another process has finished it.
+    Gone(String),
+}
+
+impl LockLost {
+    fn of(plan: &Plan, life: &Life, host: &str, marker: Option<&Marker>) -> Option<Self> {
+        let run = &plan.run;
+        match marker {
+            None => Some(Self::Gone(format!("the run's marker on {host} is gone; was it abandoned?"))),
+            Some(marker) if marker.run != *run => {
+                Some(Self::Other(format!("{host} was taken over by run {} of {}", marker.run, marker.who)))
+            }
+            Some(marker) if marker.life() != *life => Some(Self::Adopted(format!(
+                "{} has taken this run over, from {host}, as process {} since {}",
+                marker.who, marker.pid, marker.since
+            ))),
+            Some(_) => None,
+        }
+    }
+
+    /// The reason that explains most has the highest.
+    fn weight(&self) -> u8 {
+        match self {
+            Self::Adopted(_) => 2,
+            Self::Other(_) => 1,
+            Self::Gone(_) => 0,
+        }
+    }
+}
+
+/// Why this process no longer has the lock, if any of the hosts shows that. Hosts that do not answer are ignored.
+pub(super) async fn lost(plan: &Plan, life: &Life, transport: &dyn Transport, hosts: &[String]) -> Option<LockLost> {
+    let markers = join_all(hosts.iter().map(|host| read(transport, host))).await;
+    let reasons =
+        hosts.iter().zip(markers).filter_map(|(host, marker)| LockLost::of(plan, life, host, marker.ok()?.as_ref()));
+    // `max_by_key` takes the last of equal ones, and the first host counts.
+    reasons.rev().max_by_key(LockLost::weight)
+}
+
+/// The message about hosts that still have a marker; empty if there are none. `began`: the run has changed something.
+pub(super) fn left_behind(plan: &Plan, hosts: &[String], began: bool) -> String {
+    if hosts.is_empty() {
+        return String::new();
+    }
+    let run = &plan.run;
+    let resume = if began { format!("etcdops resume {run}, or ") } else { String::new() };
+    format!(
+        "; but the run's marker could not be taken from {}: when it answers: {resume}etcdops runs abandon {run}",
+        hosts.join(", ")
+    )
+}
+
+/// Removes the markers of one run and keeps those of others. Returns the hosts that may still have one.
+pub async fn clear(run: &RunId, transport: &dyn Transport, left: &[LeftMarker]) -> Vec<String> {
+    let mut left = left.to_vec();
+    for attempt in 0..CLEAR_ATTEMPTS {
+        if attempt > 0 {
+            transport.pause(Duration::from_secs(1)).await;
+        }
+        let clears = left.iter().map(|(host, life)| {
+            let op = op::ClearMarker { run: run.clone(), life: life.clone() };
+            call_host(transport, host, op.into())
+        });
+        let cleared = join_all(clears).await;
+        left = left.into_iter().zip(cleared).filter_map(|(left, cleared)| cleared.is_err().then_some(left)).collect();
+        if left.is_empty() {
+            break;
+        }
+    }
+    left.into_iter().map(|(host, _)| host).collect()
+}
+
+pub(super) async fn call_host(transport: &dyn Transport, host: &str, op: HostOp) -> Result<Reply, CallError> {
+    let call = Call { to: To::Host { host: host.to_owned(), op, tag: None }, timeout: TIME_LIMIT };
+    transport.perform(&call, &Unwatched).await
+}

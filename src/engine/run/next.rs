@@ -1,0 +1,69 @@
+//! The next step of a run, computed from the plan and the state.
+
+use crate::action::ReleaseWhen;
+use crate::engine::event::{Outcome, RunOutcome};
+use crate::engine::plan::types::{Hold, Plan, PlannedStep};
+
+use super::state::{State, given_early};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// Carry out the step at this place. It may give a hold back before the work inside is done.
+    Step(usize),
+    End(RunOutcome),
+}
+
+pub fn next(plan: &Plan, state: &State) -> Next {
+    let worst = plan.steps.iter().filter_map(|step| state.steps.get(&step.path)).max();
+    let worst = worst.copied().unwrap_or(Outcome::Done);
+    if worst != Outcome::Done || state.stopping {
+        if let Some(place) = owed_give_back(plan, state) {
+            return Next::Step(place);
+        }
+        return Next::End(match worst {
+            Outcome::InDoubt => RunOutcome::InDoubt,
+            Outcome::Failed if only_give_backs_failed(plan, state) => RunOutcome::DoneUncleanly,
+            Outcome::Failed if state.changes_began => RunOutcome::Failed,
+            Outcome::Done if state.changes_began => RunOutcome::Stopped,
+            Outcome::Done | Outcome::Failed => RunOutcome::Refused,
+        });
+    }
+    // A give-back that an earlier process has started may still take effect: it is finished before the hold is taken again.
+    let mut given_early = given_early(plan, state).into_iter();
+    if let Some(hold) = given_early.find(|hold| !state.is_done(&plan.steps[hold.give].path)) {
+        return Next::Step(hold.give);
+    }
+    match plan.steps.iter().position(|step| !state.is_done(&step.path)) {
+        Some(place) => Next::Step(place),
+        None => Next::End(RunOutcome::Done),
+    }
+}
+
+/// The innermost hold that must be given back in any case and was not, as the place of the step that does it.
+fn owed_give_back(plan: &Plan, state: &State) -> Option<usize> {
+    let is_owed = |hold: &Hold| {
+        let has_ended = state.steps.contains_key(&plan.steps[hold.give].path);
+        hold.give_back == ReleaseWhen::Always && state.is_begun(&plan.steps[hold.take]) && !has_ended
+    };
+    plan.holds().find(is_owed).map(|hold| hold.give)
+}
+
+/// All steps that must give a hold back in any case and have not, the innermost first.
+pub(super) fn owed_give_backs<'p>(plan: &'p Plan, state: &State) -> Vec<&'p PlannedStep> {
+    let mut state = state.clone();
+    let mut found = Vec::new();
+    while let Some(place) = owed_give_back(plan, &state) {
+        state.steps.insert(plan.steps[place].path.clone(), Outcome::Done);
+        found.push(&plan.steps[place]);
+    }
+    found
+}
+
+fn only_give_backs_failed(plan: &Plan, state: &State) -> bool {
+    plan.steps.iter().all(|step| state.is_done(&step.path) || step.gives_back())
+}
+
+/// The paths of the steps that remain, for `resume` to show.
+pub fn remaining<'p>(plan: &'p Plan, state: &State) -> Vec<&'p str> {
+    plan.steps.iter().filter(|step| !state.is_done(&step.path)).map(|step| step.path.as_str()).collect()
+}

@@ -1,0 +1,205 @@
+//! Another run whose marker is on a host: how far it is, what it still holds, and the commands that free the host.
+
+use futures_util::future::join_all;
+
+use super::lock::{self, LockError};
+use super::recorder::Recorder;
+use super::store::{Store, Stored};
+use super::{left, operator};
+use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::id::RunId;
+use crate::base::quote::quote;
+use crate::engine::event::RunOutcome;
+use crate::op::host::Marker;
+use crate::op::{self};
+use crate::transport::{Transport, ask_host};
+
+/// How far another run is, by its record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RunProgress {
+    /// Its process is at work on this machine.
+    UnderWay,
+    /// It has ended, or was cut off before its first change, and holds nothing.
+    Over,
+    /// It has failed, was stopped, or could not clean up, and holds nothing: it blocks no other run, and can be resumed.
+    Resumable,
+    /// It has not come to its end; what it still holds.
+    Unfinished(Vec<String>),
+    /// Its process is on another machine, and may be at work.
+    Elsewhere,
+    /// No host that answers has its record: it has just begun, or was cut off before its first change.
+    Unrecorded,
+}
+
+impl RunProgress {
+    /// Only its marker is left, which the next run takes away.
+    pub fn blocks_nothing(&self) -> bool {
+        matches!(self, Self::Over | Self::Resumable)
+    }
+}
+
+/// A run that has a marker on a host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OtherRun {
+    pub run: RunId,
+    pub progress: RunProgress,
+    /// The host to name with `--from`; `None`: this machine has the record.
+    pub from: Option<String>,
+}
+
+impl OtherRun {
+    /// From its record on this machine.
+    pub fn recorded(stored: &Stored) -> Self {
+        Self { run: stored.id.clone(), progress: progress(stored), from: None }
+    }
+
+    /// `own`: its record on this machine, if there is one. `hosts`: where copies are searched, the host with the marker first.
+    pub async fn find(marker: &Marker, own: Option<Stored>, hosts: &[&str], transport: &dyn Transport) -> Self {
+        let run = marker.run.clone();
+        // Another machine may have continued the run: then the record here is out of date.
+        let is_current = |stored: &Stored| {
+            let by = stored.state.operator.as_ref();
+            by.is_some_and(|by| by.machine == marker.machine)
+        };
+        if let Some(stored) = own.as_ref().filter(|stored| is_current(stored)) {
+            return Self::recorded(stored);
+        }
+        let found = copies_of(&run, hosts, transport).await;
+        // With `--from` the longest copy counts, whichever host is named.
+        let longest = found.iter().max_by_key(|(_, stored)| stored.state.last_seq);
+        let (progress, from) = match (found.first(), longest) {
+            // The copies may lack the last records.
+            (Some((host, _)), Some((_, stored))) => match progress(stored) {
+                RunProgress::Over if !stored.state.has_ended() => (RunProgress::Elsewhere, Some(*host)),
+                progress => (progress, Some(*host)),
+            },
+            _ if own.is_some() => (RunProgress::Elsewhere, None),
+            _ => (RunProgress::Unrecorded, hosts.first().copied()),
+        };
+        Self { run, progress, from: from.map(str::to_owned) }
+    }
+
+    /// Only its marker is left, and this machine has the record that proves it.
+    pub fn is_over_here(&self) -> bool {
+        self.progress.blocks_nothing() && self.from.is_none()
+    }
+
+    fn command(&self, name: &'static str) -> Command {
+        let from = self.from.iter().flat_map(|host| ["--from", host]);
+        etcdops(name).arg(self.run.to_string()).args(from)
+    }
+
+    /// What is known of it, in words that follow its name.
+    pub fn state(&self) -> String {
+        match &self.progress {
+            RunProgress::UnderWay => "it is at work on this machine".to_owned(),
+            RunProgress::Over => "it is over, and only its marker is left".to_owned(),
+            RunProgress::Resumable => "it has not ended cleanly, and can be resumed".to_owned(),
+            RunProgress::Unfinished(holds) => format!("it has not come to its end: {}", holds.join("; ")),
+            RunProgress::Elsewhere => "it may be at work on another machine".to_owned(),
+            RunProgress::Unrecorded => "it has just begun, or was cut off before its first change".to_owned(),
+        }
+    }
+
+    /// What to type, one line for each command, the first one first.
+    pub fn hint(&self) -> Hint {
+        let (resume, abandon) = (self.command("resume"), self.command("runs abandon"));
+        match &self.progress {
+            // The record is with the account that has begun it.
+            RunProgress::UnderWay if self.from.is_some() => {
+                Hint::text("wait for it, or interrupt it there with Ctrl-C")
+            }
+            RunProgress::UnderWay => etcdops("runs show").arg(self.run.to_string()).arg("--follow").into(),
+            RunProgress::Over => abandon.into(),
+            RunProgress::Resumable => Hint::from(resume).line(Hint::when("or, to give it up", abandon)),
+            RunProgress::Unfinished(_) => Hint::from(resume).line(Hint::when("only if that cannot help", abandon)),
+            RunProgress::Elsewhere => {
+                Hint::when("if it was left behind", resume).line(Hint::when("or, to give it up", abandon))
+            }
+            RunProgress::Unrecorded => Hint::when("if it was left behind", abandon),
+        }
+    }
+}
+
+fn progress(stored: &Stored) -> RunProgress {
+    let (plan, state) = (&stored.plan, &stored.state);
+    let mut holds = left::unfinished(plan, state);
+    if !state.has_ended() {
+        match state.operator.as_ref().and_then(operator::lives) {
+            Some(true) => return RunProgress::UnderWay,
+            None => return RunProgress::Elsewhere,
+            Some(false) if state.changes_began && holds.is_empty() => {
+                holds.push("its process was ended in the middle".to_owned());
+            }
+            Some(false) => {}
+        }
+    }
+    let is_over = state.abandoned || !state.changes_began || state.ended == Some(RunOutcome::Done);
+    match (holds.is_empty(), is_over) {
+        (false, _) => RunProgress::Unfinished(holds),
+        (true, true) => RunProgress::Over,
+        (true, false) => RunProgress::Resumable,
+    }
+}
+
+/// Why a kept plan cannot be carried out: it has been, or its run is unfinished.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EarlierRun {
+    pub text: String,
+    pub hint: String,
+}
+
+impl EarlierRun {
+    /// `from`: the host whose copy this is; `None`: it is this machine's record. A run that was refused has changed nothing, and does not count.
+    pub fn of(stored: &Stored, from: Option<&str>) -> Option<Self> {
+        let (run, state) = (&stored.id, &stored.state);
+        let who = state.operator.as_ref().map(|by| format!(" by {}", by.who)).unwrap_or_default();
+        let show = from.map_or_else(|| format!("etcdops runs show {run}"), |_| "etcdops health".to_owned());
+        let (how, hint) = match state.ended {
+            _ if state.abandoned => ("was begun and given up", show),
+            Some(RunOutcome::Refused) => return None,
+            Some(RunOutcome::Done) => ("was carried out already", show),
+            _ => {
+                let from = from.map(|host| format!(" --from {}", quote(host))).unwrap_or_default();
+                ("was begun already and is unfinished", format!("etcdops resume {run}{from}"))
+            }
+        };
+        Some(Self { text: format!("this plan {how}, as run {run}{who}"), hint })
+    }
+
+    /// The same from the copies on these hosts: another account or machine may have the plan too.
+    pub async fn on_hosts(run: &RunId, hosts: &[&str], transport: &dyn Transport) -> Option<Self> {
+        let copies = copies_of(run, hosts, transport).await;
+        copies.iter().find_map(|(host, stored)| Self::of(stored, Some(host)))
+    }
+}
+
+/// The copies of a run's record on hosts that answer.
+async fn copies_of<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport) -> Vec<(&'h str, Stored)> {
+    let looks = hosts.iter().map(async |host| {
+        let text = ask_host(host, op::ReadJournal { run: run.clone() }, transport, lock::TIME_LIMIT).await.ok()??;
+        Some((*host, Store::parsed(&text).ok()?))
+    });
+    join_all(looks).await.into_iter().flatten().collect()
+}
+
+/// Looks up the run that has the host.
+pub(super) async fn holder((host, marker): (&str, &Marker), recorder: &Recorder<'_>) -> OtherRun {
+    let (plan, transport) = (recorder.plan, recorder.transport);
+    let others = plan.cluster.hosts.iter().map(|other| other.name.as_str());
+    let others = others.filter(|other| *other != host && !plan.dead.iter().any(|dead| dead == other));
+    let others = others.filter(|other| !lock::is_silent(plan, transport, other));
+    let hosts: Vec<&str> = std::iter::once(host).chain(others).collect();
+    OtherRun::find(marker, recorder.other_run(&marker.run), &hosts, transport).await
+}
+
+/// Why the hosts could not be locked, with the commands that free them.
+pub(super) async fn explained(error: &LockError, recorder: &Recorder<'_>) -> String {
+    let LockError::Taken { host, marker } = error else {
+        return error.to_string();
+    };
+    let other = holder((host, marker), recorder).await;
+
+    let first = if matches!(other.progress, RunProgress::Unfinished(_)) { "first: " } else { "" };
+    format!("{error}; {}; {first}{}", other.state(), other.hint().on_one_line())
+}

@@ -1,0 +1,255 @@
+//! Makes a plan: builds it, looks at what the builder lacks, and builds again until nothing is missing.
+
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::{Either, LocalBoxFuture, join_all, select};
+use futures_util::stream::FuturesUnordered;
+
+use crate::base::duration::Span;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Observed;
+use crate::engine::plan::build::{Built, build, looks_ahead};
+use crate::engine::plan::drift;
+use crate::engine::plan::request::{Refusal, Request};
+use crate::engine::plan::types::{Baseline, Plan};
+use crate::look::peer_ports::listeners_again;
+use crate::look::together::together;
+use crate::look::{self, Depth};
+use crate::op::host::HostOp;
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{CallError, Fault, Look, Observation, Observations};
+use crate::transport::Transport;
+
+/// The maximum number of rounds: facts may depend on other facts, and each slow host may need a round of its own.
+const MOST_ROUNDS: usize = 200;
+/// After its first answer a round waits this long for more. Slow hosts then do not delay looks that need nothing from them.
+const AFTER_FIRST_ANSWER: Duration = Duration::from_millis(250);
+
+/// The time limit of the look that only guesses which members are down.
+const GUESS: Span = Span(Duration::from_millis(300));
+
+/// An election takes one or two election timeouts (1 s by default). If there is no leader for longer, it is not an election.
+const LONGEST_ELECTION: jiff::SignedDuration = jiff::SignedDuration::from_secs(6);
+const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
+
+/// A plan, or why there is none.
+pub type Prepared = Result<Box<Plan>, Vec<Refusal>>;
+
+/// Looks until the plan is complete, in parallel. Slow hosts do not delay looks that need nothing from them. The future is boxed, so that it
+/// is not compiled again in each crate that awaits it.
+pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> LocalBoxFuture<'a, Prepared> {
+    Box::pin(async move {
+        let mut known = Observations::default();
+        let mut gathering = Gathering::new(request, transport);
+        if request.runbook.works_on_hosts() {
+            let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
+            let hosts: Vec<&str> = hosts.filter(|host| !request.is_dead(host)).collect();
+            transport.expect(&hosts);
+            gathering.ask(named_hosts(request));
+            gathering.ask(looks_ahead(request));
+        }
+        for _ in 0..MOST_ROUNDS {
+            let missing = match build(request, &known) {
+                Built::Plan(plan) => return Ok(plan),
+                Built::Refused(refusals) => return Err(refusals),
+                Built::Missing(missing) => missing,
+            };
+            gathering.ask(missing);
+            gathering.ask_ahead(&known);
+            if !gathering.wait_for_answers(&mut known).await {
+                break;
+            }
+        }
+        let why = "the plan asks for more and more; a fact depends on itself".to_owned();
+        Err(vec![Refusal::at("", why)])
+    })
+}
+
+/// Looks at the units of hosts that the parameters name. They are needed in any case, and need not wait for the cluster's answer.
+fn named_hosts(request: &Request<'_>) -> Vec<Look> {
+    let hosts = request.words().filter(|word| request.cluster.host(word).is_some() && !request.is_dead(word));
+    hosts.map(Look::service).collect()
+}
+
+enum Gathered {
+    For(Vec<(Look, Observation)>),
+    /// The cluster, in which members that did not answer at once count as down.
+    Guess(Box<Observed>),
+}
+
+/// The looks for one plan.
+struct Gathering<'a> {
+    request: &'a Request<'a>,
+    transport: &'a dyn Transport,
+    time_limit: Span,
+    asked: Vec<Look>,
+    /// A proof of peer ports is running.
+    is_proving: bool,
+    has_begun_guess: bool,
+    guess: Option<Observation>,
+    pending: FuturesUnordered<LocalBoxFuture<'a, Gathered>>,
+}
+
+impl<'a> Gathering<'a> {
+    fn new(request: &'a Request<'a>, transport: &'a dyn Transport) -> Self {
+        Self {
+            request,
+            transport,
+            time_limit: time_limit(request.cluster),
+            asked: Vec::new(),
+            is_proving: false,
+            has_begun_guess: false,
+            guess: None,
+            pending: FuturesUnordered::new(),
+        }
+    }
+
+    /// Starts the looks that have not been started. All proofs of peer ports start together, because both sides must be there at the same
+    /// time, and no second proof starts meanwhile, because a port takes only one listener. A host that a later round adds to a proof needs the
+    /// listener once more.
+    fn ask(&mut self, looks: Vec<Look>) {
+        let (cluster, transport, time_limit) = (self.request.cluster, self.transport, self.time_limit);
+        let new = looks.into_iter().filter(|look| !self.asked.contains(look));
+        let (proofs, single): (Vec<Look>, Vec<Look>) = new.partition(is_proof);
+        self.asked.extend(single.iter().cloned());
+        for look in single {
+            self.pending.push(Box::pin(async move {
+                let observation = see(&look, cluster, transport, time_limit).await;
+                Gathered::For(vec![(look, observation)])
+            }));
+        }
+        if proofs.is_empty() || self.is_proving {
+            return;
+        }
+        self.is_proving = true;
+        let with_listeners = [proofs.clone(), listeners_again(&proofs, &self.asked)].concat();
+        self.asked.extend(proofs.iter().cloned());
+        self.pending.push(Box::pin(async move {
+            let seen = together(&with_listeners, cluster, transport, time_limit).await;
+            Gathered::For(proofs.into_iter().zip(seen).collect())
+        }));
+    }
+
+    /// A host that is slow to answer is most likely down: already starts the looks that the plan needs in that case. The plan itself uses
+    /// only actual answers.
+    fn ask_ahead(&mut self, known: &Observations) {
+        let late = |look: &&Look| matches!(look, Look::Host { op: HostOp::InspectService(_), .. }) && !known.has(look);
+        let late: Vec<&Look> = self.asked.iter().filter(late).collect();
+        if late.is_empty() {
+            return;
+        }
+        let guess = match &self.guess {
+            _ if known.has(&Look::Cluster) => None,
+            Some(guess) => Some((Look::Cluster, guess.clone())),
+            None => return self.begin_guess(known),
+        };
+        let down = late.into_iter().map(|look| {
+            let error = CallError::new(Fault::Timeout, "look at the unit", "the host", "no answer yet");
+            (look.clone(), Observation::Blind(error))
+        });
+        if let Built::Missing(missing) = build(self.request, &known.all().cloned().chain(down).chain(guess).collect()) {
+            self.ask(missing);
+        }
+    }
+
+    /// Only after a first answer: before that, no host is slower than the others.
+    fn begin_guess(&mut self, known: &Observations) {
+        if !self.has_begun_guess && !known.is_empty() {
+            self.has_begun_guess = true;
+            let (cluster, transport) = (self.request.cluster, self.transport);
+            self.pending.push(Box::pin(async move {
+                Gathered::Guess(Box::new(look::observe(cluster, transport, GUESS, Depth::Brief).await))
+            }));
+        }
+    }
+
+    /// Waits for an answer, and for others that follow within `AFTER_FIRST_ANSWER`. False: no look is pending.
+    async fn wait_for_answers(&mut self, known: &mut Observations) -> bool {
+        let Some(first) = self.pending.next().await else {
+            return false;
+        };
+        self.keep(first, known);
+        let mut late = self.transport.pause(AFTER_FIRST_ANSWER);
+        loop {
+            match select(self.pending.next(), late).await {
+                Either::Left((Some(seen), pause)) => {
+                    self.keep(seen, known);
+                    late = pause;
+                }
+                Either::Left((None, _)) | Either::Right(_) => return true,
+            }
+        }
+    }
+
+    fn keep(&mut self, seen: Gathered, known: &mut Observations) {
+        match seen {
+            Gathered::For(seen) => {
+                for (look, observation) in seen {
+                    self.is_proving &= !is_proof(&look);
+                    known.add(look, observation);
+                }
+            }
+            Gathered::Guess(observed) => self.guess = Some(Observation::Cluster(observed)),
+        }
+    }
+}
+
+fn time_limit(cluster: &ClusterConfig) -> Span {
+    Span(cluster.call_timeout.0.max(Duration::from_secs(5)))
+}
+
+/// Looks on hosts have time for a host under load. A host that is down is noticed earlier, when the connection fails.
+fn time_limit_of(look: &Look, time_limit: Span) -> Span {
+    match look {
+        Look::Host { .. } => time_limit.max(HOST_LOOK_BOUND),
+        _ => time_limit,
+    }
+}
+
+fn is_proof(look: &Look) -> bool {
+    let Look::Host { op, .. } = look else { return false };
+    matches!(op, HostOp::PeerListen(_) | HostOp::PeerReach(_))
+}
+
+/// Looks again while the cluster is electing a leader, or a member answers late: this must not lead to a recovery.
+async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Transport, time_limit: Span) -> Observation {
+    let until = transport.now().checked_add(LONGEST_ELECTION);
+    loop {
+        let observation = look::see(look, cluster, transport, time_limit_of(look, time_limit)).await;
+        let unsettled =
+            matches!(&observation, Observation::Cluster(observed) if is_electing(observed) || is_behind(observed));
+        if !unsettled || until.as_ref().is_ok_and(|until| transport.now() >= *until) {
+            return observation;
+        }
+        transport.pause(BETWEEN_LOOKS).await;
+    }
+}
+
+/// Enough voters answer for a quorum, and still no read went through one.
+fn is_electing(observed: &Observed) -> bool {
+    let model = observed.model();
+    let answers = |id| observed.by_id(id).is_some_and(|seen| seen.raft_term.is_some());
+    let answering = model.voters().filter(|voter| voter.id.is_some_and(answers)).count();
+    !observed.quorum_proved && answering >= model.needed()
+}
+
+/// A read went through a quorum, although fewer members than that answered in time.
+fn is_behind(observed: &Observed) -> bool {
+    observed.quorum_proved && !observed.model().has_quorum()
+}
+
+/// The differences between the plan's baseline and the cluster now.
+pub async fn drifted(plan: &Plan, transport: &dyn Transport) -> Vec<String> {
+    let hosts: Vec<String> = plan.baseline.services.keys().cloned().collect();
+    let mut looks = vec![Look::Cluster];
+    looks.extend(hosts.iter().map(|host| Look::service(host)));
+    let limit = time_limit(&plan.cluster);
+    let seen = join_all(looks.iter().map(|one| see(one, &plan.cluster, transport, limit))).await;
+    let known: Observations = looks.into_iter().zip(seen).collect();
+    let now = match known.cluster() {
+        Ok(observed) => drift::baseline(observed, &known, &hosts),
+        Err(_) => Baseline::default(),
+    };
+    drift::differences(&plan.baseline, &now)
+}

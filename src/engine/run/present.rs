@@ -1,0 +1,116 @@
+//! The current waits and transfers of a run, in a small file next to its journal, for `runs show --follow` in another session.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::base::files::write_cache;
+use crate::base::ownership::{self, Kind};
+use crate::engine::event::{Event, EventKind, Renderer};
+
+/// The file's name in the folder of the run.
+pub const FILE: &str = "present.json";
+
+/// The shortest time between two writes: a person could not read more.
+const EVERY: SignedDuration = SignedDuration::from_millis(300);
+
+/// Passes all events to another renderer, and keeps the file up to date.
+pub struct Present<'a> {
+    inner: Box<dyn Renderer + 'a>,
+    file: PathBuf,
+    /// By host: its last wait or transfer.
+    now: BTreeMap<Option<String>, Event>,
+    written: Timestamp,
+}
+
+impl<'a> Present<'a> {
+    pub fn new(inner: Box<dyn Renderer + 'a>, folder: &Path) -> Self {
+        Self { inner, file: folder.join(FILE), now: BTreeMap::new(), written: Timestamp::MIN }
+    }
+
+    fn write(&mut self, at: Timestamp) {
+        self.written = at;
+        let all: Vec<&Event> = self.now.values().collect();
+        let text = serde_json::to_vec(&all).expect("events have text keys");
+        // The file is only for other sessions: the run must not fail because of it.
+        let _ = write_cache(&self.file, &text);
+    }
+}
+
+impl Renderer for Present<'_> {
+    fn show(&mut self, event: &Event) {
+        self.inner.show(event);
+        match &event.kind {
+            EventKind::Waiting { host, .. } | EventKind::Progress { host, .. } => {
+                self.now.insert(host.clone(), event.clone());
+                if event.at.duration_since(self.written) >= EVERY {
+                    self.write(event.at);
+                }
+            }
+            EventKind::CallEnded { host, .. } if self.now.remove(host).is_some() => self.write(event.at),
+            EventKind::StepEnded { .. } if !self.now.is_empty() => {
+                self.now.clear();
+                self.write(event.at);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Drop for Present<'_> {
+    fn drop(&mut self) {
+        let _ = ownership::delete(&self.file, Kind::RunFile);
+    }
+}
+
+/// The current waits and transfers of a run.
+pub fn read(folder: &Path) -> Vec<Event> {
+    let text = std::fs::read(folder.join(FILE)).unwrap_or_default();
+    serde_json::from_slice(&text).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Silent;
+
+    impl Renderer for Silent {
+        fn show(&mut self, _event: &Event) {}
+    }
+
+    fn at(milliseconds: i64, kind: EventKind) -> Event {
+        let at = Timestamp::from_millisecond(milliseconds).unwrap();
+        Event { seq: 0, at, kind }
+    }
+
+    #[test]
+    fn the_file_has_the_last_progress_of_each_host_until_its_call_ends() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("journal.jsonl"), r#"{"schema":"etcdops/journal/v1"}"#).unwrap();
+        let mut present = Present::new(Box::new(Silent), folder.path());
+        let sent = |host: &str, done| EventKind::Progress {
+            step: "upload".to_owned(),
+            host: Some(host.to_owned()),
+            done,
+            total: Some(9),
+        };
+        assert_eq!(read(folder.path()), []);
+        present.show(&at(0, sent("a", 1)));
+        present.show(&at(100, sent("b", 1)));
+        assert_eq!(read(folder.path()).len(), 1, "not at each byte");
+        present.show(&at(400, sent("a", 5)));
+        let kinds: Vec<EventKind> = read(folder.path()).into_iter().map(|event| event.kind).collect();
+        assert_eq!(kinds, [sent("a", 5), sent("b", 1)]);
+        let ended = EventKind::CallEnded {
+            step: "upload".to_owned(),
+            host: Some("a".to_owned()),
+            end: crate::engine::event::CallEnd::Done { output: serde_json::Value::Null, already: false },
+        };
+        present.show(&at(500, ended));
+        assert_eq!(read(folder.path()).len(), 1);
+        drop(present);
+        assert!(!folder.path().join(FILE).exists());
+    }
+}

@@ -1,0 +1,43 @@
+//! Hosts that an earlier process of the run has rebooted: the run cannot continue before they have booted.
+
+use std::time::Duration;
+
+use jiff::SignedDuration;
+
+use super::interrupt::Interrupt;
+use super::recorder::Recorder;
+use crate::action::{Action as _, host_reboot::HostReboot};
+use crate::engine::event::EventKind;
+use crate::look;
+use crate::op::host::BOOT_ID;
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{Look, Observation};
+
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Waits until these hosts answer, for as long as the step itself would wait.
+pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrupt) {
+    let (plan, transport) = (recorder.plan, recorder.transport);
+    for (step, call) in plan.calls().filter(|(_, call)| call.action.name == "host.reboot") {
+        let Some(host) = call.host.as_deref() else { continue };
+        let begun = recorder.with_state(|state| {
+            let so_far = state.call(&step.path, Some(host)).filter(|call| call.in_doubt());
+            so_far.and_then(|call| call.started_at)
+        });
+        let patience = step.within.unwrap_or_else(|| HostReboot { starts_etcd: true }.patience());
+        let patience = SignedDuration::try_from(patience.0).unwrap_or_default();
+        let Some(until) = begun.and_then(|begun| begun.checked_add(patience).ok()) else {
+            continue;
+        };
+        while transport.now() < until && !interrupt.stop_after_this() {
+            let seen = look::see(&Look::stat(host, BOOT_ID), &plan.cluster, transport, HOST_LOOK_BOUND).await;
+            let Observation::Blind(error) = seen else { break };
+            recorder.show(EventKind::Waiting {
+                step: step.path.clone(),
+                host: Some(host.to_owned()),
+                text: format!("{host} has not come back from its reboot yet: {error}"),
+            });
+            transport.pause(PAUSE).await;
+        }
+    }
+}

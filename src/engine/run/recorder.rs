@@ -1,0 +1,104 @@
+//! Writes each event to the journal, then updates the run's state, then shows the event.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::base::id::RunId;
+use crate::engine::event::{Event, EventKind, Renderer};
+use crate::engine::plan::types::Plan;
+use crate::transport::Transport;
+
+use super::driver::Ending;
+use super::journal::{Journal, JournalError, Record};
+use super::state::State;
+use super::store::Stored;
+
+/// Every event of a run passes through here.
+pub struct Recorder<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) transport: &'a dyn Transport,
+    inner: Mutex<Inner<'a>>,
+}
+
+struct Inner<'a> {
+    journal: Box<dyn Journal + 'a>,
+    renderer: Box<dyn Renderer + 'a>,
+    state: State,
+    /// Records that were not yet copied to the hosts.
+    uncopied: Vec<Record>,
+}
+
+impl<'a> Recorder<'a> {
+    pub fn new(
+        plan: &'a Plan,
+        transport: &'a dyn Transport,
+        state: State,
+        journal: Box<dyn Journal + 'a>,
+        renderer: Box<dyn Renderer + 'a>,
+    ) -> Self {
+        let inner = Inner { journal, renderer, state, uncopied: Vec::new() };
+        Self { plan, transport, inner: Mutex::new(inner) }
+    }
+
+    /// Writes the event to the journal, then shows it. Transient events are only shown.
+    pub fn record(&self, kind: EventKind) -> Result<(), JournalError> {
+        if kind.is_transient() {
+            self.show(kind);
+            return Ok(());
+        }
+        let mut inner = self.lock();
+        let record = Record::of(Event { seq: inner.state.last_seq + 1, at: self.transport.now(), kind })?;
+        inner.journal.append(&record)?;
+        inner.state.add(self.plan, &record);
+        inner.renderer.show(&record);
+        inner.uncopied.push(record);
+        Ok(())
+    }
+
+    /// The record of another run on this machine.
+    pub(super) fn other_run(&self, run: &RunId) -> Option<Stored> {
+        self.lock().journal.other_run(run)
+    }
+
+    /// Records how the run ended. If the journal cannot be written, this is at least shown.
+    pub(super) fn record_end(&self, ending: &Ending) {
+        let ended = EventKind::Ended { outcome: ending.outcome, text: ending.text.clone() };
+        if self.record(ended.clone()).is_err() {
+            self.show(ended);
+        }
+    }
+
+    /// Shows an event without writing it to the journal.
+    pub fn show(&self, kind: EventKind) {
+        let event = Event { seq: 0, at: self.transport.now(), kind };
+        self.lock().renderer.show(&event);
+    }
+
+    pub fn state(&self) -> State {
+        self.lock().state.clone()
+    }
+
+    pub fn with_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&self.lock().state)
+    }
+
+    /// The first record's number and the text of everything not yet copied to the hosts.
+    pub fn take_uncopied(&self) -> Option<(u64, String)> {
+        let mut inner = self.lock();
+        if inner.uncopied.is_empty() {
+            return None;
+        }
+        let records = std::mem::take(&mut inner.uncopied);
+        let first = inner.state.last_seq + 1 - records.len() as u64;
+        let lines: Vec<&str> = records.iter().flat_map(|record| [record.line(), "\n"]).collect();
+        Some((first, lines.concat()))
+    }
+
+    /// `records`: the latest ones, of which copies may be missing on the hosts.
+    pub(super) fn set_uncopied(&self, records: &[Record]) {
+        self.lock().uncopied = records.to_vec();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner<'a>> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,293 @@
+//! The state of a run, computed from its journal. It is never stored.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::action::deferred::Slot;
+use crate::engine::event::{CallEnd, Event, EventKind, Operator, Outcome, RunOutcome};
+use crate::engine::plan::types::{Hold, Plan, PlannedCall, PlannedStep, StepCall};
+
+use super::transition::Phase;
+
+/// One call of a step, so far.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CallState {
+    pub attempts: u32,
+    /// Attempts before the last reset: the hold was given back or lost since, and is taken again.
+    pub earlier: u32,
+    /// The observation before the first attempt.
+    pub before: Option<Value>,
+    pub started_at: Option<jiff::Timestamp>,
+    pub end: Option<CallEnd>,
+}
+
+impl CallState {
+    pub fn output(&self) -> Option<&Value> {
+        match &self.end {
+            Some(CallEnd::Done { output, .. }) => Some(output),
+            _ => None,
+        }
+    }
+
+    /// The number of the last attempt in the whole run. Each attempt has a number of its own, because hosts start a call only once for each.
+    pub fn last_attempt(&self) -> u32 {
+        self.earlier + self.attempts
+    }
+
+    /// Started, with an unknown outcome.
+    pub fn in_doubt(&self) -> bool {
+        self.attempts > 0 && !matches!(self.end, Some(CallEnd::Done { .. } | CallEnd::Failed { .. }))
+    }
+}
+
+/// The holds with unfinished steps inside.
+fn open_holds<'a>(plan: &'a Plan, state: &'a State) -> impl Iterator<Item = Hold> + 'a {
+    plan.holds().filter(move |hold| {
+        let inside = &plan.steps[hold.take + 1..hold.give];
+        inside.iter().any(|step| !state.is_done(&step.path))
+    })
+}
+
+/// The open holds that are being given back, or have been.
+pub(super) fn given_early(plan: &Plan, state: &State) -> Vec<Hold> {
+    open_holds(plan, state).filter(|hold| state.has_started(&plan.steps[hold.give].path)).collect()
+}
+
+/// The open holds that an earlier process has taken: a restart of the host, or a give-back that could not be recorded, may have undone
+/// them.
+pub(super) fn doubtful_holds(plan: &Plan, state: &State) -> Vec<Hold> {
+    let is_taken = |hold: &Hold| {
+        let (take, give) = (&plan.steps[hold.take].path, &plan.steps[hold.give].path);
+        state.has_finished_call(take) && !state.has_started(give)
+    };
+    open_holds(plan, state).filter(is_taken).collect()
+}
+
+fn is_reboot(plan: &Plan, step: &str) -> bool {
+    plan.calls().any(|(planned, call)| planned.path == step && call.action.name == "host.reboot")
+}
+
+/// The last finished start or stop of etcd on each host, if the remaining steps build on it. Holds are checked separately.
+pub(super) fn doubtful_services<'p>(plan: &'p Plan, state: &State) -> Vec<StepCall<'p>> {
+    let mut last: BTreeMap<&str, StepCall<'_>> = BTreeMap::new();
+    if plan.steps.iter().all(|step| state.is_done(&step.path)) {
+        return Vec::new();
+    }
+    for (step, call) in plan.calls().filter(|(step, call)| state.is_call_done(&step.path, call)) {
+        let Some(host) = call.host.as_deref() else { continue };
+        match call.action.name.as_str() {
+            "service.start" | "service.restart" => drop(last.insert(host, (step, call))),
+            "service.stop" if needs_stopped(plan, state, (step, call)) => drop(last.insert(host, (step, call))),
+            "service.stop" => drop(last.remove(host)),
+            _ if call.starts_member() => last.retain(|on, (_, known)| *on != host || known.starts_member()),
+            _ => {}
+        }
+    }
+    last.into_values().collect()
+}
+
+/// Whether steps remain that need etcd to be stopped on the host. A fenced etcd is not stopped again: an operator who lifts the fence has decided
+/// against this run.
+fn needs_stopped(plan: &Plan, state: &State, (stop, stopped): StepCall<'_>) -> bool {
+    let later = plan.steps.iter().skip_while(|step| step.path != stop.path).skip(1);
+    let mut open = later.filter(|step| !step.gives_back()).flat_map(PlannedStep::with_calls);
+    let next = open.find(|(step, call)| call.host == stopped.host && !state.is_call_done(&step.path, call));
+    let is_fenced = stopped.action.with["fence"] == true;
+    stop.hold.is_none() && !is_fenced && next.is_some_and(|(_, call)| !call.starts_member())
+}
+
+/// A run, as its journal describes it.
+#[derive(Clone, Debug, Default)]
+pub struct State {
+    pub last_seq: u64,
+    pub operator: Option<Operator>,
+    /// Hosts with a marker set by a process of this run.
+    pub locked: BTreeSet<String>,
+    pub calls: BTreeMap<(String, Option<String>), CallState>,
+    pub steps: BTreeMap<String, Outcome>,
+    /// A call was started that may have changed something.
+    pub changes_began: bool,
+    pub stopping: bool,
+    pub ended: Option<RunOutcome>,
+    pub abandoned: bool,
+    pub(super) phase: Phase,
+    /// The step that has started and not ended.
+    pub(super) open: Option<String>,
+}
+
+impl State {
+    /// The state of a run whose journal was read.
+    ///
+    /// # Errors
+    /// The number of the first record that cannot follow those before it, and why.
+    pub fn replayed<'e>(plan: &Plan, events: impl IntoIterator<Item = &'e Event>) -> Result<Self, (u64, String)> {
+        let mut state = Self::default();
+        for event in events {
+            state.allows(plan, &event.kind).map_err(|why| (event.seq, why))?;
+            state.add(plan, event);
+        }
+        Ok(state)
+    }
+
+    pub fn of<'e>(plan: &Plan, events: impl IntoIterator<Item = &'e Event>) -> Self {
+        let mut state = Self::default();
+        for event in events {
+            state.add(plan, event);
+        }
+        state
+    }
+
+    pub fn add(&mut self, plan: &Plan, event: &Event) {
+        if event.kind.is_transient() {
+            return;
+        }
+        self.last_seq = event.seq;
+        self.phase = self.phase.after(&event.kind);
+        match &event.kind {
+            EventKind::Created { operator, .. } => self.operator = Some(operator.clone()),
+            EventKind::Locked { hosts, .. } => self.locked.extend(hosts.iter().cloned()),
+            EventKind::CallStarted { step, host, attempt, before } => {
+                let call = self.calls.entry((step.clone(), host.clone())).or_default();
+                call.attempts = attempt.saturating_sub(call.earlier).max(1);
+                call.before.get_or_insert_with(|| before.clone());
+                call.started_at = Some(event.at);
+                call.end = None;
+                self.changes_began = true;
+            }
+            EventKind::CallEnded { step, host, end } => {
+                self.calls.entry((step.clone(), host.clone())).or_default().end = Some(end.clone());
+            }
+            EventKind::StepStarted { step } => self.open = Some(step.clone()),
+            EventKind::StepEnded { step, outcome } => {
+                self.open = None;
+                self.steps.insert(step.clone(), *outcome);
+                let goes_well = self.steps.values().all(|outcome| *outcome == Outcome::Done);
+                if goes_well && !self.stopping {
+                    self.take_again(plan);
+                }
+            }
+            EventKind::HoldLost { step, host, .. } => self.undo(step, host.as_deref()),
+            EventKind::Resumed { operator, .. } => self.resumed(plan, operator),
+            EventKind::Interrupted { .. } => self.stopping = true,
+            EventKind::Ended { outcome, .. } => self.ended = Some(*outcome),
+            EventKind::Abandoned { .. } => self.abandoned = true,
+            EventKind::Consented { .. }
+            | EventKind::Said { .. }
+            | EventKind::Waiting { .. }
+            | EventKind::Progress { .. }
+            | EventKind::Output { .. } => {}
+        }
+    }
+
+    /// Failed calls are tried again, and holds that were given back early are taken again.
+    fn resumed(&mut self, plan: &Plan, operator: &Operator) {
+        self.operator = Some(operator.clone());
+        self.ended = None;
+        self.open = None;
+        self.stopping = false;
+        self.steps.retain(|_, outcome| *outcome == Outcome::Done);
+        for ((step, _), call) in &mut self.calls {
+            // A failed call starts from the beginning, with a new observation from before it. A reboot that took too long is finished by
+            // now: it keeps its observation, so that the host is not rebooted a second time.
+            if matches!(call.end, Some(CallEnd::Failed { .. })) && !is_reboot(plan, step) {
+                call.before = None;
+            }
+            if !matches!(call.end, Some(CallEnd::Done { .. })) {
+                call.end = None;
+            }
+        }
+        self.take_again(plan);
+    }
+
+    /// What a resume will find to do, for the question before it. `undone`: calls that are made again.
+    #[must_use]
+    pub fn when_resumed<'p>(&self, plan: &Plan, undone: impl IntoIterator<Item = StepCall<'p>>) -> Self {
+        let mut state = self.clone();
+        state.take_again(plan);
+        for (step, call) in undone {
+            state.undo(&step.path, call.host.as_deref());
+        }
+        state
+    }
+
+    /// A finished call is made again.
+    fn undo(&mut self, step: &str, host: Option<&str>) {
+        self.steps.remove(step);
+        self.reset_calls(|path, on| path == step && on.as_deref() == host);
+    }
+
+    /// A hold that was given back before its work was done is taken again.
+    fn take_again(&mut self, plan: &Plan) {
+        for hold in given_early(plan, self) {
+            let (take, give) = (&plan.steps[hold.take].path, &plan.steps[hold.give].path);
+            if self.is_done(give) {
+                self.steps.remove(take);
+                self.steps.remove(give);
+                self.reset_calls(|step, _| step == take || step == give);
+            }
+        }
+    }
+
+    /// These calls will be made again.
+    fn reset_calls(&mut self, which: impl Fn(&str, &Option<String>) -> bool) {
+        for (_, call) in self.calls.iter_mut().filter(|((step, host), _)| which(step, host)) {
+            *call = CallState { earlier: call.last_attempt(), ..CallState::default() };
+        }
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended.is_some() || self.abandoned
+    }
+
+    pub(super) fn has_started(&self, step: &str) -> bool {
+        self.is_done(step) || self.calls_of(step).any(|call| call.attempts > 0)
+    }
+
+    /// A call of the step is done; the record of the step's own end may be missing.
+    fn has_finished_call(&self, step: &str) -> bool {
+        self.is_done(step) || self.calls_of(step).any(|call| call.output().is_some())
+    }
+
+    fn calls_of(&self, step: &str) -> impl Iterator<Item = &CallState> {
+        let calls = self.calls.iter().filter(move |((path, _), _)| path == step);
+        calls.map(|(_, call)| call)
+    }
+
+    pub fn is_done(&self, step: &str) -> bool {
+        self.steps.get(step) == Some(&Outcome::Done)
+    }
+
+    pub fn call(&self, step: &str, host: Option<&str>) -> Option<&CallState> {
+        self.calls.get(&(step.to_owned(), host.map(str::to_owned)))
+    }
+
+    pub(super) fn is_call_done(&self, step: &str, call: &PlannedCall) -> bool {
+        let call = self.call(step, call.host.as_deref());
+        call.is_some_and(|call| call.output().is_some())
+    }
+
+    /// Whether a call of the step was started.
+    pub(super) fn is_begun(&self, step: &PlannedStep) -> bool {
+        step.calls.iter().any(|call| self.is_call_started(&step.path, call))
+    }
+
+    pub(super) fn is_call_started(&self, step: &str, call: &PlannedCall) -> bool {
+        let call = self.call(step, call.host.as_deref());
+        call.is_some_and(|call| call.attempts > 0)
+    }
+
+    /// The value of a deferred slot.
+    pub fn output(&self, slot: &Slot) -> Option<Value> {
+        let call = self.calls.get(&(slot.step.clone(), slot.host.clone()))?;
+        field(call.output()?, slot)
+    }
+}
+
+/// The field that a slot names of this output.
+pub(super) fn field(output: &Value, slot: &Slot) -> Option<Value> {
+    slot.field.split('.').try_fold(output, |value, part| value.get(part)).cloned()
+}
+
+#[cfg(test)]
+mod tests;

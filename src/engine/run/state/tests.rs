@@ -1,0 +1,67 @@
+use serde_json::{Value, json};
+
+use super::{CallState, State, doubtful_services};
+use crate::action::Risk;
+use crate::engine::event::{CallEnd, Outcome};
+use crate::engine::plan::sample;
+use crate::engine::plan::types::{Plan, PlannedStep};
+
+/// A copy of the data of a stopped etcd.
+fn cold_copy() -> Plan {
+    let on_host = |action: &str| sample::step(action, Risk::Change, vec![sample::call(Some("etcd-2"), action, action)]);
+    let steps = ["service.stop", "host.run", "service.start"].map(on_host).to_vec();
+    Plan { steps, ..sample::plan() }
+}
+
+/// The state in which so many steps are done.
+fn after(plan: &Plan, count: usize) -> State {
+    let mut state = State::default();
+    for step in &plan.steps[..count] {
+        let end = CallEnd::Done { output: Value::Null, already: false };
+        let host = step.calls[0].host.clone();
+        state
+            .calls
+            .insert((step.path.clone(), host), CallState { attempts: 1, end: Some(end), ..CallState::default() });
+        state.steps.insert(step.path.clone(), Outcome::Done);
+    }
+    state
+}
+
+fn doubtful<'p>(plan: &'p Plan, state: &State) -> Vec<&'p str> {
+    doubtful_services(plan, state).into_iter().map(|(step, _)| step.path.as_str()).collect()
+}
+
+#[test]
+fn a_stop_is_doubtful_as_long_as_a_step_needs_it() {
+    let mut plan = cold_copy();
+    assert_eq!(doubtful(&plan, &after(&plan, 0)), [""; 0]);
+    assert_eq!(doubtful(&plan, &after(&plan, 1)), ["service.stop"], "the copy comes next");
+    assert_eq!(doubtful(&plan, &after(&plan, 2)), [""; 0], "etcd is started next");
+    plan.steps[0].calls[0].action.with = json!({ "fence": true });
+    assert_eq!(doubtful(&plan, &after(&plan, 1)), [""; 0], "nothing starts it behind a fence");
+}
+
+#[test]
+fn a_start_is_doubtful_until_the_run_has_ended() {
+    let mut plan = cold_copy();
+    plan.steps.push(sample::step("wait", Risk::Look, vec![sample::call(None, "wait", "wait")]));
+    assert_eq!(doubtful(&plan, &after(&plan, 3)), ["service.start"]);
+    assert_eq!(doubtful(&plan, &after(&plan, 4)), [""; 0]);
+}
+
+#[test]
+fn the_question_before_a_resume_shows_what_is_done_again() {
+    let plan = sample::plan();
+    let open = |state: &State| -> Vec<String> {
+        let open = plan.steps.iter().filter(|step| !state.is_done(&step.path));
+        open.map(|step: &PlannedStep| step.path.rsplit('/').next().unwrap().to_owned()).collect()
+    };
+    // Its second step has taken a hold; the third has failed, and etcd was started again.
+    let mut failed = after(&plan, 4);
+    failed.steps.insert(plan.steps[2].path.clone(), Outcome::Failed);
+    failed.calls.clear();
+    assert_eq!(open(&failed), ["start"]);
+    assert_eq!(open(&failed.when_resumed(&plan, [])), ["stop", "start", "give-back"]);
+    let leader = (&plan.steps[0], &plan.steps[0].calls[0]);
+    assert_eq!(open(&failed.when_resumed(&plan, [leader])), ["leader", "stop", "start", "give-back"]);
+}

@@ -1,0 +1,267 @@
+//! The folder of runs. Each run has a folder of its own, so that a damaged one affects no other.
+
+use std::collections::BTreeSet;
+use std::fs::TryLockError;
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::base::files::{self, FileError};
+use crate::base::id::{self, RunId, RunIdError};
+use crate::base::ownership::{self, Kind};
+use crate::engine::event::{Event, EventKind};
+use crate::engine::plan::types::Plan;
+
+use super::index::{FinishedRun, Index, Stamp};
+use super::journal::{self, FileJournal, JournalError};
+use super::state::State;
+
+const JOURNAL: &str = "journal.jsonl";
+/// The time of the first record is within this many bytes.
+const HEAD: usize = 100;
+/// How often the lock of a journal is tried, and the pause between: a process that has just recorded the end of its run may still exit.
+const LOCK_TRIES: u32 = 40;
+const TRY_EVERY: std::time::Duration = std::time::Duration::from_millis(50);
+
+#[derive(Debug, thiserror::Error)]
+pub enum StoreError {
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+    #[error(transparent)]
+    Id(#[from] RunIdError),
+    #[error("the folder of runs, {path}, cannot be read: {source}")]
+    List { path: PathBuf, source: std::io::Error },
+    #[error("another process of this machine is at work on run {0}: wait for it, or interrupt it there with Ctrl-C")]
+    Busy(RunId),
+    #[error(
+        "run {0} went on in the meantime: another process of this machine has worked on it; see how far it is: etcdops runs show {0}"
+    )]
+    WentOn(RunId),
+}
+
+/// `$XDG_STATE_HOME/etcdops/runs`.
+#[derive(Clone, Debug)]
+pub struct Store {
+    folder: PathBuf,
+}
+
+/// A run read back.
+#[derive(Clone, Debug)]
+pub struct Stored {
+    pub id: RunId,
+    pub plan: Plan,
+    pub events: Vec<Event>,
+    pub state: State,
+    /// Length of the record that was read.
+    pub bytes: u64,
+}
+
+impl Store {
+    pub fn new(folder: PathBuf) -> Self {
+        Self { folder }
+    }
+
+    pub fn folder_of(&self, run: &RunId) -> PathBuf {
+        self.folder.join(run.as_str())
+    }
+
+    /// Opens the journal of a run for appending, and creates the folder of a new run. Only one process of this machine can have it open.
+    /// `known`: the length of the journal when the caller read it, 0 if there was none; `copy`: a host's copy, which replaces it.
+    ///
+    /// # Errors
+    /// [`StoreError::Busy`] and [`StoreError::WentOn`]: nothing was written.
+    pub fn open(&self, run: &RunId, known: u64, copy: Option<&str>) -> Result<FileJournal, StoreError> {
+        let (folder, path) = (self.folder_of(run), self.journal_of(run));
+        files::create_private_dir(&folder)?;
+        let lock = std::fs::File::open(&folder).map_err(|source| JournalError::Read { path: folder, source })?;
+        // On a file system without locks only the markers on the hosts protect the run.
+        let mut tries = 0;
+        while let Err(TryLockError::WouldBlock) = lock.try_lock() {
+            if tries == LOCK_TRIES {
+                return Err(StoreError::Busy(run.clone()));
+            }
+            tries += 1;
+            std::thread::sleep(TRY_EVERY);
+        }
+        if std::fs::metadata(&path).map_or(0, |record| record.len()) != known {
+            return Err(StoreError::WentOn(run.clone()));
+        }
+        if let Some(copy) = copy {
+            files::write_private(&path, copy.as_bytes())?;
+        }
+        Ok(FileJournal::open(&path, self.clone(), lock)?)
+    }
+
+    /// All runs, newest first, without those that have no record yet.
+    pub fn list(&self) -> Result<Vec<RunId>, StoreError> {
+        self.listed(&Index::open(&self.folder))
+    }
+
+    fn listed(&self, index: &Index) -> Result<Vec<RunId>, StoreError> {
+        let failed = |source| StoreError::List { path: self.folder.clone(), source };
+        let entries = match std::fs::read_dir(&self.folder) {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) => return Err(failed(error)),
+        };
+        let runs = entries.filter_map(Result::ok).filter_map(|entry| entry.file_name().to_str()?.parse::<RunId>().ok());
+        let began = |run: &RunId| {
+            let stamp = Stamp::of(&self.journal_of(run))?;
+            index.get(run, stamp).map_or_else(|| self.began(run), |known| Some(known.began))
+        };
+        // Names do not give this order: they contain the minute in which the plan was made, and it may be carried out much later.
+        let mut runs: Vec<(jiff::Timestamp, RunId)> = runs.filter_map(|run| Some((began(&run)?, run))).collect();
+        runs.sort_by(|one, other| other.cmp(one));
+        Ok(runs.into_iter().map(|(_, run)| run).collect())
+    }
+
+    /// The time of the first record. `None`: it is missing or incomplete, so the run has done nothing.
+    fn began(&self, run: &RunId) -> Option<jiff::Timestamp> {
+        let mut first = Vec::new();
+        let journal = std::fs::File::open(self.journal_of(run)).ok()?;
+        let whole = BufReader::new(journal).read_until(b'\n', &mut first).is_ok() && first.ends_with(b"\n");
+        // Parsing the whole line would parse the plan, which is nearly all of it.
+        let head = String::from_utf8_lossy(&first[..first.len().min(HEAD)]);
+        let at = head.split_once("\"at\":\"").and_then(|(_, rest)| rest.split('"').next());
+        whole.then(|| at.and_then(|at| at.parse().ok()).unwrap_or(jiff::Timestamp::MIN))
+    }
+
+    /// The list entry of each run, newest first. Entries of runs that are `over` are saved, so that their journals are not read again.
+    pub fn rows<T: Serialize + DeserializeOwned>(
+        &self,
+        row: impl Fn(&RunId, Result<Stored, StoreError>) -> T,
+        over: impl Fn(&T) -> bool,
+    ) -> Result<Vec<(RunId, T)>, StoreError> {
+        let mut index = Index::open(&self.folder);
+        let mut rows = Vec::new();
+        for run in self.listed(&index)? {
+            let stamp = Stamp::of(&self.journal_of(&run));
+            let known = stamp.and_then(|stamp| index.get(&run, stamp));
+            if let Some(known) = known.and_then(|known| serde_json::from_value(known.row.clone()).ok()) {
+                rows.push((run, known));
+                continue;
+            }
+            let found = row(&run, self.load(&run));
+            if let (true, Some(stamp), Some(began)) = (over(&found), stamp, self.began(&run))
+                && let Ok(row) = serde_json::to_value(&found)
+            {
+                index.put(&run, FinishedRun { stamp, began, row });
+            }
+            rows.push((run, found));
+        }
+        let there: BTreeSet<&RunId> = rows.iter().map(|(run, _)| run).collect();
+        index.close(&self.folder, |run| there.contains(run));
+        Ok(rows)
+    }
+
+    /// Removes the record of a run that is over. `false`: a process has it open, or its folder contains something else.
+    pub fn forget(&self, run: &RunId) -> bool {
+        let folder = self.folder_of(run);
+        let Ok(lock) = std::fs::File::open(&folder) else {
+            return false;
+        };
+        let is_free = !matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
+        is_free
+            && ownership::delete(&self.journal_of(run), Kind::RunFile).is_ok()
+            && ownership::delete_empty_directory(&folder).is_ok()
+    }
+
+    /// Finds a run by its full name or a unique beginning of it.
+    pub fn find(&self, prefix: &str) -> Result<RunId, StoreError> {
+        Ok(id::resolve(prefix, &self.list()?)?.clone())
+    }
+
+    pub fn load(&self, run: &RunId) -> Result<Stored, StoreError> {
+        let path = self.journal_of(run);
+        let bytes = journal::read(&path)?;
+        stored(&path, &bytes)
+    }
+
+    /// The file with a run's record.
+    pub fn journal_of(&self, run: &RunId) -> PathBuf {
+        self.folder_of(run).join(JOURNAL)
+    }
+
+    /// The record of a run on this machine; `None`: there is none.
+    pub fn text(&self, run: &RunId) -> Result<Option<String>, StoreError> {
+        let path = self.journal_of(run);
+        match std::fs::read_to_string(&path) {
+            Ok(text) => Ok(Some(text)),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            Err(source) => Err(JournalError::Read { path, source }.into()),
+        }
+    }
+
+    /// The run that a host's copy of a journal describes.
+    pub fn parsed(text: &str) -> Result<Stored, StoreError> {
+        let origin = Path::new("the host's copy of the journal");
+        stored(origin, text.as_bytes())
+    }
+}
+
+fn stored(path: &Path, bytes: &[u8]) -> Result<Stored, StoreError> {
+    let events = journal::parse(path, bytes)?;
+    let Some(EventKind::Created { plan, .. }) = events.first().map(|event| &event.kind) else {
+        let why = "the journal does not begin with its plan".to_owned();
+        return Err(JournalError::Damaged { path: path.to_owned(), line: 1, why }.into());
+    };
+    let plan = plan.as_ref().clone();
+    let state = State::replayed(&plan, &events).map_err(|(record, why)| JournalError::Damaged {
+        path: path.to_owned(),
+        line: usize::try_from(record).unwrap_or_default(),
+        why,
+    })?;
+    Ok(Stored { id: plan.run.clone(), plan, events, state, bytes: bytes.len() as u64 })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_one_process_opens_the_journal_and_only_if_it_is_unchanged() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::new(folder.path().to_owned());
+        let run: RunId = "2026-11-20-1304-k3f9".parse().unwrap();
+        let first = store.open(&run, 0, None).unwrap();
+        assert!(matches!(store.open(&run, 0, None), Err(StoreError::Busy(_))));
+        drop(first);
+        drop(store.open(&run, 0, Some("a copy\n")).unwrap());
+        let late = store.open(&run, 0, Some("another\n"));
+        assert!(matches!(late, Err(StoreError::WentOn(_))), "{late:?}");
+        assert_eq!(store.text(&run).unwrap().as_deref(), Some("a copy\n"));
+        store.open(&run, 7, None).unwrap();
+    }
+
+    #[test]
+    fn runs_are_listed_by_start_time() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::new(folder.path().to_owned());
+        for (run, at) in [
+            ("2026-11-20-1304-zzzz", "2026-11-20T13:04:01Z"),
+            ("2026-11-20-1304-aaaa", "2026-11-20T13:04:57Z"),
+            ("2026-11-20-1304-mmmm", "2026-11-20T13:04:30Z"),
+            ("2026-11-20-1303-qqqq", "2026-11-20T13:03:59Z"),
+            ("2026-11-20-1305-bbbb", "2026-11-20T13:05:00Z"),
+            // Planned early, agreed to late.
+            ("2026-11-20-1200-pppp", "2026-11-20T13:04:45Z"),
+        ] {
+            let run = store.folder_of(&run.parse().unwrap());
+            files::create_private_dir(&run).unwrap();
+            let first = format!(
+                "{{\"seq\":1,\"at\":\"{at}\",\"kind\":{{\"created\":{{\"schema\":\"etcdops/journal/v1\"}}}}}}\n{{\"at\":\"2027-01-01T00:00:00Z\"}}\n"
+            );
+            files::write_private(&run.join(JOURNAL), first.as_bytes()).unwrap();
+        }
+        // The disk was full when it was to begin.
+        let never = store.folder_of(&"2026-11-20-1306-nnnn".parse().unwrap());
+        files::create_private_dir(&never).unwrap();
+        files::write_private(&never.join(JOURNAL), b"{\"at\":\"2026-11-20T").unwrap();
+        let listed: Vec<String> = store.list().unwrap().iter().map(|run| run.as_str()[11..].to_owned()).collect();
+        assert_eq!(listed, ["1305-bbbb", "1304-aaaa", "1200-pppp", "1304-mmmm", "1304-zzzz", "1303-qqqq"]);
+    }
+}

@@ -1,0 +1,123 @@
+//! Actions and conditions: known by name, and their parameters held against the schema that their Rust type gives.
+
+use serde_json::Value;
+
+use super::Checker;
+use super::seen::VisibleNames;
+use super::texts::Timing;
+use crate::action::Named;
+use crate::action::kind::ActionKind;
+use crate::base::nearest::nearest;
+use crate::engine::registry::{
+    ACTIONS, CONDITIONS, action, action_kind, asks_steps_host, condition, condition_kind, is_literal,
+};
+use crate::engine::runbook::place::child;
+use crate::engine::runbook::shape::misfits;
+use crate::engine::runbook::types::Keyed;
+
+/// Actions and conditions of which one of these parameters says what to do, and only one.
+const EITHER: [(&str, [&str; 2]); 2] = [("host.run", ["argv", "script"]), ("command", ["argv", "script"])];
+
+impl<'a> Checker<'a> {
+    /// An action with its parameters; returns its kind if known.
+    pub(super) fn action(
+        &mut self,
+        keyed: &Keyed,
+        pointer: &str,
+        seen: &VisibleNames<'a>,
+        known: Timing,
+    ) -> Option<&'static ActionKind> {
+        let (name, with) = keyed.iter().next()?;
+        let below = child(pointer, name);
+        let Some(kind) = action_kind(name) else {
+            let is_condition = condition_kind(name).is_some();
+            let names = ACTIONS.iter().map(|kind| kind.name);
+            self.unknown(&below, "action", name, &names.collect::<Vec<_>>(), is_condition);
+            self.unread(with, &below, seen);
+            return None;
+        };
+        let before = self.found.len();
+        self.with(with, &(kind.schema)().to_value(), &below, seen, known);
+        if self.found.len() == before && is_literal(with) {
+            let built = action(&Named { name: name.clone(), with: with.clone() });
+            self.found.extend(built.err().map(|why| self.place.at_value(&below, why)));
+        }
+        self.either(name, with, &below);
+        if kind.on_hosts && !seen.on_hosts {
+            self.wrong_key(
+                &below,
+                format!("`{name}` is done on hosts, and the step has none"),
+                "give the step, or a group around it, `hosts:`",
+            );
+        }
+        Some(kind)
+    }
+
+    /// A condition with its parameters.
+    pub(super) fn condition(&mut self, keyed: &Keyed, pointer: &str, seen: &VisibleNames<'a>, known: Timing) {
+        let Some((name, with)) = keyed.iter().next() else {
+            return;
+        };
+        let below = child(pointer, name);
+        let Some(kind) = condition_kind(name) else {
+            let is_action = action_kind(name).is_some();
+            let names = CONDITIONS.iter().map(|kind| kind.name);
+            self.unknown(&below, "condition", name, &names.collect::<Vec<_>>(), is_action);
+            self.unread(with, &below, seen);
+            return;
+        };
+        if let Some(parameter) = asks_steps_host(name, with).filter(|_| !seen.on_hosts) {
+            let message = format!("`{name}` asks a host, and this place has none");
+            self.wrong_key(&below, message, format!("name it, `{parameter}: …`, or give the step `hosts:`"));
+        }
+        let before = self.found.len();
+        self.with(with, &(kind.schema)().to_value(), &below, seen, known);
+        if self.found.len() == before && is_literal(with) {
+            let built = condition(&Named { name: name.clone(), with: with.clone() });
+            self.found.extend(built.err().map(|why| self.place.at_value(&below, why)));
+        }
+        self.either(name, with, &below);
+    }
+
+    fn either(&mut self, name: &str, with: &Value, pointer: &str) {
+        let Some((_, [one, other])) = EITHER.iter().find(|(known, _)| *known == name) else {
+            return;
+        };
+        let text = match (with.get(one), with.get(other)) {
+            (Some(_), Some(_)) => format!("`{name}` has both `{one}` and `{other}`"),
+            (None, None) => format!("`{name}` has neither `{one}` nor `{other}`"),
+            _ => return,
+        };
+        self.wrong_key(pointer, text, "give it one of them");
+    }
+
+    fn unknown(&mut self, pointer: &str, what: &str, name: &str, known: &[&'static str], is_other: bool) {
+        let hint = match (nearest(name, known.iter().copied()), is_other, what) {
+            (_, true, "action") => {
+                format!("`{name}` is a condition: use it under requires, guard, done_when or expect")
+            }
+            (_, true, _) => format!("`{name}` is an action: use it under do or hold"),
+            (Some(near), ..) => format!("did you mean `{near}`?"),
+            (None, ..) => format!("known: {}", known.join(", ")),
+        };
+        self.wrong_key(pointer, format!("there is no {what} `{name}`"), hint);
+    }
+
+    /// Parameters of something unknown: their expressions may still be wrong.
+    fn unread(&mut self, with: &Value, pointer: &str, seen: &VisibleNames<'a>) {
+        let _ = misfits(self.place, with, &Value::Bool(true), pointer, "parameter", &mut |pointer, text, _| {
+            seen.template(pointer, text, Timing::Deferred, &mut self.found)
+        });
+    }
+
+    /// Parameters against a schema, each text read as a template.
+    pub(super) fn with(&mut self, with: &Value, schema: &Value, pointer: &str, seen: &VisibleNames<'a>, known: Timing) {
+        let mut told = Vec::new();
+        let found = misfits(self.place, with, schema, pointer, "parameter", &mut |pointer, text, late| {
+            let known = if late { known } else { Timing::Early };
+            seen.template(pointer, text, known, &mut told)
+        });
+        self.found.extend(found);
+        self.found.extend(told);
+    }
+}

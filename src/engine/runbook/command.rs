@@ -1,0 +1,106 @@
+//! The `command:` header of a built-in runbook, from which a command is made: its help, arguments, completion and hints.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::embedded::EMBEDDED;
+use super::types::Parameter;
+
+/// The command that runs a built-in runbook. It has no effect in other runbooks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CommandHeader {
+    /// One word, or that of a group and one below it: `debug-log on`.
+    pub name: String,
+    /// Its line in the help.
+    pub about: String,
+    /// Its place in the help, among the commands that are made from runbooks (default: after the others).
+    #[serde(default)]
+    pub position: Option<usize>,
+    /// Lines below its help. The first command of a group has those of the group, which also shares its `about`.
+    #[serde(default)]
+    pub examples: Vec<String>,
+    #[serde(default)]
+    pub arguments: Vec<CommandArgument>,
+    /// It changes nothing, and has none of the flags of a plan, such as `--yes`.
+    #[serde(default)]
+    pub only_looks: bool,
+}
+
+/// A parameter on the command line.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CommandArgument {
+    pub parameter: String,
+    /// The name of its flag, without dashes (default: it is a positional argument).
+    #[serde(default)]
+    pub flag: Option<String>,
+    /// The name of its value in the help. `HOST`, `MEMBER` and `BACKUP` are completed. A `bool` has none.
+    #[serde(default)]
+    pub value: Option<String>,
+    pub help: String,
+    /// The largest value of a `number`.
+    #[serde(default)]
+    pub most: Option<i64>,
+}
+
+/// A command, with what it needs of its runbook.
+#[derive(Debug, Deserialize)]
+pub struct RunbookCommand {
+    #[serde(skip)]
+    pub runbook: &'static str,
+    #[serde(rename = "command")]
+    pub header: CommandHeader,
+    #[serde(default)]
+    pub parameters: BTreeMap<String, Parameter>,
+}
+
+impl RunbookCommand {
+    /// The first word of its name, and the second one if it is in a group.
+    pub fn words(&self) -> (&str, Option<&str>) {
+        let name = self.header.name.as_str();
+        name.split_once(' ').map_or((name, None), |(group, own)| (group, Some(own)))
+    }
+}
+
+/// All of them, in the order of the help.
+pub static COMMANDS: LazyLock<Vec<RunbookCommand>> = LazyLock::new(|| {
+    let with_header = EMBEDDED.iter().filter(|(_, text)| text.contains("\ncommand:\n"));
+    let mut commands: Vec<RunbookCommand> = with_header
+        .map(|(runbook, text)| RunbookCommand {
+            runbook,
+            ..serde_yaml::from_str(text).expect("a built-in runbook is valid")
+        })
+        .collect();
+    commands.sort_by_key(|command| command.header.position.unwrap_or(usize::MAX));
+    commands
+});
+
+/// The text of a runbook without its header, for a copy that a user edits.
+pub fn without_header(text: &str) -> String {
+    let mut inside = false;
+    let kept = text.split_inclusive('\n').filter(|line| {
+        inside = line.trim_end() == "command:" || inside && line.starts_with(' ');
+        !inside
+    });
+    kept.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::runbook::types::Runbook;
+
+    #[test]
+    fn a_copy_lacks_the_header_and_nothing_else() {
+        for (name, text) in EMBEDDED {
+            let read = |text: &str| serde_yaml::from_str::<Runbook>(text).unwrap();
+            let whole = read(text);
+            assert_eq!(whole.command.is_some(), COMMANDS.iter().any(|command| command.runbook == *name), "{name}");
+            assert_eq!(read(&without_header(text)), Runbook { command: None, ..whole }, "{name}");
+        }
+    }
+}
