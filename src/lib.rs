@@ -11,6 +11,7 @@ pub mod cli;
 pub mod cluster;
 pub mod commands;
 pub mod condition;
+pub mod connect;
 pub mod engine;
 pub mod host;
 pub mod look;

@@ -19,12 +19,12 @@ use std::time::{Duration, Instant};
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{ClusterConfig, TlsFiles};
 use etcdops::cluster::observed::{CauseKind, MemberSeen, Observed, Role, Standing};
+use etcdops::connect::RealTransport;
 use etcdops::look::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use etcdops::look::{Depth, Evidence, observe_with_evidence};
 use etcdops::op::{Call, EtcdAnswer, EtcdOp, Reply, To, Unwatched};
 use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
-use etcdops::transport::real::RealTransport;
 
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, Port, USUAL};

@@ -11,6 +11,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Route};
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::Member;
+use crate::connect::RealTransport;
 use crate::engine::run::store::Store;
 use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::types::{ParameterType, Runbook};
@@ -21,7 +22,6 @@ use crate::session::folders;
 use crate::session::settings::{self, GlobalOptions, Surroundings};
 use crate::snapshot::StoredBackup;
 use crate::transport::library;
-use crate::transport::real::RealTransport;
 use crate::ui::runbook_view::short;
 use crate::ui::text;
 

@@ -12,13 +12,13 @@ use std::path::{Path, PathBuf};
 use crate::base::duration::Span;
 use crate::base::nearest::nearest;
 use crate::cluster::host::{ClusterConfig, TlsFiles};
+use crate::connect::RealTransport;
 use crate::op::{CallError, LibraryAnswer, LibraryOp};
 use crate::session::calls::{self, library};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::snapshot::{Shelf, StoredBackup};
 use crate::transport::library::list;
-use crate::transport::real::RealTransport;
 use crate::ui::backups_view;
 
 pub(super) use off_site::TransferProgress;

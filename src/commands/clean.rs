@@ -12,6 +12,7 @@ use crate::base::id::RunId;
 use crate::base::quote::join;
 use crate::base::size::bytes;
 use crate::cluster::host::Host;
+use crate::connect::RealTransport;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::look::old_copies::{CopyDecision, ask, decide, find_put_back};
 use crate::look::{Depth, observe};
@@ -21,7 +22,6 @@ use crate::session::confirm::confirm;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, misplaced};
 use crate::transport::Transport;
-use crate::transport::real::RealTransport;
 use crate::ui::{can_ask, clean_view};
 
 /// Long enough to read some pages of each copy, and the digest of each file.

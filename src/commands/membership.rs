@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::connect::RealTransport;
 use crate::look;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look, Observation};
@@ -11,7 +12,6 @@ use crate::session::act::{act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, choose, inventory_change};
-use crate::transport::real::RealTransport;
 use crate::ui::prompt::Prompt;
 
 /// The additional options of commands that take a backup first.

@@ -7,9 +7,9 @@ use super::process::{RecordedProcess, read_pid_file};
 use super::state::{PlayHost, PlaygroundState};
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::connect::RealTransport;
 use crate::look::{Depth, observe};
 use crate::transport::Transport;
-use crate::transport::real::RealTransport;
 
 /// The time limit of one look. Loopback answers in milliseconds; a member without quorum never does.
 const TIMEOUT: Span = Span::seconds(2);

@@ -7,7 +7,7 @@ use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::base::secret::{Secret, SecretSource, keep, known};
 use crate::cluster::host::{Credentials, Route};
-use crate::transport::real::RealTransport;
+use crate::connect::RealTransport;
 use crate::transport::tls::TlsError;
 use crate::ui::prompt::Prompt;
 

@@ -8,6 +8,7 @@ use super::adopt::newer_record;
 use crate::action::Undone;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
+use crate::connect::RealTransport;
 use crate::engine::event::RunOutcome;
 use crate::engine::registry;
 use crate::engine::run::copies::{self, Relation};
@@ -17,7 +18,6 @@ use crate::look;
 use crate::op::Observations;
 use crate::session::{Context, adopt, folders, visited_hosts};
 use crate::transport::Transport;
-use crate::transport::real::RealTransport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 
 /// The longest that a list waits for hosts.

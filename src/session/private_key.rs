@@ -11,11 +11,11 @@ use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::base::encryption::{AskPassphrase, PrivateKeys, Recipients, give, given, try_out};
 use crate::base::secret::Secret;
+use crate::connect::RealTransport;
 use crate::engine::run::store::Stored;
 use crate::op::Fault;
 use crate::snapshot::StoredBackup;
 use crate::transport::library::list;
-use crate::transport::real::RealTransport;
 use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
 

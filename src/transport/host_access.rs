@@ -7,7 +7,7 @@ use super::host::Hosts;
 use crate::op::Watch;
 
 /// Access to one host, for its certificates and its DNS.
-pub(super) struct HostAccess<'a> {
+pub(crate) struct HostAccess<'a> {
     pub(crate) hosts: &'a Hosts,
     pub(crate) dialer: &'a Dialer,
     pub(crate) host: &'a str,

@@ -87,7 +87,7 @@ pub fn allow_many_files() {
 const SECRET: [&str; 4] = ["ETCDOPS_PASSWORD", "ETCDOPS_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER"];
 
 /// The variables of etcdctl among them, for commands of the operator that call it.
-pub(super) fn of_etcdctl() -> Vec<(&'static str, String)> {
+pub(crate) fn of_etcdctl() -> Vec<(&'static str, String)> {
     let own = SECRET.into_iter().filter(|name| name.starts_with("ETCDCTL_"));
     own.filter_map(|name| Some((name, std::env::var(name).ok()?))).collect()
 }

@@ -5,7 +5,7 @@ use crate::op::host::{DetachedState, HostAnswer};
 use crate::op::{CallError, Reply, Watch};
 
 /// Only messages are changed; files, settings and data are passed on as they are.
-pub(super) fn answer(answer: &mut Result<Reply, CallError>) {
+pub(crate) fn answer(answer: &mut Result<Reply, CallError>) {
     match answer {
         Err(error) => {
             hide(&mut error.what);
@@ -23,7 +23,7 @@ pub(super) fn answer(answer: &mut Result<Reply, CallError>) {
 }
 
 /// Does the same with progress messages.
-pub(super) struct Watched<'a>(pub(crate) &'a dyn Watch);
+pub(crate) struct Watched<'a>(pub(crate) &'a dyn Watch);
 
 impl Watch for Watched<'_> {
     fn bytes(&self, done: u64, total: Option<u64>) {

@@ -4,13 +4,13 @@
 
 use super::make_backup;
 use crate::base::files::safe_name;
+use crate::connect::RealTransport;
 use crate::op::LibraryOp;
 use crate::session::remembered::known_id;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
 use crate::snapshot::Shelf;
 use crate::transport::library::Library;
-use crate::transport::real::RealTransport;
 
 /// The name of the new backup, which is made only once; `named`: the backup (default: the newest).
 pub(super) async fn rewrite(

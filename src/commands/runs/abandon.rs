@@ -13,6 +13,7 @@ use crate::base::quote::quote;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::commands::clean;
+use crate::connect::RealTransport;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::CALL_BOUND;
 use crate::engine::run::consent::{Question, QuestionKind};
@@ -28,7 +29,6 @@ use crate::session::manual::{Units, manual};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
-use crate::transport::real::RealTransport;
 use crate::ui::runs_view::{self, RunStanding};
 
 pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, yes: bool) -> Result<Exit, Failure> {

@@ -4,6 +4,7 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 use crate::base::quote::{join, quote};
+use crate::connect::RealTransport;
 use crate::engine::event::CallEnd;
 use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::left;
@@ -16,7 +17,6 @@ use crate::session::act::{self, given};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
-use crate::transport::real::RealTransport;
 
 /// What to do about an etcd that the run has not started again.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,20 +5,20 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::dial::Dialer;
-use super::etcd::{Credentials, Etcd};
-use super::host::Hosts;
-use super::host_access::HostAccess;
-use super::http::Http;
-use super::library::{Library, Plain};
-use super::tls::{Tls, TlsError};
-use super::{FutureReply, Transport, process, scrub};
 use crate::base::clock;
 use crate::base::secret::{Secret, in_command, keep};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::op::host::RunOutput;
 use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, THIS_MACHINE, Tag, To, Watch};
+use crate::transport::dial::Dialer;
+use crate::transport::etcd::{Credentials, Etcd};
+use crate::transport::host::Hosts;
+use crate::transport::host_access::HostAccess;
+use crate::transport::http::Http;
+use crate::transport::library::{Library, Plain};
+use crate::transport::tls::{Tls, TlsError};
+use crate::transport::{FutureReply, Transport, process, scrub};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
 const BACKSTOP: Duration = Duration::from_secs(2);
