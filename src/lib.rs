@@ -17,6 +17,7 @@ pub mod host;
 pub mod look;
 pub mod op;
 pub mod playground;
+pub mod procedures;
 pub mod session;
 pub mod snapshot;
 pub mod transport;

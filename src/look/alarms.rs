@@ -3,9 +3,9 @@
 use serde::Serialize;
 
 use super::Evidence;
-use super::problems::space;
-use super::verdict::ClusterVerdict;
 use crate::cluster::member::Id;
+use crate::procedures::health::problems::space;
+use crate::procedures::health::verdict::ClusterVerdict;
 
 /// An alarm as a member's status reports it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,15 +6,11 @@ pub mod answers;
 pub mod backups;
 pub mod certificates;
 pub mod compare;
-pub mod data_disks;
-pub mod leftovers;
 pub mod losses;
-pub mod next_start;
 pub mod off_site;
 pub mod old_copies;
 pub mod peer_ports;
 pub mod problem;
-pub mod problems;
 pub mod record;
 pub mod recovery;
 pub mod rehearsal;
@@ -25,9 +21,7 @@ pub mod separate;
 pub mod stores;
 pub mod survey;
 pub mod together;
-pub mod verdict;
-mod views;
-pub mod writes;
+pub(crate) mod views;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -167,7 +161,7 @@ pub fn observe_with_evidence<'a>(
 }
 
 /// Sends the same read-only request to several hosts in parallel. Returns the answer of each.
-async fn ask_hosts<Q: Query + Clone>(
+pub(crate) async fn ask_hosts<Q: Query + Clone>(
     hosts: &[&Host],
     query: Q,
     transport: &dyn Transport,

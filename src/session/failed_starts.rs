@@ -8,7 +8,7 @@ use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::engine::event::RunOutcome;
 use crate::engine::run::store::Stored;
-use crate::look::verdict::Health;
+use crate::procedures::health::verdict::Health;
 
 /// Runbooks that do no more than start etcd.
 const STARTS: [&str; 3] = ["start", "restart", "recover-start"];

@@ -8,9 +8,9 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::engine::plan::types::{CALL_BOUND, Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::host::service::ServiceSeen;
-use crate::look::next_start::ask as ask_for_units;
 use crate::op::etcd::EtcdOp;
 use crate::op::{Call, To};
+use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::transport::Transport;
 
 /// The units of hosts as they were seen.

@@ -5,10 +5,10 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::engine::run::other::{OtherRun, RunProgress};
 use crate::engine::runbook::command::COMMANDS;
-use crate::look::leftovers::{self, LeftOnHost};
 use crate::look::problem::{Code, Problem, Severity};
-use crate::look::verdict::Health;
 use crate::op::host::Marker;
+use crate::procedures::health::leftovers::{self, LeftOnHost};
+use crate::procedures::health::verdict::Health;
 use crate::transport::Transport;
 
 /// Those of `changes` that are not made from a runbook's header.
@@ -126,8 +126,8 @@ pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::look::verdict::{ClusterVerdict, Quorum};
-    use crate::look::writes::Writes;
+    use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
+    use crate::procedures::health::writes::Writes;
 
     fn marked(progress: RunProgress) -> MarkedRun {
         let run: RunId = "2026-11-20-1304-k3f9".parse().unwrap();

@@ -6,7 +6,7 @@ use super::settings::Settings;
 use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Remembered};
 use crate::host::misplaced::{Homes, Misplaced};
-use crate::look::next_start::ask as ask_for_units;
+use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::transport::Transport;
 
 /// Those of these hosts, as far as they answer.

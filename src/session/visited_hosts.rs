@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::folders;
 use crate::engine::plan::types::{Plan, PlannedCall};
-use crate::look::leftovers::{LeftOnHost, is_clean};
+use crate::procedures::health::leftovers::{LeftOnHost, is_clean};
 
 fn path(cluster: &str) -> PathBuf {
     folders::file_of(cluster, &folders::state().join("touched"))

@@ -13,7 +13,7 @@ use super::text::{self, one_line};
 use crate::base::hint::etcdops;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::look::problem::Severity;
-use crate::look::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::verdict::{ClusterVerdict, Health};
 
 /// A cluster and its state.
 pub struct ClusterRow {
@@ -243,8 +243,8 @@ mod tests {
     use super::*;
     use crate::cluster::member::{Id, Member};
     use crate::look::problem::{Code, warning};
-    use crate::look::verdict::Quorum;
-    use crate::look::writes::Writes;
+    use crate::procedures::health::verdict::Quorum;
+    use crate::procedures::health::writes::Writes;
 
     #[test]
     fn a_warning_about_a_healthy_cluster_names_its_reason() {

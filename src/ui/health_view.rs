@@ -13,8 +13,8 @@ use crate::base::clock;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::look::problem::{Problem, Severity};
-use crate::look::problems::name;
-use crate::look::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::problems::name;
+use crate::procedures::health::verdict::{ClusterVerdict, Health};
 
 /// From this width on, the table shows all columns.
 const WIDE: usize = 140;

@@ -28,10 +28,10 @@ use crate::engine::runbook::parse::parse;
 use crate::look::problem::{Code, Problem, Severity};
 use crate::look::recovery::{Choice, Choices, Findings, Obstacle, Way};
 use crate::look::rehearsal::{self, Rehearsal};
-use crate::look::verdict::{ClusterVerdict, Health, Quorum};
-use crate::look::writes::Writes;
 use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault};
+use crate::procedures::health::verdict::{ClusterVerdict, Health, Quorum};
+use crate::procedures::health::writes::Writes;
 use crate::snapshot::manifest::tests::sample as kept;
 use crate::snapshot::retention::BackupDecision;
 

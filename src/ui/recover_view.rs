@@ -8,9 +8,9 @@ use super::table::{Cell, Column, Table};
 use super::text;
 use crate::cluster::host::ClusterConfig;
 use crate::look::recovery::{Choice, Choices, Findings};
-use crate::look::verdict::{ClusterVerdict, Quorum};
 use crate::op::CallError;
 use crate::op::copy::{CopySeen, MemberRole};
+use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
 
 fn state(copy: &CopySeen) -> &'static str {
     if !copy.there {

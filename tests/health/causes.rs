@@ -5,7 +5,7 @@ use std::time::Instant;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::TlsFiles;
 use etcdops::cluster::observed::{CauseKind, Symptom};
-use etcdops::look::verdict::ClusterVerdict;
+use etcdops::procedures::health::verdict::ClusterVerdict;
 
 use super::{all_healthy, cause, cluster_of, configured, in_time, judged, look, until};
 use crate::support::certificates::Authority;

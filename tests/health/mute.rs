@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Shell};
-use etcdops::look::verdict::ClusterVerdict;
+use etcdops::procedures::health::verdict::ClusterVerdict;
 
 use super::{all_healthy, cause, cluster_of, in_time, judged, look, row, until};
 use crate::support::etcd::{Etcds, USUAL};

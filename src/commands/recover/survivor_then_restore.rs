@@ -9,9 +9,9 @@ use crate::cluster::host::Host;
 use crate::condition::restorable::why_not_restorable;
 use crate::engine::plan::types::CALL_BOUND;
 use crate::host::service::ServiceSeen;
-use crate::look::next_start::ask as ask_for_units;
 use crate::look::recovery;
 use crate::op::library::LocalTool;
+use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::session::act::{act, act_on};
 use crate::session::{Context, Exit, Failure};
 

@@ -7,9 +7,9 @@ use crate::engine::run::left;
 use crate::engine::run::store::Stored;
 use crate::host::settings::ConfigSeen;
 use crate::host::settings::manifest::runs_etcd;
-use crate::look::next_start;
 use crate::op::host::StatSeen;
 use crate::op::{self};
+use crate::procedures::health::next_start;
 use crate::session::Context;
 use crate::transport::{Transport, ask_host};
 

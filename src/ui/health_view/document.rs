@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Observed};
-use crate::look::verdict::Health;
+use crate::procedures::health::verdict::Health;
 use crate::ui::Ui;
 
 fn cause(cause: &Cause) -> Value {

@@ -10,7 +10,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberSeen};
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, critical, warning};
-use crate::look::verdict::{ClusterVerdict, Quorum, proved_stopped};
+use crate::procedures::health::verdict::{ClusterVerdict, Quorum, proved_stopped};
 
 /// The problem of the cluster as a whole. If all unhealthy members share one reason, it is moved from `ill` into this problem.
 pub(super) fn whole(

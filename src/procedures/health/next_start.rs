@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::ask_hosts;
 use super::problems::groups::without_details;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
@@ -13,6 +12,7 @@ use crate::condition::next_start::around;
 use crate::host::misplaced::{Homes, Misplaced};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
+use crate::look::ask_hosts;
 use crate::look::problem::{Code, Problem, notice, warning};
 use crate::op::{self, CallError};
 use crate::transport::Transport;

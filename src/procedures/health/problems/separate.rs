@@ -14,7 +14,7 @@ pub(super) fn is_reported(evidence: &Evidence, seen: &MemberSeen) -> bool {
 }
 
 /// For the headline, if clients see different data at different endpoints.
-pub(in crate::look) fn alert(evidence: &Evidence) -> Option<String> {
+pub(crate) fn alert(evidence: &Evidence) -> Option<String> {
     let twins = evidence.separate.iter().filter(|separate| separate.twin).count();
     if twins > 0 {
         return Some(format!("split into {} clusters of one", twins + 1));

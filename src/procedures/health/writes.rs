@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use super::Evidence;
 use super::problems::space;
 use super::verdict::ClusterVerdict;
+use crate::look::Evidence;
 
 /// Whether the cluster would accept a write now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

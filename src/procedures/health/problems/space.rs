@@ -76,7 +76,7 @@ fn rooms(evidence: &Evidence) -> impl Iterator<Item = QuotaUse<'_>> {
 }
 
 /// Whether the next write is refused, even if no alarm is raised yet.
-pub(in crate::look) fn is_full(evidence: &Evidence) -> bool {
+pub(crate) fn is_full(evidence: &Evidence) -> bool {
     rooms(evidence).any(|room| !room.assumed && room.size >= room.quota)
 }
 

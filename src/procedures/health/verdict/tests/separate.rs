@@ -7,8 +7,8 @@ use crate::look::answers::{Answers, Counted};
 use crate::look::problem::Severity;
 use crate::look::rows::evidence;
 use crate::look::sample::{self, assert_contains};
-use crate::look::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use crate::op::etcd::StatusAnswer;
+use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 
 fn url(host: u64) -> String {
     format!("http://etcd-{host}:2379")

@@ -110,7 +110,7 @@ impl TroubledMembers {
 }
 
 /// A message without addresses and times in brackets, which differ from member to member.
-pub(in crate::look) fn without_details(text: &str) -> String {
+pub(crate) fn without_details(text: &str) -> String {
     let mut rest = text;
     let mut kept = String::new();
     while let Some((before, after)) = rest.split_once(" (") {

@@ -3,15 +3,16 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::compare::Comparison;
-use super::problem::Problem;
-use super::rehearsal::Rehearsal;
+use super::problems;
 use super::writes::{Writes, writes};
-use super::{Evidence, problems};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
 use crate::host::service::ServiceSeen;
+use crate::look::Evidence;
+use crate::look::compare::Comparison;
+use crate::look::problem::Problem;
+use crate::look::rehearsal::Rehearsal;
 use crate::snapshot::Shelf;
 
 /// The state of the cluster as a whole.

@@ -5,11 +5,11 @@ use jiff::Timestamp;
 use super::{all_are_damaged, from_backup};
 use crate::base::hint::{Hint, etcdops};
 use crate::look::Evidence;
-use crate::look::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::snapshot::Shelf;
 
 /// Proposes to salvage data if there is neither a backup nor an intact copy. After a loss of data, names the backup from before it.
-pub(in crate::look) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf, now: Timestamp) {
+pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf, now: Timestamp) {
     if health.verdict == ClusterVerdict::NoQuorum && all_are_damaged(evidence) && !shelf.has_restorable(now) {
         let recover = Hint::from(etcdops("recover"));
         for problem in health.problems.iter_mut().filter(|problem| problem.hint == recover) {

@@ -19,7 +19,7 @@ fn accept() -> Hint {
 }
 
 /// The most severe loss, for the headline.
-pub(in crate::look) fn alert(evidence: &Evidence) -> Option<&'static str> {
+pub(crate) fn alert(evidence: &Evidence) -> Option<&'static str> {
     let record = evidence.lost.as_ref()?;
     record.findings.iter().find_map(|finding| match finding.lost {
         Lost::Cluster { .. } => Some("not the cluster that it was"),

@@ -1,11 +1,11 @@
 //! Leftovers of runs on hosts: fences, freezes, overrides, markers. Each with the command that removes it.
 
-use super::ask_hosts;
 use crate::action::service_inspect::gave_up;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
+use crate::look::ask_hosts;
 use crate::look::problem::{Code, Problem, warning};
 use crate::op::host::upgrade::OFTEN;
 use crate::op::host::{LeftoversSeen, Marker};

@@ -7,8 +7,8 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Role, Standing};
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, notice, warning};
-use crate::look::verdict::Quorum;
 use crate::look::views::label;
+use crate::procedures::health::verdict::Quorum;
 
 /// Members on hosts that are not in the inventory.
 pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberSeen]) -> Option<Problem> {

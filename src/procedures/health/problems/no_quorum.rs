@@ -9,7 +9,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role, Standing, Symptom};
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, critical};
-use crate::look::verdict::{Quorum, voters};
+use crate::procedures::health::verdict::{Quorum, voters};
 
 /// `ill`: why members are unhealthy. A single reason is moved into this problem.
 pub(super) fn no_quorum(

@@ -10,8 +10,8 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, Severity, warning};
-use crate::look::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
 use crate::op::{CallError, Fault};
+use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
 
 pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> {
     let entries = lag(evidence, seen)?;

@@ -14,17 +14,17 @@ mod moved;
 mod names;
 mod no_quorum;
 pub(super) mod separate;
-pub(super) mod space;
+pub(crate) mod space;
 
 mod versions;
 mod whole;
 
-use super::Evidence;
 use super::verdict::{Circumstances, ClusterVerdict, Quorum, voters};
 use crate::action::explain::has_damaged_database;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role};
+use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, warning};
 
 use self::advertised::advertised;

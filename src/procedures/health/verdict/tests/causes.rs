@@ -61,7 +61,8 @@ fn ssh_that_leads_to_another_member_is_reported_with_the_line_to_correct() {
     let url = Setting { value: "http://10.0.0.3:2380".to_owned(), from: SettingFrom::Flag };
     let settings = [("initial-advertise-peer-urls".to_owned(), url)].into();
     let there = ServiceSeen { settings, ..service("active", &[]) };
-    let problems = crate::look::next_start::problems(&cluster, &[("h2".to_owned(), there)], &evidence.observed);
+    let problems =
+        crate::procedures::health::next_start::problems(&cluster, &[("h2".to_owned(), there)], &evidence.observed);
     let found = problems.iter().find(|problem| problem.text.starts_with("ssh to h2"));
     assert_contains(&found.unwrap().hint.to_string(), "h2: {ssh: 10.0.0.2}");
 }

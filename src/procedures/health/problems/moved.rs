@@ -8,7 +8,7 @@ use crate::cluster::observed::{MemberSeen, Symptom};
 use crate::host::service::ServiceSeen;
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, critical};
-use crate::look::verdict::{Quorum, answers_without_leader, voters};
+use crate::procedures::health::verdict::{Quorum, answers_without_leader, voters};
 
 /// `None`: enough members are at the expected addresses, or too few run to decide.
 pub(super) fn problem(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quorum) -> Option<Problem> {

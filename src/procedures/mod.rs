@@ -1,0 +1,3 @@
+//! What etcdops does, one directory per procedure. `steps` holds its actions, and `checks` holds its conditions.
+
+pub mod health;
