@@ -5,7 +5,6 @@
 #![cfg_attr(test, expect(clippy::disallowed_methods, reason = "unit tests write and delete their own files"))]
 
 pub mod action;
-pub mod assess;
 pub mod base;
 pub mod cli;
 pub mod cluster;

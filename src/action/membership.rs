@@ -29,7 +29,7 @@ pub(super) fn is_healthy_voter(seen: &MemberSeen) -> bool {
 }
 
 /// A call to the leader, or to any healthy voter if no leader is known.
-pub(super) fn through_leader(site: &Site<'_>, seen: &Observations, op: EtcdOp) -> Option<Call> {
+pub(crate) fn through_leader(site: &Site<'_>, seen: &Observations, op: EtcdOp) -> Option<Call> {
     let observed = seen.cluster().ok()?;
     let leader = observed.leader.and_then(|leader| observed.by_id(leader));
     let healthy = |seen: &&MemberSeen| is_healthy_voter(seen);
@@ -136,7 +136,7 @@ pub(super) fn check_can_add(model: &Model) -> Result<(), String> {
 }
 
 /// Whether an error is temporary: a member was (re)started less than five seconds ago, or an election is under way.
-pub(super) fn is_temporary(error: &CallError) -> bool {
+pub(crate) fn is_temporary(error: &CallError) -> bool {
     const TEMPORARY: [&str; 6] =
         ["unhealthy cluster", "no leader", "leader changed", "not leader", "too many requests", "request timed out"];
     TEMPORARY.iter().any(|text| error.message.contains(text))

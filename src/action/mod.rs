@@ -16,20 +16,12 @@ pub mod certificates_make;
 pub mod certificates_renew;
 pub mod clients_stop;
 pub mod cluster_downgrade;
-pub mod cluster_report;
 pub mod config_freeze;
 pub mod deferred;
 pub mod etcd_compact;
 pub mod etcd_configure;
 pub mod etcd_defragment;
-pub mod etcd_delete_data;
-pub mod etcd_force;
 pub mod etcd_log_level;
-pub mod etcd_prove;
-pub mod etcd_restore;
-pub mod etcd_restore_for;
-pub mod etcd_send_data;
-pub mod etcd_survey;
 pub mod etcd_swap;
 pub mod etcd_upgrade;
 pub mod explain;
@@ -63,7 +55,6 @@ pub mod observation;
 mod output;
 pub mod programs_send;
 pub mod raft_snapshot;
-pub mod recovery;
 pub mod restoring;
 pub mod service_inspect;
 pub mod service_listen;
@@ -172,15 +163,15 @@ impl From<Ambiguous> for Undone {
     }
 }
 
-fn not_yet(saw: impl Into<String>) -> Probe {
+pub(crate) fn not_yet(saw: impl Into<String>) -> Probe {
     Err(Undone::NotYet(saw.into()))
 }
 
-fn conflict(why: impl Into<String>) -> Probe {
+pub(crate) fn conflict(why: impl Into<String>) -> Probe {
     Err(Undone::Conflict(why.into()))
 }
 
-fn unknown(why: impl Into<String>) -> Probe {
+pub(crate) fn unknown(why: impl Into<String>) -> Probe {
     Err(Undone::Unknown(why.into()))
 }
 

@@ -7,7 +7,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::host::Restore;
 
 /// The names and peer URLs of the members, in the order of the text.
-pub(super) fn parse_initial_cluster(initial_cluster: &str) -> Result<Vec<(String, Vec<String>)>, String> {
+pub(crate) fn parse_initial_cluster(initial_cluster: &str) -> Result<Vec<(String, Vec<String>)>, String> {
     let mut found: Vec<(String, Vec<String>)> = Vec::new();
     for part in initial_cluster.split(',').filter(|part| !part.is_empty()) {
         let Some((name, url)) = part.split_once('=').filter(|(name, url)| !name.is_empty() && !url.is_empty()) else {
@@ -47,6 +47,6 @@ pub fn tool(service: &ServiceSeen, host: &str) -> Result<(&'static str, Version)
 }
 
 /// The file on the step's host that proves a complete restore to this path.
-pub(super) fn proof(site: &Site<'_>, into: &str) -> String {
+pub(crate) fn proof(site: &Site<'_>, into: &str) -> String {
     Restore::proof(&site.host.map(Host::state_root).unwrap_or_default(), into)
 }

@@ -1,6 +1,6 @@
 //! The action `service.inspect`.
 
-pub(super) mod member;
+pub(crate) mod member;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

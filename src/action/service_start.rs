@@ -85,7 +85,7 @@ impl Action for ServiceStart {
 }
 
 /// Refuses to continue if this step has started etcd, so that its invocation has changed, but etcd has ended again.
-pub(super) fn check_not_ended(service: &ServiceSeen, before: Option<&Value>, host: &str) -> Result<(), Undone> {
+pub(crate) fn check_not_ended(service: &ServiceSeen, before: Option<&Value>, host: &str) -> Result<(), Undone> {
     let before = before.and_then(|before| before.get("invocation"));
     let is_new = |before: &Value| service.invocation.is_some() && before.as_str() != service.invocation.as_deref();
     if service.is_active() || !before.is_some_and(is_new) {

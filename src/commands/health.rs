@@ -11,10 +11,10 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::look::compare::{Comparison, compare};
 use crate::look::problem::{Problem, Severity};
-use crate::look::rehearsal::Rehearsal;
 use crate::look::{Depth, Evidence, observe_with_evidence, old_copies};
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use crate::procedures::health::{data_disks, leftovers, next_start};
+use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::session::remembered::{self, last_record};
 use crate::session::settings::Settings;
 use crate::session::{

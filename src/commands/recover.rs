@@ -17,11 +17,11 @@ use serde_json::json;
 
 use self::guided::guided;
 use super::backups::shelf_of;
-use crate::assess::{Assessment, History};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::look::recovery::Findings;
 use crate::op::LibraryOp;
+use crate::procedures::recovery::assess::{Assessment, History};
+use crate::procedures::recovery::menu::Findings;
 use crate::session::act::{act, act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::calls::library;

@@ -15,7 +15,7 @@ use self::place::Workspace;
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::size::bytes;
-use crate::look::rehearsal::{Rehearsal, SCHEMA};
+use crate::procedures::recovery::rehearsal::{Rehearsal, SCHEMA};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};

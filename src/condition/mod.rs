@@ -9,11 +9,8 @@ pub mod cluster;
 pub mod cluster_version;
 pub mod command;
 pub mod configurable;
-pub mod content;
 pub mod defrag_room;
-pub mod disk;
 pub mod dns;
-pub mod fenced;
 pub mod http;
 pub mod kind;
 pub mod listens;
@@ -23,22 +20,15 @@ pub mod member;
 pub mod member_store;
 pub mod members;
 pub mod members_listen;
-pub mod newest;
 pub mod next_start;
-pub mod old_copies;
-pub mod old_data;
 pub mod peers;
 mod progress;
 pub mod quorum;
-pub mod quota;
-pub mod restorable;
 pub mod room;
 pub mod served;
 pub mod service;
 pub mod spares;
-pub mod unmanaged_voters;
 pub mod unused;
-pub mod v2_data;
 pub mod version;
 
 use crate::action::Site;
@@ -72,16 +62,16 @@ impl From<&CallError> for Unmet {
     }
 }
 
-fn refuse(saw: impl Into<String>, hint: impl Into<String>) -> Verdict {
+pub(crate) fn refuse(saw: impl Into<String>, hint: impl Into<String>) -> Verdict {
     Err(Unmet::No { saw: saw.into(), hint: Some(hint.into()) })
 }
 
-fn refuse_without_hint(saw: impl Into<String>) -> Verdict {
+pub(crate) fn refuse_without_hint(saw: impl Into<String>) -> Verdict {
     Err(Unmet::No { saw: saw.into(), hint: None })
 }
 
 /// The named hosts, or the step's own.
-fn hosts<'a>(named: &'a [String], site: &'a Site<'_>) -> Vec<&'a str> {
+pub(crate) fn hosts<'a>(named: &'a [String], site: &'a Site<'_>) -> Vec<&'a str> {
     if named.is_empty() {
         return vec![site.host_name()];
     }

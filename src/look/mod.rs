@@ -12,8 +12,6 @@ pub mod old_copies;
 pub mod peer_ports;
 pub mod problem;
 pub mod record;
-pub mod recovery;
-pub mod rehearsal;
 pub mod rows;
 #[cfg(test)]
 pub(crate) mod sample;
@@ -175,7 +173,7 @@ pub(crate) async fn ask_hosts<Q: Query + Clone>(
 
 /// The time limit for reading a data directory once the host answers. Every page of the database is read: 8 GiB take more than two minutes
 /// on a slow disk.
-const READING_BOUND: Span = Span(Duration::from_mins(5));
+pub(crate) const READING_BOUND: Span = Span(Duration::from_mins(5));
 
 /// The time limit for looking at a file once the host answers: its digest is part of the answer, and a backup may have many gigabytes.
 const HASHING_BOUND: Span = Span(Duration::from_mins(30));

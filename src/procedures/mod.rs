@@ -1,3 +1,4 @@
 //! What etcdops does, one directory per procedure. `steps` holds its actions, and `checks` holds its conditions.
 
 pub mod health;
+pub mod recovery;

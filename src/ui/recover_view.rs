@@ -7,10 +7,10 @@ use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::text;
 use crate::cluster::host::ClusterConfig;
-use crate::look::recovery::{Choice, Choices, Findings};
 use crate::op::CallError;
 use crate::op::copy::{CopySeen, MemberRole};
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
+use crate::procedures::recovery::menu::{Choice, Choices, Findings};
 
 fn state(copy: &CopySeen) -> &'static str {
     if !copy.there {

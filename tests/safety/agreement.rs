@@ -12,7 +12,7 @@ use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::prepare::prepare;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::look::record::LastKnown;
-use etcdops::look::recovery::{self, BackupFound, Choice, Findings, Way};
+use etcdops::procedures::recovery::menu::{self, BackupFound, Choice, Findings, Way};
 use etcdops::snapshot::Shelf;
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ struct Case<'a> {
 impl Case<'_> {
     fn find(&self) -> Findings {
         let world = self.world.fork();
-        world.drive(recovery::find(self.cluster, &world, Span::seconds(10))).unwrap()
+        world.drive(menu::find(self.cluster, &world, Span::seconds(10))).unwrap()
     }
 
     fn remembered(&self) -> Remembered {

@@ -12,7 +12,7 @@ pub(in crate::action) fn name(service: &ServiceSeen, site: &Site<'_>) -> String 
 }
 
 /// The peer URLs in the unit, unless they lead each machine to itself, and the inventory has others.
-pub(in crate::action) fn advertised<'s>(service: &'s ServiceSeen, site: &Site<'_>) -> Option<&'s str> {
+pub(crate) fn advertised<'s>(service: &'s ServiceSeen, site: &Site<'_>) -> Option<&'s str> {
     let urls = service.setting("initial-advertise-peer-urls").filter(|urls| !urls.is_empty())?;
     let in_inventory = site.host.and_then(|host| host.peer_url.as_deref());
     (!only_loopback(urls) || in_inventory.is_none_or(only_loopback)).then_some(urls)
@@ -21,7 +21,7 @@ pub(in crate::action) fn advertised<'s>(service: &'s ServiceSeen, site: &Site<'_
 /// `name=peer-url,…` for an initial cluster, with the URLs that the unit advertises, or those of the inventory if others cannot reach the
 /// former. etcd uses the unit's value only at its first start, so that it may be outdated after a `member update`: URLs that match the listen
 /// address come first. Empty if both are unknown.
-pub(in crate::action) fn as_member(service: &ServiceSeen, site: &Site<'_>) -> String {
+pub(crate) fn as_member(service: &ServiceSeen, site: &Site<'_>) -> String {
     let listen = service.setting(FOR_PEERS);
     let listened_on = |urls: &[String]| -> Vec<String> {
         let matching = urls.iter().filter(|url| AdvertisedUrl::by_peers(url).is_served_by(listen));

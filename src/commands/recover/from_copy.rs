@@ -9,10 +9,10 @@ use super::super::logs::select_hosts;
 use super::cold::extract_if_needed;
 use super::survivor_then_restore::{restore_hosts, take_backup};
 use super::{RecoverArgs, assess, shelf_of};
-use crate::assess::Copies;
 use crate::cluster::host::ClusterConfig;
-use crate::look::recovery;
 use crate::op::copy::CopySeen;
+use crate::procedures::recovery::assess::Copies;
+use crate::procedures::recovery::menu;
 use crate::session::act::given;
 use crate::session::{Context, Exit, Failure};
 
@@ -57,7 +57,7 @@ async fn begin(context: &Context, args: &RecoverArgs, host: &str) -> Result<Chos
     let named = if host.is_empty() { Vec::new() } else { select_hosts(&settings, &[host.to_owned()])? };
     context.ensure_key_for_new_backups(&settings).await?;
     let transport = context.connect(&settings).await?;
-    let found = recovery::find(&settings.cluster, &transport, settings.look_timeout()).await;
+    let found = menu::find(&settings.cluster, &transport, settings.look_timeout()).await;
     let assessment = assess(context, &settings.cluster, &found);
     let copies = assessment.copies();
     let chosen = match named.first() {

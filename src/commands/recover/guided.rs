@@ -7,9 +7,9 @@ use super::recent_failures::recent_failures;
 use super::{ADDING, RecoverArgs, from_backup, from_copy, off_site, parameter, salvage, shelf_of};
 use crate::cluster::host::Host;
 use crate::look::problem::Severity;
-use crate::look::recovery::{self, BackupFound, Choice, Choices, Findings, Way};
 use crate::procedures::health::leftovers;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
+use crate::procedures::recovery::menu::{self, BackupFound, Choice, Choices, Findings, Way};
 use crate::session::act::{act, act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::calls::shelf;
@@ -29,7 +29,7 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     let cluster = &settings.cluster;
     let hosts: Vec<&Host> = cluster.hosts.iter().collect();
     let (mut found, left) = join(
-        recovery::find(cluster, &transport, settings.look_timeout()),
+        menu::find(cluster, &transport, settings.look_timeout()),
         leftovers::ask(&hosts, &transport, settings.look_timeout()),
     )
     .await;

@@ -2,7 +2,7 @@
 
 use crate::engine::event::RunOutcome;
 use crate::engine::run::store::Stored;
-use crate::look::recovery::{Tried, Way};
+use crate::procedures::recovery::menu::{Tried, Way};
 use crate::session::Context;
 use crate::session::failed_starts::recent_runs;
 

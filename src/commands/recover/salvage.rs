@@ -10,7 +10,7 @@ use super::survivor_then_restore::{restore_hosts, take_backup};
 use super::{RecoverArgs, assess, shelf_of};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
-use crate::look::recovery;
+use crate::procedures::recovery::menu;
 use crate::session::act::given;
 use crate::session::{Context, Exit, Failure};
 use crate::snapshot::kubernetes::has_kubernetes;
@@ -53,7 +53,7 @@ struct ChosenHosts {
 /// Refused if there is a whole copy, unless the operator names the hosts.
 async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<ChosenHosts, Failure> {
     let (settings, transport) = context.connected().await?;
-    let found = recovery::find(&settings.cluster, &transport, settings.look_timeout()).await;
+    let found = menu::find(&settings.cluster, &transport, settings.look_timeout()).await;
     let assessment = assess(context, &settings.cluster, &found);
     let copies = assessment.copies();
     if let Some(host) = assessment.host_with_intact_data().filter(|_| from.is_empty()) {

@@ -6,12 +6,12 @@ use serde_json::json;
 use super::{Parameters, RecoverArgs, assess, bump_parameters, parameter, shelf_of};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::condition::restorable::why_not_restorable;
 use crate::engine::plan::types::CALL_BOUND;
 use crate::host::service::ServiceSeen;
-use crate::look::recovery;
 use crate::op::library::LocalTool;
 use crate::procedures::health::next_start::ask as ask_for_units;
+use crate::procedures::recovery::checks::restorable::why_not_restorable;
+use crate::procedures::recovery::menu;
 use crate::session::act::{act, act_on};
 use crate::session::{Context, Exit, Failure};
 
@@ -78,7 +78,7 @@ async fn revision_bump(context: &Context, args: &RecoverArgs, hosts: &[String]) 
     let (settings, transport) = context.connected().await?;
     let hosts: Vec<&Host> = hosts.iter().filter_map(|host| settings.cluster.host(host)).collect();
     let seen = ask_for_units(&hosts, &transport, CALL_BOUND.0).await;
-    let lent = recovery::lent(&settings.cluster, &transport).await;
+    let lent = menu::lent(&settings.cluster, &transport).await;
     let (by, why_not) = choose_bump(args.bump_revision, &seen, lent.as_ref()).map_err(|why| {
         Failure::refused("refused; nothing was changed")
             .cause(format!("the restore in the end could not be made: {why}"))
@@ -164,7 +164,7 @@ fn stopped_between_runs(failure: Failure, done: &str, (then, after): (&str, Opti
 /// The hosts of the members in the copy, without the dead. Refused if this way would lose data of the v2 API.
 async fn surviving_hosts(context: &Context, args: &RecoverArgs, host: &str) -> Result<Vec<String>, Failure> {
     let (settings, transport) = context.connected().await?;
-    let found = recovery::find(&settings.cluster, &transport, settings.look_timeout()).await;
+    let found = menu::find(&settings.cluster, &transport, settings.look_timeout()).await;
     let assessment = assess(context, &settings.cluster, &found);
     let copy = if host.is_empty() { assessment.survivor().map(|(_, copy)| copy) } else { assessment.copies().on(host) };
     if copy.is_some_and(|copy| copy.v2_data) && !args.act.accept.iter().any(|guard| guard == "v2_data") {

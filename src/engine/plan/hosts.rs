@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::request::{Refusal, Request};
-use crate::assess::{Assessment, History};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
@@ -12,6 +11,7 @@ use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceSeen;
 use crate::op::{self, CopySeen, Fault, Look, Observation, Observations};
+use crate::procedures::recovery::assess::{Assessment, History};
 
 /// The cluster as a plan needs it, and the hosts that are left out.
 pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observations) -> (ClusterConfig, Vec<String>) {

@@ -4,13 +4,16 @@ use crate::action::kind::ActionKind;
 use crate::action::{
     alarm_disarm, authorities_inspect, authorities_trust, backup_copy, backup_fetch, backup_prune, backup_salvage,
     backup_send, backup_take, backup_verify, certificates_inspect, certificates_make, certificates_renew, clients_stop,
-    cluster_downgrade, cluster_report, config_freeze, etcd_compact, etcd_configure, etcd_defragment, etcd_delete_data,
-    etcd_force, etcd_log_level, etcd_prove, etcd_restore, etcd_restore_for, etcd_send_data, etcd_survey, etcd_swap,
+    cluster_downgrade, config_freeze, etcd_compact, etcd_configure, etcd_defragment, etcd_log_level, etcd_swap,
     etcd_upgrade, file_carry, file_discard, file_move, file_move_aside, file_own, file_put, file_swap, file_write,
     host_reboot, host_run, http_request, keys_compare, keys_restore, leader_move, member_add, member_order,
     member_promote, member_remove, member_update, members_compare, members_tell, messages, programs_send,
-    raft_snapshot, recovery, service_inspect, service_listen, service_override, service_restart, service_start,
-    service_stop, upgrade_path,
+    raft_snapshot, service_inspect, service_listen, service_override, service_restart, service_start, service_stop,
+    upgrade_path,
+};
+use crate::procedures::recovery::steps::{
+    self, cluster_report, etcd_delete_data, etcd_force_new_cluster, etcd_prove, etcd_restore, etcd_restore_for,
+    etcd_send_data, etcd_survey,
 };
 
 /// The actions, in the order of the reference.
@@ -64,13 +67,13 @@ pub static ACTIONS: &[ActionKind] = &[
     etcd_delete_data::KIND,
     etcd_swap::KIND,
     etcd_prove::KIND,
-    etcd_force::KIND,
+    etcd_force_new_cluster::KIND,
     etcd_survey::KIND,
-    recovery::dead::KIND,
-    recovery::start::KIND,
-    recovery::from_backup::KIND,
-    recovery::from_survivor::KIND,
-    recovery::from_v2_backup::KIND,
+    steps::recovery_dead::KIND,
+    steps::recovery_start::KIND,
+    steps::recovery_from_backup::KIND,
+    steps::recovery_from_survivor::KIND,
+    steps::recovery_from_v2_backup::KIND,
     backup_take::KIND,
     backup_copy::KIND,
     backup_fetch::KIND,

@@ -2,10 +2,12 @@
 
 use crate::condition::kind::ConditionKind;
 use crate::condition::{
-    backup, below_quota, bootstrap, certificates, clock, cluster, cluster_version, command, configurable, content,
-    defrag_room, disk, dns, fenced, http, listens, log_level_reset, majority, member, member_store, members,
-    members_listen, newest, next_start, old_copies, old_data, peers, quorum, quota, restorable, room, served, service,
-    spares, unmanaged_voters, unused, v2_data, version,
+    backup, below_quota, bootstrap, certificates, clock, cluster, cluster_version, command, configurable, defrag_room,
+    dns, http, listens, log_level_reset, majority, member, member_store, members, members_listen, next_start, peers,
+    quorum, room, served, service, spares, unused, version,
+};
+use crate::procedures::recovery::checks::{
+    content, dead, disk, fenced, newest, old_copies, old_data, quota, restorable, startable, strangers, v2_data,
 };
 
 /// The conditions, in the order of the reference.
@@ -25,11 +27,11 @@ pub static CONDITIONS: &[ConditionKind] = &[
     served::KIND,
     backup::KIND,
     newest::KIND,
-    newest::dead::KIND,
-    unmanaged_voters::KIND,
+    dead::KIND,
+    strangers::KIND,
     bootstrap::KIND,
     next_start::KIND,
-    newest::startable::KIND,
+    startable::KIND,
     old_copies::KIND,
     content::KIND,
     majority::KIND,

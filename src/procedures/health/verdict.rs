@@ -12,7 +12,7 @@ use crate::host::service::ServiceSeen;
 use crate::look::Evidence;
 use crate::look::compare::Comparison;
 use crate::look::problem::Problem;
-use crate::look::rehearsal::Rehearsal;
+use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::snapshot::Shelf;
 
 /// The state of the cluster as a whole.

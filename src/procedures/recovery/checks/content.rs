@@ -1,0 +1,170 @@
+//! The condition `content`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse_without_hint};
+use crate::op::{Observations, StoreSeen};
+
+/// Members hold the same keys and values, by etcd's own hash at one revision; as many as a backup has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Content {
+    /// The hosts whose members must hold the same.
+    pub equal_on: Vec<String>,
+    /// A quorum of them is enough. Who answers and holds something else is refused all the same.
+    #[serde(default)]
+    pub quorum: bool,
+    /// The backup that they come from, for people.
+    #[serde(default)]
+    pub backup: Option<String>,
+    /// The revision at which they are compared, which they must have reached: the backup's, with what it was raised by (default: the
+    /// latest that one of them has).
+    #[serde(default)]
+    pub revision: Option<u64>,
+    /// The expected number of keys at that revision.
+    #[serde(default)]
+    pub keys: Option<u64>,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<Content>("content");
+
+impl Content {
+    /// The revision to compare at. An empty store is at revision 1, but its backup has 0.
+    fn at(&self) -> u64 {
+        self.revision.map_or(0, |revision| revision.max(1))
+    }
+
+    /// The store of the host's member, if it has reached the revision.
+    fn held(&self, host: &str, seen: &Observations) -> Result<StoreSeen, Unmet> {
+        let unknown = |why: &str| Unmet::Unknown(format!("{host}: {why}"));
+        let store = match seen.stores(self.at())?.iter().find(|(place, _)| place == host) {
+            Some((_, Ok(store))) => *store,
+            Some((_, Err(why))) => return Err(unknown(why)),
+            None => return Err(unknown("no member answered for it")),
+        };
+        if store.revision < self.at() {
+            return Err(Unmet::No {
+                saw: format!("{host} is at revision {}, before {}", store.revision, self.at()),
+                hint: None,
+            });
+        }
+        Ok(store)
+    }
+}
+
+impl Condition for Content {
+    fn text(&self, _site: &Site<'_>) -> String {
+        if self.equal_on.is_empty() {
+            return "the members' data need not be compared".to_owned();
+        }
+        let who = if self.quorum { "a quorum of " } else { "" };
+        let mut text = format!("{who}{} hold the same", self.equal_on.join(", "));
+        if let Some(backup) = &self.backup {
+            text.push_str(&format!(", as backup {backup} has it"));
+        }
+        if let Some(revision) = self.revision {
+            text.push_str(&format!(", at revision {}", revision.max(1)));
+        }
+        if let Some(keys) = self.keys {
+            text.push_str(&format!(", {keys} keys"));
+        }
+        text
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let mut agree: Option<(StoreSeen, &str)> = None;
+        let mut short = Vec::new();
+        for host in &self.equal_on {
+            match self.held(host, seen) {
+                Err(why) => short.push(why),
+                Ok(store) => {
+                    if let Some(wanted) = self.keys.filter(|keys| *keys != store.keys) {
+                        return refuse_without_hint(format!("{host} has {} keys, not {wanted}", store.keys));
+                    }
+                    let (one, other) = *agree.get_or_insert((store, host));
+                    if one.compacted != store.compacted {
+                        return Err(Unmet::Unknown(format!(
+                            "{other} and {host} are not compacted up to the same revision yet"
+                        )));
+                    }
+                    if one.hash != store.hash {
+                        return refuse_without_hint(format!(
+                            "{host} holds something else (hash {:08x}) than {other} (hash {:08x})",
+                            store.hash, one.hash
+                        ));
+                    }
+                }
+            }
+        }
+        let enough = self.quorum && self.equal_on.len() - short.len() > self.equal_on.len() / 2;
+        match (short.into_iter().next(), agree) {
+            (Some(why), _) if !enough => Err(why),
+            (_, Some((store, _))) => Ok(format!(
+                "hash {:08x}, {} keys {}",
+                store.hash,
+                store.keys,
+                if self.quorum { "on a quorum" } else { "everywhere" }
+            )),
+            (_, None) => Ok(self.text(site)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Content;
+    use crate::action::membership::tests::site_of;
+    use crate::condition::tests::WithAnswers;
+    use crate::condition::{Unmet, Verdict};
+    use crate::op::{Observation, StoreSeen};
+
+    fn judged(content: &Content, stores: &[(u32, u64, u64)]) -> Verdict {
+        let seen = content.equal_on.iter().zip(stores).map(|(host, (hash, keys, revision))| {
+            let (hash, keys, revision) = (*hash, *keys, *revision);
+            let compacted = 0;
+            let store = StoreSeen { hash, keys, revision, compacted };
+            (host.clone(), Ok(store))
+        });
+        let observation = Observation::Hashes(seen.collect());
+        let mut verdict = None;
+        site_of(|site| verdict = Some(content.judged(site, std::slice::from_ref(&observation))));
+        verdict.unwrap()
+    }
+
+    #[test]
+    fn another_hash_fewer_keys_or_an_earlier_revision_is_not_the_backup() {
+        let content = Content {
+            equal_on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()],
+            quorum: false,
+            backup: Some("b".to_owned()),
+            revision: Some(7),
+            keys: Some(3),
+        };
+        assert!(judged(&content, &[(1, 3, 7), (1, 3, 9)]).is_ok());
+        for (stores, words) in [
+            ([(1, 3, 7), (2, 3, 7)], "holds something else"),
+            ([(1, 3, 7), (1, 2, 7)], "has 2 keys, not 3"),
+            ([(1, 3, 6), (1, 3, 7)], "at revision 6, before 7"),
+        ] {
+            let Err(Unmet::No { saw, .. }) = judged(&content, &stores) else { panic!("{stores:?} passed") };
+            assert!(saw.contains(words), "{saw}");
+        }
+    }
+
+    #[test]
+    fn a_quorum_suffices_unless_a_member_has_other_data() {
+        let three = ["etcd-1", "etcd-2", "etcd-3"].map(str::to_owned).to_vec();
+        let content = Content { equal_on: three, quorum: true, backup: None, revision: Some(7), keys: Some(3) };
+        let (right, behind, other, fewer) = ((1, 3, 7), (1, 2, 6), (2, 3, 7), (1, 2, 7));
+        assert!(judged(&content, &[right, behind, right]).is_ok());
+        assert!(judged(&content, &[right, right]).is_ok());
+        assert!(matches!(judged(&content, &[right]), Err(Unmet::Unknown(_))));
+        assert!(matches!(judged(&content, &[behind, right, behind]), Err(Unmet::No { .. })));
+        for wrong in [other, fewer] {
+            assert!(matches!(judged(&content, &[right, right, wrong]), Err(Unmet::No { .. })));
+        }
+        let all = Content { quorum: false, ..content };
+        assert!(matches!(judged(&all, &[right, right, behind]), Err(Unmet::No { .. })));
+    }
+}

@@ -1,0 +1,150 @@
+//! The condition `dead`.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::cluster::host::{Host, Shell};
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::member::Member;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::op::host::Command;
+use crate::op::http::HttpRequest;
+use crate::op::{self, Answered, CallError, Fault, Observations};
+
+/// Seconds that one attempt from another host may take.
+const PATIENCE: &str = "4";
+
+/// Nothing answers on the hosts that were declared dead, neither to the bastion nor to other hosts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Dead {
+    /// The hosts. None at all: it holds.
+    #[schemars(extend("x-host" = true))]
+    pub hosts: Vec<String>,
+    /// Hosts from which they are looked for, besides the bastion.
+    #[schemars(extend("x-host" = true))]
+    pub asked_from: Vec<String>,
+    /// They carried most of the old cluster's voters: it is said what they would do if they returned together.
+    #[serde(default)]
+    pub quorum: bool,
+    /// The members from all sources: they contain the URLs of a host if the inventory does not.
+    #[serde(default)]
+    #[schemars(with = "Vec<serde_json::Value>")]
+    pub members: Vec<Member>,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<Dead>("dead");
+
+impl Condition for Dead {
+    fn text(&self, _site: &Site<'_>) -> String {
+        match self.hosts.as_slice() {
+            [] => "no host is declared dead".to_owned(),
+            hosts => format!("nothing answers on {}", hosts.join(", ")),
+        }
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let alive = self.alive(site, seen);
+        if !alive.is_empty() {
+            return refuse(alive.join("; "), LEAVE_OUT.to_owned());
+        }
+        let names: Vec<&str> = self.hosts.iter().map(String::as_str).collect();
+        Ok(match names.as_slice() {
+            [] => "none".to_owned(),
+            names => format!("no answer; {}", super::newest::given_up(names, self.quorum)),
+        })
+    }
+}
+
+/// The advice if a host declared dead is alive.
+pub(super) const LEAVE_OUT: &str = "leave it out of --dead: its copy must be read, or its etcd stopped and fenced";
+
+impl Dead {
+    /// What answers on a host that was declared dead, asked from the bastion and from each of the other hosts: `its peer port, asked from etcd-1,`.
+    fn signs_of_life(&self, site: &Site<'_>, seen: &Observations, host: &Host) -> Vec<String> {
+        let mut signs = Vec::new();
+        if has_answered(seen.service(&host.name)) {
+            signs.push("its shell".to_owned());
+        }
+        let urls = self.urls(site, host);
+        let answering = urls.iter().filter(|(url, _)| has_answered(seen.http(HttpRequest::get(url, "/version"))));
+        signs.extend(answering.map(|(_, what)| (*what).to_owned()));
+        for (address, port, what) in ports(host, &urls) {
+            for (other, ran) in seen.ask_each(&self.asked_from, &connect(&address, port)) {
+                // An error of the other host says nothing about this one.
+                if ran.map_or_else(|error| other == host.name && comes_from_host(error), |ran| ran.code == 0) {
+                    signs.push(format!("{what}, asked from {other},"));
+                }
+            }
+        }
+        signs
+    }
+
+    /// The messages about dead hosts that answer.
+    fn alive(&self, site: &Site<'_>, seen: &Observations) -> Vec<String> {
+        let hosts = self.hosts.iter().filter_map(|name| site.cluster.host(name));
+        let first_sign = |host: &Host| {
+            let what = self.signs_of_life(site, seen, host).into_iter().next()?;
+            Some(format!("{} is not dead: {what} answers", host.name))
+        };
+        hosts.filter_map(first_sign).collect()
+    }
+
+    /// The URLs at which the host's etcd would answer, from the inventory or else from the members.
+    fn urls(&self, site: &Site<'_>, host: &Host) -> Vec<(String, &'static str)> {
+        let there = |member: &&Member| site.cluster.host_of_member(member).is_some_and(|home| home.name == host.name);
+        let known: Vec<&Member> = self.members.iter().filter(there).collect();
+        let either = |given: &Option<String>, told: fn(&Member) -> &Vec<String>| match given {
+            Some(url) => BTreeSet::from([url.clone()]),
+            None => {
+                let told = known.iter().flat_map(|member| told(member));
+                told.filter(|url| parse_url(url).is_some_and(|place| is_remote(&place.host))).cloned().collect()
+            }
+        };
+        let clients = either(&host.client_url, |member| &member.client_urls);
+        let peers = either(&host.peer_url, |member| &member.peer_urls);
+        let clients = clients.into_iter().map(|url| (url, "its client port"));
+        clients.chain(peers.into_iter().map(|url| (url, "its peer port"))).collect()
+    }
+}
+
+/// Whether an address also leads to the host from elsewhere.
+fn is_remote(address: &str) -> bool {
+    let is_local = |address: IpAddr| address.is_loopback() || address.is_unspecified();
+    address != "localhost" && !address.parse().is_ok_and(is_local)
+}
+
+/// Tries to connect from a host.
+fn connect(address: &str, port: u16) -> op::RunLook {
+    let words = ["timeout", PATIENCE, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", address, &port.to_string()];
+    let command = Command::Argv(words.map(str::to_owned).to_vec());
+    op::RunLook { command, become_root: false }
+}
+
+/// The ports of the host: address, number, and name for the message.
+fn ports(host: &Host, urls: &[(String, &'static str)]) -> Vec<(String, u16, &'static str)> {
+    let places = urls.iter().filter_map(|(url, what)| Some((parse_url(url)?, *what)));
+    let mut found: Vec<_> = places.map(|(place, what)| (place.host, place.port, what)).collect();
+    if let Shell::Ssh { destination, port, .. } = &host.shell {
+        let address = found.first().map_or(destination, |(address, ..)| address).clone();
+        if is_remote(&address) {
+            found.push((address, port.unwrap_or(22), "its ssh port"));
+        }
+    }
+    found
+}
+
+fn has_answered<T>(answer: Answered<'_, T>) -> bool {
+    answer.err().is_none_or(comes_from_host)
+}
+
+/// An error that only a running host can cause: ssh or etcd has answered.
+fn comes_from_host(error: &CallError) -> bool {
+    matches!(
+        error.fault,
+        Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Tls | Fault::Silent | Fault::Garbage | Fault::DiskFull
+    )
+}

@@ -1,0 +1,100 @@
+//! The condition `fenced`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
+use crate::op::{self, Observations};
+
+/// Old members are stopped and cannot start again. Those that cannot be fenced are named.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Fenced {
+    /// Members: host, name or hex ID.
+    #[schemars(extend("x-host" = true))]
+    pub members: Vec<String>,
+    /// Hosts that the operator declared dead: they cannot be fenced, and are named.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub dead: Vec<String>,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<Fenced>("fenced");
+
+impl Fenced {
+    /// The members that are not dead: hosts of the inventory, and members without a known host.
+    fn hosts<'a>(&'a self, site: &Site<'_>) -> (Vec<&'a str>, Vec<&'a str>) {
+        let alive = self.members.iter().map(String::as_str).filter(|name| !self.is_dead(site, name));
+        alive.partition(|name| site.cluster.host(name).is_some())
+    }
+
+    fn is_dead(&self, site: &Site<'_>, name: &str) -> bool {
+        self.dead.iter().chain(site.dead).any(|dead| dead == name)
+    }
+}
+
+impl Condition for Fenced {
+    fn text(&self, site: &Site<'_>) -> String {
+        let (hosts, homeless) = self.hosts(site);
+        let mut text = format!("{} stopped and fenced", [hosts, homeless].concat().join(", "));
+        let dead: Vec<&str> = self.members.iter().map(String::as_str).filter(|name| self.is_dead(site, name)).collect();
+        if !dead.is_empty() {
+            text = format!("{text}; NOT fenced, because declared dead: {}", dead.join(", "));
+        }
+        text
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (hosts, homeless) = self.hosts(site);
+        let (mut not_fenced, mut blind) = (Vec::new(), Vec::new());
+        for (host, service) in seen.ask_each(hosts, &op::InspectService) {
+            match service {
+                Ok(service) if service.fenced => {
+                    let why = service.why_not_stopped();
+                    not_fenced.extend(why.map(|why| format!("{host} is fenced, but not proved stopped: {why}")));
+                }
+                Ok(_) => not_fenced.push(format!("{host} is not fenced")),
+                Err(error) => blind.push(error.to_string()),
+            }
+        }
+        not_fenced.extend(homeless.iter().map(|name| format!("the inventory knows no host for {name}")));
+        if !not_fenced.is_empty() {
+            return refuse(not_fenced.join("; "), "stop it by hand, or declare its host lost: --dead HOST");
+        }
+        if blind.is_empty() { Ok(self.text(site)) } else { Err(Unmet::Unknown(blind.join("; "))) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Fenced;
+    use crate::action::membership::tests::site_of;
+    use crate::condition::tests::WithAnswers;
+    use crate::condition::{Condition, Unmet};
+    use crate::host::service::ServiceSeen;
+    use crate::op::Observation;
+    use crate::op::host::HostAnswer;
+
+    fn service(fenced: bool, active: &str) -> Observation {
+        Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+            exists: true,
+            fenced,
+            active: active.to_owned(),
+            ..ServiceSeen::default()
+        })))
+    }
+
+    #[test]
+    fn members_must_be_fenced_and_stopped_unless_dead() {
+        let condition =
+            Fenced { members: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], dead: vec!["etcd-2".to_owned()] };
+        site_of(|site| {
+            assert_eq!(condition.asks(site).len(), 1);
+            assert!(condition.text(site).contains("NOT fenced, because declared dead: etcd-2"));
+            let judge = |observation| condition.judged(site, &[observation]);
+            assert!(judge(service(true, "inactive")).is_ok());
+            assert!(matches!(judge(service(true, "active")), Err(Unmet::No { .. })));
+            assert!(matches!(judge(service(false, "inactive")), Err(Unmet::No { .. })));
+        });
+    }
+}

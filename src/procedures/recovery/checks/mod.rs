@@ -1,0 +1,14 @@
+//! The conditions of this procedure. Pure.
+
+pub mod content;
+pub mod dead;
+pub mod disk;
+pub mod fenced;
+pub mod newest;
+pub mod old_copies;
+pub mod old_data;
+pub mod quota;
+pub mod restorable;
+pub mod startable;
+pub mod strangers;
+pub mod v2_data;

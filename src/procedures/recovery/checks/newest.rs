@@ -1,0 +1,216 @@
+//! The condition `newest`.
+
+#[cfg(test)]
+mod tests;
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::cluster::member::Member;
+use crate::cluster::model;
+use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
+use crate::op::Observations;
+use crate::op::copy::CopySeen;
+use crate::procedures::recovery::assess::text::{self, Explanation, MENU_HINT};
+use crate::procedures::recovery::assess::{
+    Absent, Assessment, Copies, History, SurvivorObstacle, SurvivorRequest, Unfit, Unread,
+};
+
+use super::dead::Dead;
+
+/// No other copy of the data is newer than a survivor's, no quorum can come back without it, and nothing answers on the hosts that were
+/// declared dead.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Newest {
+    /// The host whose copy is taken.
+    #[schemars(extend("x-host" = true))]
+    pub is: String,
+    /// The hosts that may hold a copy.
+    #[schemars(extend("x-host" = true))]
+    pub among: Vec<String>,
+    /// Hosts that the operator declared dead: their copies are given up, and nothing of them may answer.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub dead: Vec<String>,
+    /// The members from all sources, with the addresses at which the dead would answer.
+    #[serde(default)]
+    #[schemars(with = "Vec<serde_json::Value>")]
+    pub members: Vec<Member>,
+    /// Hosts without data when the plan was made. Any data there is new: an etcd that starts in an empty directory founds its cluster
+    /// again, under the same IDs and without the entries that the member had acknowledged. It does not count for a quorum.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub empty: Vec<String>,
+    /// The highest revision of the cluster that is known from elsewhere: a copy without any key is then no data.
+    #[serde(default)]
+    pub seen: u64,
+    /// The operator named the host: if there are copies of several clusters, only the operator knows which one is meant.
+    #[serde(default)]
+    pub named: bool,
+    /// This guards the forced start, which was planned while others voted: once there are no other voters, it has happened and discards
+    /// nothing more.
+    #[serde(default)]
+    pub forced: bool,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<Newest>("newest");
+
+impl Newest {
+    /// The hosts whose copies are read.
+    fn living(&self) -> Vec<String> {
+        self.among.iter().filter(|host| !self.dead.contains(host)).cloned().collect()
+    }
+
+    /// The check that dead hosts do not answer, also not to the others.
+    fn dead(&self) -> Dead {
+        Dead { hosts: self.dead.clone(), asked_from: self.living(), quorum: false, members: self.members.clone() }
+    }
+
+    /// Compares the survivor's copy with all others.
+    fn compare(&self, site: &Site<'_>, assessment: &Assessment<'_>) -> Verdict {
+        let request = SurvivorRequest { host: &self.is, named: self.named, dead: &self.dead, empty: &self.empty };
+        let copies = assessment.copies();
+        let Some(obstacle) = assessment.survivor_obstacle(request) else {
+            return Ok(self.summary(site, assessment));
+        };
+        let Explanation { saw, hint } = match obstacle {
+            SurvivorObstacle::NotRead(Some(error)) => return Err(Unmet::from(&error)),
+            SurvivorObstacle::NotRead(None) => return Err(format!("the copy on {} was not read", self.is).into()),
+            SurvivorObstacle::Unfit(unfit) => Explanation::new(unfit.describe(&self.is), MENU_HINT),
+            SurvivorObstacle::SeveralClusters(clusters) => Explanation::new(
+                text::several_clusters(&clusters),
+                "name a host that carries the one that you want back: etcdops recover --from-survivor HOST",
+            ),
+            SurvivorObstacle::PeerUrlsGone(urls) => text::peer_urls_gone(&urls),
+            SurvivorObstacle::QuorumIntact { hosts, voters } => Explanation::new(
+                format!(
+                    "the copies on {} are intact and make a quorum ({} of {voters} voters): starting them loses nothing",
+                    hosts.join(", "),
+                    hosts.len()
+                ),
+                format!("etcdops recover --start{}", text::dead_flags(&self.dead)),
+            ),
+            SurvivorObstacle::UnitMissing(hosts) => text::unit_missing(&hosts),
+            SurvivorObstacle::NewerCopy(host) => Explanation::new(
+                format!(
+                    "the copy on {host} is newer: {}; {}: {}",
+                    log_end(&copies, &host),
+                    self.is,
+                    log_end(&copies, &self.is)
+                ),
+                format!("etcdops recover --from-survivor {host}"),
+            ),
+            SurvivorObstacle::VotersUnread { voters, unread } => unread_voters(&voters, &unread),
+            SurvivorObstacle::VotersUnknown(unread) => Explanation::new(
+                format!("{} does not show who votes, and {} cannot be read: {}", self.is, unread.host, unread.error),
+                text::how_to_read(&[unread], ""),
+            ),
+        };
+        refuse(saw, hint)
+    }
+
+    fn summary(&self, site: &Site<'_>, assessment: &Assessment<'_>) -> String {
+        let copies = assessment.copies();
+        let Some(chosen) = copies.on(&self.is) else { return String::new() };
+        let mut text = format!("{}: {}", self.is, chosen.position());
+        if chosen.revision > 0 {
+            text.push_str(&format!(", revision {}", chosen.revision));
+        }
+        for (host, copy) in copies.beside(&self.is, chosen) {
+            let what = Unfit::of(copy).map_or_else(|| copy.position(), |unfit| unfit.describe(host));
+            text.push_str(&format!("; {host}: {what}"));
+        }
+        for (host, copy) in copies.read.iter().filter(|(_, copy)| copy.there && copy.cluster != chosen.cluster) {
+            let id = copy.cluster.map_or_else(|| "an unknown".to_owned(), |id| id.to_string());
+            text.push_str(&format!("; {host}: data of another cluster ({id}), not counted"));
+        }
+        for host in copies.hosts_without_data(chosen, site.cluster) {
+            text.extend(copies.on(host).and_then(Unfit::of).map(|unfit| format!("; {}", unfit.describe(host))));
+        }
+        let gone: Vec<Absent> = assessment.absent_voters(chosen);
+        if !gone.is_empty() {
+            let names: Vec<&str> = gone.iter().map(Absent::word).collect();
+            text.push_str("; ");
+            text.push_str(&given_up(&names, gone.len() >= model::needed(chosen.voters.len())));
+        }
+        text
+    }
+}
+
+/// The text about voters that were given up and may return; `quorum`: they are enough to serve on their own.
+pub(super) fn given_up(names: &[&str], quorum: bool) -> String {
+    let mut text = format!("given up and NOT fenced: {}", names.join(", "));
+    if quorum {
+        text.push_str(
+            ". If they return together they form the old quorum and serve their own clients: keep their power off, or block them at the firewall, until they are wiped",
+        );
+    }
+    text
+}
+
+/// Where the log on a host ends.
+fn log_end(copies: &Copies<'_>, host: &str) -> String {
+    let words =
+        |copy: &CopySeen| format!("{}, its last entry {} of term {}", copy.position(), copy.last_index, copy.last_term);
+    copies.on(host).map(words).unwrap_or_default()
+}
+
+/// The refusal because of voters whose copies were not read. `unread`: their hosts.
+fn unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
+    let names: Vec<&str> = voters.iter().map(Absent::word).collect();
+    let causes: String = unread.iter().map(|Unread { host, error }| format!("; {host}: {}", error.message)).collect();
+    let homeless: Vec<&str> = voters.iter().filter(|voter| voter.host.is_none()).map(Absent::word).collect();
+    let mut advice = Vec::new();
+    if !homeless.is_empty() {
+        advice.push(format!("add the host of {} under `hosts:` of the inventory", homeless.join(", ")));
+    }
+    if !unread.is_empty() {
+        advice.push(text::how_to_read(unread, ""));
+    }
+    if advice.is_empty() {
+        advice.push(MENU_HINT.to_owned());
+    }
+    Explanation::new(
+        format!("the copy on {} cannot be read and may be newer{causes}", names.join(", ")),
+        advice.join("; "),
+    )
+}
+
+impl Condition for Newest {
+    fn text(&self, _site: &Site<'_>) -> String {
+        let mut text = format!("no copy is newer than that on {}, and no quorum can come back", self.is);
+        if !self.dead.is_empty() {
+            text.push_str(&format!("; nothing answers on {}", self.dead.join(", ")));
+        }
+        text
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let living = self.living();
+        let observed = seen.cluster();
+        let assessment = Assessment::ask(site.cluster, seen, &living, History::summarized(None, self.seen));
+        let dead = self.dead().judge(site, seen, None);
+        if self.forced && assessment.copies().on(&self.is).is_some_and(CopySeen::votes_alone) {
+            return Ok(format!("{} was forced already: no other member votes", self.is));
+        }
+        if let Ok(observed) = observed {
+            let knows = observed.members.iter().find(|row| row.leader.is_some());
+            if let Some(row) = knows.filter(|_| observed.leader.is_some() || observed.quorum_proved) {
+                let word = row.host.as_deref().unwrap_or(&row.endpoint);
+                let saw = format!("{word} knows a leader: the cluster is not lost");
+                return refuse(
+                    saw,
+                    "etcdops health, then etcdops start HOST for what is stopped, or etcdops replace-member",
+                );
+            }
+        }
+
+        if let Err(Unmet::No { saw, .. }) = dead {
+            // A run cannot change the list of dead hosts with which it began.
+            let first = if self.forced { format!("etcdops runs abandon {}, then ", site.run) } else { String::new() };
+            return refuse(saw, format!("{first}{}", super::dead::LEAVE_OUT));
+        }
+        self.compare(site, &assessment)
+    }
+}

@@ -1,0 +1,382 @@
+//! Which copy is taken, and what is refused.
+
+mod blank;
+mod dead;
+
+use super::Newest;
+use crate::action::Site;
+use crate::action::membership::tests::{observed, site_of, three};
+use crate::cluster::host::{ClusterConfig, Host};
+use crate::cluster::member::{Id, Member};
+use crate::condition::tests::WithAnswers;
+use crate::condition::{Unmet, Verdict};
+use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
+use crate::op::host::{HostAnswer, RunOutput};
+use crate::op::{CallError, Fault, HttpAnswer, Look, Observation};
+use crate::procedures::recovery::assess::{Assessment, History};
+use crate::procedures::recovery::checks::dead::Dead;
+use crate::procedures::recovery::checks::startable::Startable;
+
+/// The copy of member `number` of five.
+fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> CopySeen {
+    let member = |number: u64| Member {
+        id: Id(number),
+        name: format!("etcd-{number}"),
+        peer_urls: vec![format!("http://etcd-{number}:2380")],
+        client_urls: Vec::new(),
+        learner: false,
+    };
+    CopySeen {
+        data_dir: Some("/var/lib/etcd".to_owned()),
+        there: true,
+        unit: true,
+        member: Some(Id(number)),
+        cluster: Some(Id(0xc1)),
+        term,
+        commit,
+        last_term: last.0,
+        last_index: last.1,
+        part: MemberRole::Voter,
+        voters: (1..=5).map(Id).collect(),
+        members: (1..=5).map(member).collect(),
+        ..CopySeen::default()
+    }
+}
+
+/// The data of member `number` that was moved aside, at revision 36.
+fn old(number: u64) -> SetAsideData {
+    SetAsideData {
+        path: "/srv/old".to_owned(),
+        member: Some(Id(number)),
+        cluster: Some(Id(0xc1)),
+        voters: (1..=5).map(Id).collect(),
+        commit: 50,
+        revision: 36,
+        ..SetAsideData::default()
+    }
+}
+
+fn read(copy: CopySeen) -> Observation {
+    Observation::Host(HostAnswer::Copy(Box::new(copy)))
+}
+
+fn ran(code: i32) -> Observation {
+    Observation::Host(HostAnswer::Ran(RunOutput { code, stdout: String::new(), stderr: String::new() }))
+}
+
+fn gone(fault: Fault) -> Observation {
+    Observation::Blind(CallError::new(fault, "look", "etcd", "No route to host"))
+}
+
+fn no_members() -> Observation {
+    Observation::Cluster(Box::default())
+}
+
+/// Five hosts with URLs.
+fn on_five(test: impl FnOnce(&Site<'_>)) {
+    site_of(|site| {
+        let hosts = (1..=5).map(|number| Host {
+            peer_url: Some(format!("http://etcd-{number}:2380")),
+            client_url: Some(format!("http://etcd-{number}:2379")),
+            ..Host::named(&format!("etcd-{number}"))
+        });
+        let cluster = ClusterConfig { hosts: hosts.collect(), ..site.cluster.clone() };
+        test(&Site { cluster: &cluster, ..*site });
+    });
+}
+
+fn names(numbers: &[u64]) -> Vec<String> {
+    numbers.iter().map(|number| format!("etcd-{number}")).collect()
+}
+
+fn newest(is: &str, dead: &[u64]) -> Newest {
+    Newest {
+        is: is.to_owned(),
+        among: names(&[1, 2, 3, 4, 5]),
+        dead: names(dead),
+        members: Vec::new(),
+        empty: Vec::new(),
+        seen: 0,
+        named: false,
+        forced: false,
+    }
+}
+
+/// The verdict when the dead are silent.
+fn judge(site: &Site<'_>, condition: &Newest, copies: Vec<Observation>) -> Verdict {
+    let wanted = condition.asks(site).len();
+    let mut seen = vec![no_members()];
+    seen.extend(copies);
+    seen.resize_with(wanted, || gone(Fault::Connect));
+    condition.judged(site, &seen)
+}
+
+#[track_caller]
+fn refused(verdict: Verdict, word: &str) -> String {
+    match verdict {
+        Err(Unmet::No { saw, hint }) => {
+            let text = format!("{saw} -> {}", hint.unwrap_or_default());
+            assert!(text.contains(word), "{text}");
+            text
+        }
+        other => panic!("expected a refusal with `{word}`: {other:?}"),
+    }
+}
+
+#[test]
+fn a_member_that_lost_its_data_does_not_count_for_the_quorum() {
+    on_five(|site| {
+        // Two have all, and a third that had lost its data was started at a boot.
+        let copies =
+            || vec![read(copy(1, 400, (5, 401), 5)), read(copy(2, 400, (5, 401), 5)), read(copy(3, 4, (2, 5), 2))];
+        let wanted = newest("etcd-1", &[4, 5]);
+        refused(judge(site, &wanted, copies()), "make a quorum (3 of 5 voters)");
+        let knowing = Newest { empty: names(&[3]), ..wanted };
+        let verdict = judge(site, &knowing, copies());
+        assert!(verdict.is_ok(), "{verdict:?}");
+        // A newer copy still counts, even if the host had no data before.
+        let newer = vec![read(copy(1, 400, (5, 401), 5)), read(copy(3, 500, (5, 500), 5))];
+        let knowing = Newest { among: names(&[1, 3]), ..knowing };
+        refused(judge(site, &knowing, newer), "the copy on etcd-3 is newer");
+    });
+}
+
+#[test]
+fn the_commit_index_decides_and_an_inflated_term_does_not() {
+    on_five(|site| {
+        let stale = || read(copy(1, 51, (5, 60), 21));
+        let good = || read(copy(2, 400, (5, 401), 5));
+        let dead = &[3, 4, 5];
+        let verdict = judge(site, &newest("etcd-1", dead), vec![stale(), good()]);
+        refused(verdict, "--from-survivor etcd-2");
+        let Ok(saw) = judge(site, &newest("etcd-2", dead), vec![stale(), good()]) else {
+            panic!("the newest is the newest");
+        };
+        assert!(saw.contains("etcd-2: committed up to 400, 1 entry after that, possibly acknowledged"), "{saw}");
+        assert!(saw.contains("NOT fenced: etcd-3, etcd-4, etcd-5"), "{saw}");
+        assert!(saw.contains("form the old quorum"), "three dead of five are a majority: {saw}");
+    });
+}
+
+#[test]
+fn the_last_entry_settles_a_tie_and_the_database_counts_as_committed() {
+    on_five(|site| {
+        let dead = &[3, 4, 5];
+        let copies = || vec![read(copy(1, 400, (5, 410), 9)), read(copy(2, 400, (6, 405), 6))];
+        refused(judge(site, &newest("etcd-1", dead), copies()), "etcd-2 is newer");
+        assert!(judge(site, &newest("etcd-2", dead), copies()).is_ok());
+        let ahead = CopySeen { consistent_index: 401, ..copy(1, 390, (5, 410), 9) };
+        let copies = vec![read(ahead), read(copy(2, 400, (6, 405), 6))];
+        refused(judge(site, &newest("etcd-2", dead), copies), "etcd-1 is newer");
+    });
+}
+
+#[test]
+fn enough_intact_voters_are_started_instead() {
+    on_five(|site| {
+        let copies = |third: Observation| vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), third];
+        let dead = &[4, 5];
+        let verdict = judge(site, &newest("etcd-1", dead), copies(read(copy(3, 8, (2, 8), 2))));
+        let text = refused(verdict, "recover --start");
+        assert!(text.contains("3 of 5 voters"), "{text}");
+        let broken = CopySeen { damage: vec!["log: a record's checksum".to_owned()], ..copy(3, 8, (2, 8), 2) };
+        let Ok(saw) = judge(site, &newest("etcd-1", dead), copies(read(broken))) else {
+            panic!("a damaged copy makes no quorum");
+        };
+        assert!(saw.contains("the copy on etcd-3 is damaged"), "{saw}");
+        let learner = CopySeen { part: MemberRole::Learner, ..copy(9, 8, (2, 8), 2) };
+        assert!(judge(site, &newest("etcd-1", dead), copies(read(learner))).is_ok());
+    });
+}
+
+/// At the next boot they would be the old quorum, next to the survivor.
+#[test]
+fn no_survivor_is_forced_while_others_have_a_unit_with_another_name() {
+    on_five(|site| {
+        let unnamed = |number| read(CopySeen { unit: false, ..copy(number, 9, (2, 9), 2) });
+        let survivor = || read(copy(1, 9, (2, 9), 2));
+        let wanted = newest("etcd-1", &[4, 5]);
+        let verdict = judge(site, &wanted, vec![survivor(), unnamed(2), unnamed(3)]);
+        refused(verdict, "unit that the inventory names does not exist on etcd-2 and etcd-3");
+        let verdict = judge(site, &wanted, vec![survivor(), unnamed(2), read(CopySeen::default())]);
+        refused(verdict, "service: {unit: …}");
+    });
+}
+
+#[test]
+fn an_unread_copy_may_be_newer() {
+    on_five(|site| {
+        let copies = vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), gone(Fault::Timeout)];
+        let text = refused(judge(site, &newest("etcd-1", &[4, 5]), copies), "--dead etcd-3");
+        assert!(text.contains("may be newer"), "{text}");
+        // A host that was read and has no data any more cannot be newer.
+        let wiped = read(CopySeen { unit: true, ..CopySeen::default() });
+        let copies = vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), wiped];
+        let Ok(saw) = judge(site, &newest("etcd-1", &[4, 5]), copies) else {
+            panic!("it does not refuse the restore");
+        };
+        assert!(saw.contains("etcd-3 has no data in its data directory (is its disk mounted?)"), "{saw}");
+    });
+}
+
+#[test]
+fn no_survivor_is_forced_while_a_member_knows_a_leader() {
+    on_five(|site| {
+        let condition = newest("etcd-1", &[2, 3, 4, 5]);
+        let mut seen = vec![Observation::Cluster(Box::new(observed(three())))];
+        seen.push(read(copy(1, 9, (2, 9), 2)));
+        refused(condition.judged(site, &seen), "knows a leader");
+    });
+}
+
+#[test]
+fn a_forced_start_may_be_finished() {
+    on_five(|site| {
+        let alone = || CopySeen { voters: vec![Id(1)], ..copy(1, 9, (2, 9), 2) };
+        let serves = Observation::Cluster(Box::new(observed(three())));
+        // It leads, and a learner is left to be removed; or its host was restarted, and it does not run.
+        for cluster in [serves.clone(), no_members()] {
+            let judged = |forced, copy| {
+                let condition = Newest { forced, ..newest("etcd-1", &[2, 3, 4, 5]) };
+                let mut seen = vec![cluster.clone(), read(copy)];
+                seen.resize_with(condition.asks(site).len(), || gone(Fault::Connect));
+                condition.judged(site, &seen)
+            };
+            assert!(judged(true, alone()).is_ok());
+            assert!(matches!(judged(false, alone()), Err(Unmet::No { .. })), "a cluster of one is not lost");
+        }
+        let condition = Newest { forced: true, ..newest("etcd-1", &[2, 3, 4, 5]) };
+        let others = [serves, read(copy(1, 9, (2, 9), 2))];
+        refused(condition.judged(site, &others), "knows a leader");
+    });
+}
+
+#[test]
+fn a_host_that_answers_any_other_host_is_not_dead() {
+    on_five(|site| {
+        let condition = newest("etcd-1", &[2, 3, 4, 5]);
+        let looks = condition.asks(site);
+        let with = |place: usize, observation: Observation| {
+            let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
+            seen.resize_with(looks.len(), || gone(Fault::Connect));
+            seen[place] = observation;
+            condition.judged(site, &seen)
+        };
+        let place = |wanted: &dyn Fn(&Look) -> bool| looks.iter().position(wanted).unwrap();
+        let shell = place(&|look| *look == Look::service("etcd-2"));
+        let http = place(&|look| matches!(look, Look::Http(request) if request.url == "http://etcd-3:2380/version"));
+        let from_survivor = looks.len() - 1;
+        refused(
+            with(shell, Observation::Host(HostAnswer::Service(Box::default()))),
+            "etcd-2 is not dead: its shell answers",
+        );
+        refused(with(shell, gone(Fault::HostKey)), "etcd-2 is not dead");
+        let answer = HttpAnswer { status: 200, body: "{}".to_owned() };
+        refused(with(http, Observation::Http(answer)), "etcd-3 is not dead: its peer port");
+        refused(with(http, gone(Fault::Tls)), "etcd-3 is not dead");
+        refused(with(from_survivor, ran(0)), "asked from etcd-1");
+        assert!(with(from_survivor, ran(124)).is_ok());
+        assert!(with(shell, gone(Fault::Timeout)).is_ok());
+    });
+}
+
+#[test]
+fn too_few_voters_are_not_started() {
+    on_five(|site| {
+        let condition = Startable { hosts: names(&[1, 2, 3]), seen: 0, of_cluster: None };
+        let judge = |third: Observation| {
+            let seen = [read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), third];
+            condition.judged(site, &seen)
+        };
+        assert!(judge(read(copy(3, 1, (1, 1), 1))).is_ok());
+        let wiped = CopySeen { unit: true, ..CopySeen::default() };
+        refused(judge(read(wiped)), "2 of 5 voters, 3 are needed; etcd-3 has no data");
+        // Its unit has another name: it may be one more, wherever its data is.
+        let unnamed = CopySeen { unit: false, ..copy(3, 9, (2, 9), 2) };
+        refused(judge(read(unnamed)), "unit that the inventory names does not exist on etcd-3");
+        refused(judge(read(CopySeen::default())), "service: {unit: …}");
+        refused(judge(gone(Fault::Timeout)), "etcd-3 cannot be read");
+    });
+}
+
+/// `data-dir` led to a new folder on all hosts, and etcd founded the cluster once more, under the same IDs.
+#[test]
+fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
+    on_five(|site| {
+        let young = |number: u64| CopySeen { revision: 1, ..copy(number, 8, (2, 8), 2) };
+        let seen: Vec<Observation> = (1..=5).map(|number| read(young(number))).collect();
+        let start = |seen_at: u64, cluster: u64| {
+            let of_cluster = Some(Id(cluster).to_string());
+            let condition = Startable { hosts: names(&[1, 2, 3, 4, 5]), seen: seen_at, of_cluster };
+            condition.judged(site, &seen)
+        };
+        refused(start(36, 0xc1), "seen at revision 36, and its data comes to 1 on all hosts");
+        assert!(start(1, 0xc1).is_ok());
+        assert!(start(36, 0xc2).is_ok(), "another cluster was seen last, such as one before a restore");
+
+        let with_old = |numbers: &[u64]| -> Vec<CopySeen> {
+            let beside = |number: u64| if numbers.contains(&number) { vec![old(number)] } else { Vec::new() };
+            (1..=5).map(|number| CopySeen { beside: beside(number), running: true, ..young(number) }).collect()
+        };
+        let back = |copies: &[CopySeen]| {
+            let hosts = names(&[1, 2, 3, 4, 5]);
+            let read = hosts.iter().map(String::as_str).zip(copies.iter().map(Ok));
+            let assessment = Assessment::of(site.cluster, read, History::default());
+            assessment.old_data(None, |_| true).first().map(|found| found.directories.len())
+        };
+        assert_eq!(back(&with_old(&[1, 2, 3, 4, 5])), Some(5));
+        assert_eq!(back(&with_old(&[1, 2, 3])), None, "etcd-4 and etcd-5 would bring the new data");
+        assert_eq!(back(&with_old(&[])), None);
+    });
+}
+
+#[test]
+fn dead_hosts_are_checked_from_all_others() {
+    on_five(|site| {
+        let condition = Dead { hosts: names(&[5]), asked_from: names(&[1, 2]), quorum: false, members: Vec::new() };
+        let looks = condition.asks(site);
+        let silent = || vec![gone(Fault::Connect); looks.len()];
+        let found = |condition: &Dead| match condition.judged(site, &silent()) {
+            Ok(saw) => saw,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(found(&condition), "no answer; given up and NOT fenced: etcd-5");
+        let many = Dead { quorum: true, ..condition.clone() };
+        assert!(found(&many).contains("If they return together they form the old quorum"));
+        let asked = |host: &str| {
+            let from = |look: &Look| matches!(look, Look::Host { host: from, .. } if from == host);
+            looks.iter().position(from).unwrap()
+        };
+        let mut seen = silent();
+        seen[asked("etcd-2")] = ran(0);
+        refused(condition.judged(site, &seen), "etcd-5 is not dead: its client port, asked from etcd-2");
+        let mut seen = silent();
+        seen[asked("etcd-5")] = gone(Fault::Sudo);
+        refused(condition.judged(site, &seen), "etcd-5 is not dead: its shell");
+        // If another host cannot be asked, this says nothing about the dead one.
+        let mut seen = silent();
+        seen[asked("etcd-2")] = gone(Fault::Sudo);
+        assert!(condition.judged(site, &seen).is_ok());
+        let none = Dead { hosts: Vec::new(), ..condition };
+        assert!(none.asks(site).is_empty());
+        assert!(none.judged(site, &[]).is_ok());
+    });
+}
+
+#[test]
+fn copies_of_several_clusters_are_refused() {
+    on_five(|site| {
+        // The leftovers of an earlier recovery have the higher index.
+        let old = CopySeen { cluster: Some(Id(0xc0)), ..copy(1, 900, (5, 900), 5) };
+        let copies = || vec![read(old.clone()), read(copy(2, 400, (5, 400), 5))];
+        let dead = &[3, 4, 5];
+        for host in ["etcd-1", "etcd-2"] {
+            refused(judge(site, &newest(host, dead), copies()), "copies of several clusters");
+        }
+        let named = Newest { named: true, ..newest("etcd-2", dead) };
+        let verdict = judge(site, &named, copies());
+        assert!(matches!(&verdict, Ok(saw) if saw.contains("data of another cluster")), "{verdict:?}");
+        let start = Startable { hosts: names(&[1, 2]), seen: 0, of_cluster: None };
+        refused(start.judged(site, &copies()), "copies of several clusters");
+    });
+}

@@ -1,0 +1,102 @@
+//! The condition `old_copies`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::base::quote::quote;
+use crate::cluster::member::Id;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::op::Observations;
+use crate::procedures::recovery::assess::{Assessment, History, OldData};
+
+/// Data directories that were put aside on these hosts are intact, and make a quorum once they are back in their places.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OldCopiesUsable {
+    /// The hosts whose old data returns.
+    #[schemars(extend("x-host" = true))]
+    pub on: Vec<String>,
+    /// All hosts that may have a copy (default: those of `on`). The others must have what is missing for a quorum, and none may serve new data.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub among: Vec<String>,
+    /// The cluster whose old data returns, by its ID in hex (default: the newest one, if that is certain).
+    #[serde(default)]
+    pub of_cluster: Option<String>,
+    /// The ID of the cluster that was seen last, in hex.
+    #[serde(default)]
+    pub last_cluster: Option<String>,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<OldCopiesUsable>("old_copies");
+
+impl OldCopiesUsable {
+    fn all(&self) -> &[String] {
+        if self.among.is_empty() { &self.on } else { &self.among }
+    }
+}
+
+impl Condition for OldCopiesUsable {
+    fn text(&self, _site: &Site<'_>) -> String {
+        "data directories that were put aside make a quorum".to_owned()
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let id = |text: Option<&str>| text.and_then(|text| text.parse::<Id>().ok());
+        let history = History::summarized(id(self.last_cluster.as_deref()), 0);
+        let assessment = Assessment::ask(site.cluster, seen, self.all(), history);
+        let named = id(self.of_cluster.as_deref());
+        if let Some(text) = self.of_cluster.as_ref().filter(|_| named.is_none()) {
+            return refuse(
+                format!("`{text}` is not the ID of a cluster"),
+                "`etcdops recover` shows every copy and its cluster",
+            );
+        }
+        let whole = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
+        if whole.is_empty() {
+            return refuse(
+                "there are not enough of them, or the data in use is intact",
+                "`etcdops recover` shows every copy and what can be done\nto go back to older data although the present one is intact, copy an \
+                 old data directory to this machine, then: etcdops backups add DIRECTORY",
+            );
+        }
+        let Some(found) = whole.iter().find(|old| named.is_some() || old.rival.is_none()) else {
+            return ask_which(&whole);
+        };
+        let fitting = found.hosts();
+        if fitting.len() < self.on.len() {
+            return refuse(
+                format!("only those on {} belong together", fitting.join(", ")),
+                put_back_command(named, &fitting),
+            );
+        }
+        let places: Vec<String> =
+            found.directories.iter().map(|(host, old)| format!("{} on {host}", old.path)).collect();
+        Ok(places.join(", "))
+    }
+}
+
+/// The refusal if another cluster may have newer data.
+fn ask_which(whole: &[OldData<'_>]) -> Verdict {
+    let (mut saw, mut commands) = (Vec::new(), Vec::new());
+    for found in whole {
+        let hosts = found.hosts();
+        if let (Some((_, old)), Some(other)) = (found.directories.first(), found.rival) {
+            saw.push(format!("{} on {}, but cluster {other} may have newer data", old.origin(), hosts.join(", ")));
+            commands.push(put_back_command(Some(found.cluster), &hosts));
+        }
+    }
+    refuse(
+        format!("it is not certain which data is the newest: {}", saw.join("; ")),
+        format!("to put old data back all the same, name its cluster:\n{}", commands.join("\n")),
+    )
+}
+
+/// The command that puts old data back on these hosts. `of`: its cluster, if it has to be named.
+pub fn put_back_command(of: Option<Id>, hosts: &[&str]) -> String {
+    let hosts = quote(&hosts.join(","));
+    match of {
+        Some(of) => format!("etcdops run recover-put-back --set of_cluster={of} --set hosts={hosts}"),
+        None => format!("etcdops recover --put-back {hosts}"),
+    }
+}

@@ -1,0 +1,209 @@
+//! The condition `old_data`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::base::size::bytes;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::op::host::{OldDataSeen, StatSeen};
+use crate::op::{self, Answered, Observations};
+
+/// The old data of hosts can be moved off, into a folder on another host.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OldDataMovable {
+    /// The hosts whose old data leaves them; none: nothing is asked for.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub of: Vec<String>,
+    /// The output of `service.inspect`, as `${{ facts.….all }}`: places of data and log (default: those of the inventory).
+    #[serde(default)]
+    pub found: Vec<HostPaths>,
+    /// The host that keeps it.
+    pub on: String,
+    /// An absolute folder there.
+    #[serde(default)]
+    pub folder: Option<String>,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<OldDataMovable>("old_data");
+
+/// The data that would leave a host; `None` if its data directory is unknown.
+pub(super) fn ask<'s>(
+    site: &Site<'_>,
+    seen: &'s Observations,
+    found: &[HostPaths],
+    host: &str,
+) -> Option<Answered<'s, OldDataSeen>> {
+    let (data_dir, wal_dir) = places(site, found, host);
+    Some(seen.ask(host, op::OldData { data_dir: data_dir?, wal_dir }))
+}
+
+/// The places of a host's data, and of a separate log.
+fn places(site: &Site<'_>, found: &[HostPaths], host: &str) -> (Option<String>, Option<String>) {
+    let known = site.cluster.host(host);
+    let found = found.iter().find(|found| found.host == host);
+    let data = found.and_then(|found| found.data_dir.clone());
+    let log = found.and_then(|found| found.wal_dir.clone());
+    (
+        data.or_else(|| known.and_then(|host| host.data_dir.clone())),
+        log.or_else(|| known.and_then(|host| host.wal_dir.clone())),
+    )
+}
+
+/// Whether a path is the folder or below it.
+fn is_within(path: &str, folder: &str) -> bool {
+    let folder = folder.trim_end_matches('/');
+    path == folder || path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
+}
+
+impl OldDataMovable {
+    fn folder(&self) -> Result<&str, String> {
+        let folder = self.folder.as_deref().unwrap_or_default();
+        let plain = |part: &str| !part.is_empty() && part != "." && part != "..";
+        match folder.strip_prefix('/') {
+            Some(rest) if rest.trim_end_matches('/').split('/').all(plain) => Ok(folder.trim_end_matches('/')),
+            _ => Err(format!("`{folder}` is not an absolute path of a folder on {}, as in /srv/old", self.on)),
+        }
+    }
+
+    /// Refuses a folder that cannot take the data.
+    fn check_folder(&self, site: &Site<'_>, stat: &StatSeen) -> Result<(), String> {
+        let folder = self.folder()?;
+        let place = format!("{}:{folder}", self.on);
+        match stat.kind.as_deref() {
+            Some("dir") => {}
+            None => {
+                return Err(format!("{place} does not exist: make it, for root alone (mkdir -m 700)"));
+            }
+            Some("link") => return Err(format!("{place} is a symbolic link: name the folder that it leads to")),
+            Some(_) => return Err(format!("{place} is not a folder")),
+        }
+        let (data, log) = places(site, &self.found, &self.on);
+        match data.into_iter().chain(log).find(|own| is_within(folder, own)) {
+            Some(own) => Err(format!("{place} is inside etcd's own directory {own}, which is moved aside as well")),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Condition for OldDataMovable {
+    fn text(&self, _site: &Site<'_>) -> String {
+        format!(
+            "the old data of {} can be moved off to {}:{}",
+            self.of.join(", "),
+            self.on,
+            self.folder.as_deref().unwrap_or_default()
+        )
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let another = "name an existing folder of a host that answers: --old-data-to HOST:PATH";
+        if site.dead.contains(&self.on) {
+            return refuse(format!("{} is declared dead", self.on), another);
+        }
+        // A link that ends with a slash would be taken for the folder that it leads to.
+        let folder = seen.stat(&self.on, self.folder().unwrap_or("/"));
+        let leaving: Vec<_> = self.of.iter().map(|host| (host, ask(site, seen, &self.found, host))).collect();
+        if let Err(why) = self.check_folder(site, folder?) {
+            return refuse(why, another);
+        }
+        let (mut held, mut refused) = (Vec::new(), Vec::new());
+        for (host, old) in leaving {
+            let Some(old) = old.transpose()? else {
+                refused.push(format!("{host}: its data directory is unknown"));
+                continue;
+            };
+            match &old.refused {
+                Some(why) => refused.push(format!("{host}: {why}")),
+                None => held.push(format!("{host}: {}", bytes(old.packed))),
+            }
+        }
+        if refused.is_empty() {
+            Ok(held.join(", "))
+        } else {
+            refuse(refused.join("; "), "make room there in another way, and go without --old-data-to")
+        }
+    }
+}
+
+/// The places of a host's data, log and programs.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct HostPaths {
+    pub host: String,
+    #[serde(default)]
+    pub data_dir: Option<String>,
+    #[serde(default)]
+    pub wal_dir: Option<String>,
+    #[serde(default)]
+    pub program_dir: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::action::membership::tests::site_of;
+    use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
+    use crate::op::Observation;
+    use crate::op::host::HostAnswer;
+
+    fn stat(kind: &str) -> Observation {
+        Observation::Host(HostAnswer::Stat(StatSeen {
+            kind: Some(kind.to_owned()).filter(|kind| !kind.is_empty()),
+            ..StatSeen::default()
+        }))
+    }
+
+    fn holds(refused: Option<&str>) -> Observation {
+        Observation::Host(HostAnswer::OldData(OldDataSeen {
+            holds: true,
+            packed: 10_240,
+            refused: refused.map(str::to_owned),
+            ..OldDataSeen::default()
+        }))
+    }
+
+    #[test]
+    fn unsuitable_folders_and_data_are_refused() {
+        let found = |host: &str| HostPaths {
+            host: host.to_owned(),
+            data_dir: Some("/var/lib/etcd".to_owned()),
+            ..HostPaths::default()
+        };
+        let condition = OldDataMovable {
+            of: vec!["etcd-1".to_owned(), "etcd-2".to_owned()],
+            found: ["etcd-1", "etcd-2", "etcd-4"].map(found).to_vec(),
+            on: "etcd-4".to_owned(),
+            folder: Some("/srv/old".to_owned()),
+        };
+        let at = |folder: &str| OldDataMovable { folder: Some(folder.to_owned()), ..condition.clone() };
+        let good = [stat("dir"), holds(None), holds(None)];
+        site_of(|site| {
+            assert_eq!(condition.asks(site).len(), 3);
+            let Ok(saw) = condition.judged(site, &good) else {
+                panic!("it can be moved");
+            };
+            assert_eq!(saw, "etcd-1: 10 KiB, etcd-2: 10 KiB");
+            let linked = [stat("dir"), holds(Some("/var/lib/etcd is a symbolic link")), holds(None)];
+            let dead = ["etcd-4".to_owned()];
+            let without = &Site { dead: &dead, ..*site };
+            for (site, condition, answers, words) in [
+                (site, &condition, &[stat("")][..], "etcd-4:/srv/old does not exist"),
+                (site, &condition, &[stat("file")][..], "is not a folder"),
+                (site, &condition, &[stat("link")][..], "is a symbolic link"),
+                (site, &condition, &linked, "etcd-1: /var/lib/etcd is a symbolic link"),
+                (without, &condition, &good, "etcd-4 is declared dead"),
+                (site, &at("srv/old"), &good, "not an absolute path"),
+                (site, &at("/srv/../var"), &good, "not an absolute path"),
+                (site, &at("/var/lib/etcd/old"), &good, "etcd's own directory"),
+            ] {
+                let Err(Unmet::No { saw, .. }) = condition.judged(site, answers) else {
+                    panic!("{words}: it passed");
+                };
+                assert!(saw.contains(words), "{saw}");
+            }
+            assert!(at("/var/lib/etcd-old").judged(site, &good).is_ok());
+        });
+    }
+}

@@ -1,0 +1,100 @@
+//! The condition `quota`. Above the quota, etcd refuses all writes, and raises NOSPACE again after each disarm.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::base::size::bytes;
+use crate::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::quota::{SETTING, in_force};
+use crate::op::{self, Observations};
+
+/// A database of this size is below the hosts' quota.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Quota {
+    /// The hosts; default: the step's.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub of: Vec<String>,
+    /// Bytes of the database.
+    pub above: u64,
+}
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<Quota>("quota").acceptable().asks_steps_host(HostParameter::List("of"));
+
+/// The quota after the next start.
+fn quota(service: &ServiceSeen) -> u64 {
+    let at_next_start = service.at_next_start.get(SETTING);
+    in_force(at_next_start.map_or(service.setting(SETTING), Option::as_deref))
+}
+
+impl Condition for Quota {
+    fn text(&self, site: &Site<'_>) -> String {
+        let of = hosts(&self.of, site).join(", ");
+        format!("the quota of {of} is above {}", bytes(self.above))
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let mut least = u64::MAX;
+        for (host, service) in seen.ask_each(hosts(&self.of, site), &op::InspectService) {
+            let service = service?;
+            let quota = quota(service);
+            if quota <= self.above {
+                return refuse(
+                    format!(
+                        "the quota of {host} is {}, and the database has {}: etcd would refuse every write (NOSPACE)",
+                        bytes(quota),
+                        bytes(self.above)
+                    ),
+                    format!("raise quota-backend-bytes on {host}, then try again"),
+                );
+            }
+            least = least.min(quota);
+        }
+        Ok(if least == u64::MAX { "no quota".to_owned() } else { format!("at least {}", bytes(least)) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::action::membership::tests::site_of;
+    use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
+    use crate::host::settings::{Setting, SettingFrom};
+    use crate::op::Observation;
+    use crate::op::host::HostAnswer;
+
+    fn service_with(set: Option<&str>) -> ServiceSeen {
+        let setting = set.map(|value| Setting { value: value.to_owned(), from: SettingFrom::Flag });
+        ServiceSeen {
+            settings: setting.map(|setting| (SETTING.to_owned(), setting)).into_iter().collect(),
+            ..ServiceSeen::default()
+        }
+    }
+
+    fn judged(set: Option<&str>, above: u64) -> Verdict {
+        let observation = Observation::Host(HostAnswer::Service(Box::new(service_with(set))));
+        let quota = Quota { of: vec!["etcd-1".to_owned()], above };
+        let mut verdict = None;
+        site_of(|site| verdict = Some(quota.judged(site, std::slice::from_ref(&observation))));
+        verdict.unwrap()
+    }
+
+    #[test]
+    fn a_database_as_large_as_the_quota_is_refused() {
+        for (set, above) in [(Some("16777216"), 16 << 20), (None, 2 << 30), (Some("0"), 3 << 30)] {
+            assert!(matches!(judged(set, above), Err(Unmet::No { .. })), "{set:?}");
+        }
+        let raised = ServiceSeen {
+            at_next_start: [(SETTING.to_owned(), Some("33554432".to_owned()))].into(),
+            ..service_with(Some("16777216"))
+        };
+        assert_eq!(quota(&raised), 32 << 20, "raised, and not restarted yet");
+        for (set, above) in [(Some("16777216"), 1 << 20), (None, 2_000_000_000), (Some("-1"), 9 << 30)] {
+            assert!(judged(set, above).is_ok(), "{set:?}");
+        }
+    }
+}

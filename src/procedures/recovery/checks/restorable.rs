@@ -1,0 +1,285 @@
+//! The condition `restorable`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::action::restoring::tool;
+use crate::cluster::version::Version;
+use crate::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
+use crate::host::service::ServiceSeen;
+use crate::op::library::LocalTool;
+use crate::op::{self, CallError, Observations};
+use crate::procedures::recovery::assess::text::UNIT_HINT;
+use crate::procedures::recovery::steps::etcd_restore::fitting;
+
+/// Hosts have the tool that restores a backup, and an etcd that can run on its data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Restorable {
+    /// The hosts; default: the step's.
+    #[schemars(extend("x-host" = true))]
+    pub on: Vec<String>,
+    /// The storage version of the backup's content. Up to 3.6 any etcd runs on it; from 3.7 on an older one does not.
+    pub version: Option<String>,
+    /// By how much the revision is raised: not every tool can.
+    pub bump: u64,
+    /// The host that restores for those that lack the tool (default: none does).
+    #[schemars(extend("x-host" = true))]
+    pub helper: Option<String>,
+    /// This machine lends them its etcdutl.
+    pub lent: bool,
+}
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<Restorable>("restorable").asks_steps_host(HostParameter::List("on"));
+
+/// From this storage version on an older etcd refuses the data.
+const STRICT: (u16, u16) = (3, 7);
+
+impl Restorable {
+    /// The tool that restores for this host: its own, another host's, or this machine's.
+    fn restored_by(&self, host: &str, service: &ServiceSeen, by: Help<'_>) -> Result<String, String> {
+        if let Some(why) = service.why_masked() {
+            return Err(format!("{host}: {why}"));
+        }
+        if !service.exists {
+            return Err(format!("{host} has no unit of etcd"));
+        }
+        let own = fitting(service, host, self.bump);
+        let by = match (own, self.helper.as_deref().zip(by.helping)) {
+            (Ok((tool, version)), _) => format!("{host}: {tool} {version}"),
+            (Err(_), None) if let Some(lent) = by.lent => self.lent(host, service, lent)?,
+            (Err(_), Some((helper, helping))) => self.helped(host, service, helper, helping)?,
+            (Err(why), None) if tool(service, host).is_ok() => return Err(why),
+            (Err(why), None) => {
+                let fitting = service.version.map_or_else(String::new, |installed| {
+                    format!(", of version {}.{}", installed.major, installed.minor)
+                });
+                return Err(format!("{why}{fitting} (with Debian's etcd: apt-get install etcd-client)"));
+            }
+        };
+        let needed = self.version.as_ref().and_then(|version| version.parse::<Version>().ok());
+        let strict = needed.filter(|needed| needed.series() >= STRICT);
+        match strict.zip(service.version) {
+            Some((needed, installed)) if installed.series() < needed.series() => Err(format!(
+                "the backup holds data in the form of etcd {}.{}, and {host} has {installed}, which cannot run on it: install {}.{} there, or restore its keys alone: --logical",
+                needed.major, needed.minor, needed.major, needed.minor
+            )),
+            _ => Ok(by),
+        }
+    }
+
+    /// The tool of this machine. What it makes fits every etcd of the same minor version.
+    fn lent(&self, host: &str, service: &ServiceSeen, lent: &LocalTool) -> Result<String, String> {
+        let version = lent.version;
+        if self.bump > 0 && !version.restore_can_bump() {
+            return Err(format!(
+                "{host} lacks the tool, and etcdutl {version} on this machine cannot raise the revision"
+            ));
+        }
+        match service.version {
+            Some(installed) if installed.series() != version.series() => Err(format!(
+                "{host} lacks the tool, and this machine cannot lend it one: etcdutl {version} here, etcd {installed} there; install etcdutl {}.{} here",
+                installed.major, installed.minor
+            )),
+            _ => Ok(format!("{host}: this machine lends it etcdutl {version}")),
+        }
+    }
+
+    fn helped(&self, host: &str, service: &ServiceSeen, helper: &str, helping: &ServiceSeen) -> Result<String, String> {
+        let (tool, version) = fitting(helping, helper, self.bump)?;
+        match service.version {
+            Some(installed) if installed.series() != version.series() => Err(format!(
+                "{host} lacks the tool, and {helper} cannot restore for it: {tool} {version} there, etcd {installed} on {host}; install etcdutl {}.{} on {host}",
+                installed.major, installed.minor
+            )),
+            _ => Ok(format!("{host}: {helper} restores for it with {tool} {version}")),
+        }
+    }
+}
+
+/// Who can restore for a host that lacks the tool.
+#[derive(Clone, Copy, Default)]
+struct Help<'a> {
+    helping: Option<&'a ServiceSeen>,
+    lent: Option<&'a LocalTool>,
+}
+
+/// Why some of these hosts could not be restored: neither they nor another host nor this machine has a suitable tool. `bump`: by how much
+/// the revision is raised.
+pub fn why_not_restorable(services: &[(String, ServiceSeen)], lent: Option<&LocalTool>, bump: u64) -> Option<String> {
+    let helping = services.iter().find(|(host, service)| fitting(service, host, bump).is_ok());
+    let restorable = Restorable {
+        on: Vec::new(),
+        version: None,
+        bump,
+        helper: helping.map(|(host, _)| host.clone()),
+        lent: lent.is_some(),
+    };
+    let help = Help { helping: helping.map(|(_, service)| service), lent };
+    let made = |(host, service): &(String, ServiceSeen)| restorable.restored_by(host, service, help).err();
+    let why_not_restorable: Vec<String> = services.iter().filter_map(made).collect();
+    (!why_not_restorable.is_empty()).then(|| why_not_restorable.join("; "))
+}
+
+const HINT: &str = "put it on this machine, which then lends it to the hosts, or on any one host of the inventory, which then restores for the \
+    others; or leave the host out: --members HOST,…";
+
+impl Condition for Restorable {
+    fn text(&self, site: &Site<'_>) -> String {
+        format!("{} can restore a backup and run on it", hosts(&self.on, site).join(", "))
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let services = seen.ask_each(hosts(&self.on, site), &op::InspectService).into_iter();
+        let helping = self.helper.as_deref().map(|helper| seen.service(helper));
+        let lent = self.lent.then(|| seen.tool("etcdutl").ok().flatten()).flatten();
+        let services = services.map(|(host, service)| Ok((host, service?)));
+        let services: Vec<(&str, &ServiceSeen)> = services.collect::<Result<_, &CallError>>()?;
+        let help = Help { helping: helping.transpose()?, lent };
+        let unnamed = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
+        let (mut able, mut why_not_restorable) = (Vec::new(), Vec::new());
+        for (host, service) in services {
+            match self.restored_by(host, service, help) {
+                Ok(by) => able.push(by),
+                Err(why) => why_not_restorable.push(why),
+            }
+        }
+        if !why_not_restorable.is_empty() {
+            let hint = if unnamed {
+                format!("{UNIT_HINT}; or leave the host out: --members HOST,…")
+            } else {
+                HINT.to_owned()
+            };
+            return refuse(why_not_restorable.join("; "), hint);
+        }
+        Ok(able.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::action::membership::tests::site_of;
+    use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
+    use crate::op::host::HostAnswer;
+    use crate::op::{LibraryAnswer, Observation};
+
+    fn observation(tools: &[(&str, &str)], etcd: &str) -> Observation {
+        let service = ServiceSeen {
+            exists: true,
+            version: etcd.parse().ok(),
+            tools: tools.iter().map(|(name, version)| ((*name).to_owned(), version.parse().unwrap())).collect(),
+            ..ServiceSeen::default()
+        };
+        Observation::Host(HostAnswer::Service(Box::new(service)))
+    }
+
+    fn judged(seen: &[Observation], condition: &Restorable) -> Verdict {
+        let mut verdict = None;
+        site_of(|site| verdict = Some(condition.judged(site, seen)));
+        verdict.unwrap()
+    }
+
+    #[test]
+    fn what_a_host_lacks_is_named() {
+        let plain = Restorable {
+            on: vec!["etcd-1".to_owned()],
+            version: Some("3.7.0".to_owned()),
+            bump: 0,
+            helper: None,
+            lent: false,
+        };
+        let bumped = Restorable { version: Some("3.4.23".to_owned()), bump: 7, ..plain.clone() };
+        assert!(judged(&[observation(&[("etcdutl", "3.7.3")], "3.7.3")], &plain).is_ok());
+        // Run: a snapshot of 3.6 on 3.5.35.
+        let of_3_6 = Restorable { version: Some("3.6.0".to_owned()), ..plain.clone() };
+        assert!(judged(&[observation(&[("etcdutl", "3.5.35")], "3.5.35")], &of_3_6).is_ok());
+        for (tools, etcd, condition, words) in [
+            (&[][..], "3.7.3", &plain, "neither etcdutl nor etcdctl: install etcdutl there, of version 3.7"),
+            (&[("etcdctl", "3.6.16")], "3.6.16", &plain, "no etcdutl"),
+            (&[("etcdutl", "3.6.16")], "3.6.16", &plain, "cannot run on it"),
+            (&[("etcdctl", "3.4.23")], "3.4.23", &bumped, "cannot raise the revision"),
+        ] {
+            let Err(Unmet::No { saw, .. }) = judged(&[observation(tools, etcd)], condition) else {
+                panic!("{words}: it passed")
+            };
+            assert!(saw.contains(words) && saw.contains("etcd-1"), "{saw}");
+        }
+    }
+
+    #[test]
+    fn hosts_that_could_not_be_restored_are_reported() {
+        let host = |name: &str, tools: &[(&str, &str)], etcd: &str| {
+            let Observation::Host(HostAnswer::Service(service)) = observation(tools, etcd) else { panic!("a service") };
+            (name.to_owned(), *service)
+        };
+        let old = host("etcd-1", &[("etcdctl", "3.4.23")], "3.4.23");
+        let newer = host("etcd-2", &[("etcdctl", "3.4.27")], "3.4.27");
+        let bare = host("etcd-3", &[], "3.4.23");
+        assert_eq!(why_not_restorable(&[old.clone(), newer.clone()], None, 0), None);
+        assert_eq!(why_not_restorable(&[old.clone(), bare.clone()], None, 0), None, "etcd-1 restores for it");
+        assert_eq!(why_not_restorable(&[old.clone(), newer], None, 1), None, "etcd-2 restores for it");
+        assert_eq!(
+            why_not_restorable(std::slice::from_ref(&old), None, 1).as_deref(),
+            Some(
+                "etcdctl 3.4.23 on etcd-1 cannot raise the revision (3.4.27, 3.5.10 and newer can): use a newer one, or restore without"
+            )
+        );
+        assert!(why_not_restorable(&[bare], None, 0).is_some_and(|why| why.contains("neither etcdutl nor etcdctl")));
+        assert_eq!(why_not_restorable(&[], None, 1), None, "no member was seen");
+    }
+
+    #[test]
+    fn another_host_restores_only_with_a_tool_that_fits() {
+        let condition = Restorable {
+            on: vec!["etcd-1".to_owned()],
+            version: None,
+            bump: 7,
+            helper: Some("etcd-2".to_owned()),
+            lent: false,
+        };
+        let bare = observation(&[], "3.5.30");
+        let Ok(said) = judged(&[bare.clone(), observation(&[("etcdutl", "3.5.16")], "3.5.16")], &condition) else {
+            panic!("etcd-2 can");
+        };
+        assert_eq!(said, "etcd-1: etcd-2 restores for it with etcdutl 3.5.16");
+        for (tool, version, words) in [
+            ("etcdutl", "3.6.16", "etcd-2 cannot restore for it"),
+            ("etcdctl", "3.4.23", "on etcd-2 cannot raise the revision"),
+            ("etcdctl", "3.6.16", "etcd-2 has no etcdutl"),
+        ] {
+            let helper = observation(&[(tool, version)], version);
+            let Err(Unmet::No { saw, .. }) = judged(&[bare.clone(), helper], &condition) else {
+                panic!("{words}: it passed")
+            };
+            assert!(saw.contains(words), "{saw}");
+        }
+    }
+    #[test]
+    fn this_machine_lends_its_tool_if_no_host_has_one() {
+        let condition =
+            |bump| Restorable { on: vec!["etcd-1".to_owned()], version: None, bump, helper: None, lent: true };
+        let lent = |version: &str| {
+            let tool = LocalTool {
+                path: "/usr/bin/etcdutl".to_owned(),
+                sha256: String::new(),
+                version: version.parse().unwrap(),
+            };
+            Observation::Library(LibraryAnswer::Tool(Some(tool)))
+        };
+        let pod = observation(&[], "3.6.4");
+        let Ok(said) = judged(&[pod.clone(), lent("3.6.16")], &condition(7)) else {
+            panic!("it fits");
+        };
+        assert_eq!(said, "etcd-1: this machine lends it etcdutl 3.6.16");
+        let refused = |seen: &[Observation]| match judged(seen, &condition(0)) {
+            Err(Unmet::No { saw, .. }) => saw,
+            other => panic!("{other:?}"),
+        };
+        assert!(refused(&[pod.clone(), lent("3.5.35")]).contains("install etcdutl 3.6 here"));
+        let none = Observation::Library(LibraryAnswer::Tool(None));
+        assert!(refused(&[pod, none]).contains("neither etcdutl nor etcdctl"));
+    }
+}

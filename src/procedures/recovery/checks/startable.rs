@@ -1,0 +1,45 @@
+//! The condition `startable`. Some members may be fenced by an abandoned recovery.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::op::Observations;
+use crate::procedures::recovery::assess::text::Explanation;
+use crate::procedures::recovery::assess::{Assessment, History, StartedQuorum};
+
+/// Enough voters have intact data on these hosts to make a quorum by being started.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Startable {
+    /// The hosts whose copies count.
+    #[schemars(extend("x-host" = true))]
+    pub hosts: Vec<String>,
+    /// The latest revision at which the cluster was seen.
+    #[serde(default)]
+    pub seen: u64,
+    /// The cluster ID then, in hex.
+    #[serde(default)]
+    pub of_cluster: Option<String>,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<Startable>("startable");
+
+impl Condition for Startable {
+    fn text(&self, _site: &Site<'_>) -> String {
+        "enough voters have intact data to make a quorum".to_owned()
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let history = History::summarized(self.of_cluster.as_deref().and_then(|id| id.parse().ok()), self.seen);
+        match Assessment::ask(site.cluster, seen, &self.hosts, history).start().outcome {
+            Ok(StartedQuorum { hosts, voters }) => {
+                Ok(format!("{} of {voters} voters: {}", hosts.len(), hosts.join(", ")))
+            }
+            Err(obstacle) => {
+                let Explanation { saw, hint } = obstacle.explain();
+                refuse(saw, hint)
+            }
+        }
+    }
+}

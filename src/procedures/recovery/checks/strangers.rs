@@ -1,0 +1,295 @@
+//! The condition `strangers`. Voters without a host in the inventory, or without a unit, cannot be stopped or fenced.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Member;
+use crate::cluster::model::needed;
+use crate::cluster::observed::Remembered;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::op::copy::CopySeen;
+use crate::op::{CallError, Fault, Observations};
+use crate::procedures::recovery::assess::text::{GONE_HINT, UNIT_HINT};
+use crate::procedures::recovery::assess::{Assessment, Copies, History};
+
+/// No unmanaged voters could keep serving next to the restored cluster. Can be accepted only if just the backup knows them: they belong to
+/// another cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Strangers {
+    /// The hosts whose copies contain the member list.
+    #[schemars(extend("x-host" = true))]
+    pub on: Vec<String>,
+    /// The backup that replaces them: it contains the voters, if no other source does.
+    pub backup: String,
+    /// The members when the cluster was last seen: `cluster.known_members`.
+    #[serde(default)]
+    #[schemars(with = "Vec<serde_json::Value>")]
+    pub seen: Vec<Member>,
+    /// The ID that the cluster had then: `cluster.known_id`.
+    #[serde(default)]
+    pub of_cluster: Option<String>,
+    /// Its revision then: a copy that goes as far knows the members better.
+    #[serde(default)]
+    pub revision: u64,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<Strangers>("strangers").acceptable();
+
+/// The voters that can be neither stopped nor fenced.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnmanagedVoters {
+    /// Without a host in the inventory, each with its peer URLs.
+    homeless: Vec<String>,
+    /// Hosts that lack the unit that the inventory names, and may have data.
+    unnamed: Vec<String>,
+    /// Hosts on which the unit is masked, so that their data cannot be read: each with advice.
+    masked: Vec<(String, String)>,
+    /// Together with voters on dead hosts they are a quorum.
+    serve: bool,
+    /// Hosts of voters on which no data was found: it is gone, or its disk is not mounted.
+    pub bare: Vec<String>,
+    /// Only the backup names the voters, and no host has data: the backup may come from another cluster, which keeps running next to this
+    /// one.
+    pub elsewhere: bool,
+}
+
+/// The members from the newest source. `None`: only the backup contains them.
+fn last_known<'a>(copies: &Copies<'a>, seen: &'a Remembered) -> Option<&'a [Member]> {
+    let of_it = |copy: &CopySeen| seen.cluster_id.is_none() || copy.cluster == seen.cluster_id;
+    match copies.most_advanced(|_, copy| !copy.members.is_empty() && of_it(copy)) {
+        Some((_, copy)) if seen.members.is_empty() || copy.revision >= seen.revision => Some(&copy.members),
+        _ => (!seen.members.is_empty()).then_some(seen.members.as_slice()),
+    }
+}
+
+impl UnmanagedVoters {
+    /// `seen`: what was known of the cluster before; `backup`: the members recorded in it.
+    pub fn of(
+        cluster: &ClusterConfig,
+        dead: &[String],
+        copies: &Copies<'_>,
+        seen: &Remembered,
+        backup: &[Member],
+    ) -> Self {
+        let known = last_known(copies, seen);
+        let voters = known.unwrap_or(backup).iter().filter(|member| !member.learner);
+        let voters: Vec<&Member> = voters.collect();
+        let mut given_up = 0;
+        let mut loose = Self {
+            // An unreadable copy may contain the members of this cluster.
+            elsewhere: known.is_none() && copies.blind.is_empty() && copies.read.iter().all(|(_, copy)| !copy.there),
+            ..Self::default()
+        };
+        // A member that has never started has no data, and cannot serve.
+        for voter in voters.iter().filter(|voter| voter.started()) {
+            let lies_here = copies.read.iter().find(|(_, copy)| copy.member == Some(voter.id));
+            if let Some((host, copy)) = lies_here {
+                loose.unnamed.extend((!copy.unit).then(|| (*host).to_owned()));
+                continue;
+            }
+            let Some(host) = cluster.host_of_member(voter).map(|host| &host.name) else {
+                let name = format!("{} ({})", voter.name, voter.peer_urls.join(", "));
+                loose.homeless.push(name);
+                continue;
+            };
+            let masked = |(blind, error): &&(&str, &CallError)| blind == host && error.fault == Fault::Masked;
+            if dead.contains(host) {
+                given_up += 1;
+            } else if copies.on(host).is_some_and(CopySeen::is_unknown) {
+                loose.unnamed.push(host.clone());
+            } else if let Some((_, error)) = copies.blind.iter().find(masked) {
+                loose.masked.push((host.clone(), error.message.clone()));
+            } else if copies.on(host).is_some_and(|copy| !copy.there) {
+                loose.bare.push(host.clone());
+            }
+        }
+        let free = loose.names().len();
+        loose.serve = free > 0 && free + given_up >= needed(voters.len());
+        loose
+    }
+
+    fn names(&self) -> Vec<&str> {
+        let masked = self.masked.iter().map(|(host, _)| host);
+        let all = self.homeless.iter().chain(&self.unnamed).chain(masked);
+        all.map(String::as_str).collect()
+    }
+
+    /// They could keep serving next to a restored cluster.
+    pub fn could_serve(&self) -> bool {
+        self.serve
+    }
+
+    /// Why the backup must not be restored, and what to do.
+    pub fn refusal(&self) -> Option<(String, String)> {
+        if !self.serve {
+            return None;
+        }
+        let (mut why, mut hint) = (Vec::new(), Vec::new());
+        if !self.homeless.is_empty() {
+            why.push(format!("the inventory has no host for {}", self.homeless.join(" and ")));
+            hint.push(HOMELESS_HINT.to_owned());
+        }
+        if !self.unnamed.is_empty() {
+            why.push(format!(
+                "the etcd unit that the inventory names does not exist on {}",
+                self.unnamed.join(" and ")
+            ));
+            hint.push(format!("{UNIT_HINT}; {GONE_HINT}"));
+        }
+        for (host, how) in &self.masked {
+            why.push(format!("etcd is masked on {host}"));
+            hint.push(format!("{host}: {how}"));
+        }
+        let saw = format!(
+            "{}: they would be neither stopped nor fenced, and could keep serving their own clients next to the restored cluster",
+            why.join(", and ")
+        );
+        Some((saw, hint.join("; ")))
+    }
+}
+
+/// The advice for making their hosts known.
+const HOMELESS_HINT: &str =
+    "add their hosts under `hosts:` of the inventory; then name the permanently lost ones with --dead";
+
+impl Strangers {
+    fn loose(&self, site: &Site<'_>, seen: &Observations) -> Result<UnmanagedVoters, String> {
+        let (backup, counted) = (
+            seen.backup(&self.backup),
+            Assessment::ask(site.cluster, seen, &self.on, History::summarized(None, self.revision)),
+        );
+        let (backup, copies) = (backup?.map(|kept| kept.manifest.content.members.as_slice()), counted.copies());
+        let before = Remembered {
+            cluster_id: self.of_cluster.as_ref().and_then(|id| id.parse().ok()),
+            revision: self.revision,
+            members: self.seen.clone(),
+        };
+        Ok(UnmanagedVoters::of(site.cluster, site.dead, &copies, &before, backup.unwrap_or_default()))
+    }
+}
+
+impl Condition for Strangers {
+    fn text(&self, _site: &Site<'_>) -> String {
+        "no unmanaged member keeps serving next to the restored cluster".to_owned()
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let loose = self.loose(site, seen)?;
+        if let Some((saw, hint)) = loose.refusal() {
+            return refuse(saw, hint);
+        }
+        Ok(match loose.names().as_slice() {
+            [] => "each voter has a host and a unit in the inventory".to_owned(),
+            names => format!("NOT fenced: {}; too few to serve", names.join(", ")),
+        })
+    }
+
+    /// Another cluster may keep running on purpose, but this cluster must never have a second majority.
+    fn may_accept(&self, site: &Site<'_>, seen: &Observations) -> bool {
+        seen.is_empty() || self.loose(site, seen).is_ok_and(|loose| loose.elsewhere)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::action::membership::tests::site_of;
+    use crate::cluster::member::Id;
+
+    /// The members of these numbers; the inventory has hosts for 1 to 4.
+    fn members(numbers: &[u64]) -> Vec<Member> {
+        let member = |number: &u64| Member {
+            id: Id(*number),
+            name: format!("etcd-{number}"),
+            peer_urls: vec![format!("http://etcd-{number}:2380")],
+            client_urls: Vec::new(),
+            learner: false,
+        };
+        numbers.iter().map(member).collect()
+    }
+
+    fn copy(cluster: u64, revision: u64, numbers: &[u64]) -> CopySeen {
+        CopySeen {
+            there: true,
+            unit: true,
+            member: Some(Id(1)),
+            cluster: Some(Id(cluster)),
+            commit: revision,
+            revision,
+            members: members(numbers),
+            ..CopySeen::default()
+        }
+    }
+
+    /// The voters reported without a host, and whether they could serve.
+    fn loose(copy: Option<&CopySeen>, seen: &[u64], backup: &[u64], dead: &[&str]) -> (usize, bool) {
+        let before =
+            Remembered { cluster_id: (!seen.is_empty()).then_some(Id(9)), revision: 50, members: members(seen) };
+        let copies = Copies { read: copy.map(|copy| ("etcd-1", copy)).into_iter().collect(), ..Copies::default() };
+        let dead: Vec<String> = dead.iter().map(ToString::to_string).collect();
+        let mut found = UnmanagedVoters::default();
+        site_of(|site| found = UnmanagedVoters::of(site.cluster, &dead, &copies, &before, &members(backup)));
+        assert_eq!(found.refusal().is_some(), found.serve);
+        assert_eq!(found.elsewhere, copy.is_none() && seen.is_empty());
+        (found.names().len(), found.serve)
+    }
+
+    #[test]
+    fn unmanaged_voters_refuse_a_restore_if_they_could_serve() {
+        let known = copy(9, 60, &[1, 2, 3]);
+        assert_eq!(loose(Some(&known), &[], &[], &[]), (0, false));
+        let strange = copy(9, 60, &[1, 7, 8]);
+        assert_eq!(loose(Some(&strange), &[], &[], &[]), (2, true));
+        // A single one has no quorum, unless another voter on a dead host returns.
+        let one = copy(9, 60, &[1, 2, 7]);
+        assert_eq!(loose(Some(&one), &[], &[], &[]), (1, false));
+        assert_eq!(loose(Some(&one), &[], &[], &["etcd-2"]), (1, true));
+        assert_eq!(loose(Some(&one), &[], &[], &["etcd-3"]), (1, false));
+    }
+
+    #[test]
+    fn members_come_from_the_newest_source() {
+        // Replaced since the backup was taken: it is harmless.
+        assert_eq!(loose(None, &[1, 2, 3], &[7, 8, 9], &[]), (0, false));
+        assert_eq!(loose(None, &[], &[7, 8, 9], &[]), (3, true));
+        // A copy that was left behind knows less than a later look, and one of another cluster nothing.
+        assert_eq!(loose(Some(&copy(9, 40, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (0, false));
+        assert_eq!(loose(Some(&copy(9, 50, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (2, true));
+        assert_eq!(loose(Some(&copy(6, 90, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (0, false));
+    }
+
+    #[test]
+    fn a_member_belongs_to_the_host_with_its_data() {
+        let mut moved = copy(9, 60, &[7]);
+        assert_eq!(loose(Some(&moved), &[], &[], &[]), (1, true));
+        moved.member = Some(Id(7));
+        assert_eq!(loose(Some(&moved), &[], &[], &[]), (0, false));
+    }
+
+    /// It still has its data, and its own unit starts it at the next boot.
+    #[test]
+    fn a_voter_with_an_unknown_unit_cannot_be_fenced() {
+        let known = copy(9, 60, &[1, 2, 3]);
+        let whole = CopySeen { member: Some(Id(2)), unit: false, ..known.clone() };
+        let obscure = CopySeen::default();
+        let masked = CallError::new(Fault::Masked, "read", "etcd-3", "systemctl unmask etcd.service");
+        let read = |third| vec![("etcd-1", &known), ("etcd-2", &whole), ("etcd-3", third)];
+        let refused = |copies: &Copies<'_>| {
+            let mut found = None;
+            site_of(|site| {
+                found = UnmanagedVoters::of(site.cluster, &[], copies, &Remembered::default(), &[]).refusal();
+            });
+            found
+        };
+        let all = |read, blind| Copies { read, blind, only: None };
+        let (saw, hint) = refused(&all(read(&obscure), Vec::new())).unwrap();
+        assert!(saw.contains("on etcd-2 and etcd-3") && hint.contains("service: {unit: …}"), "{saw}: {hint}");
+        let (_, hint) = refused(&all(read(&obscure)[..2].to_vec(), vec![("etcd-3", &masked)])).unwrap();
+        assert!(hint.ends_with("systemctl unmask etcd.service"), "{hint}");
+        // The host was set up again, and the only other voter has no quorum.
+        let wiped = CopySeen { data_dir: Some("/var/lib/etcd".to_owned()), ..CopySeen::default() };
+        assert_eq!(refused(&all(read(&wiped), Vec::new())), None);
+    }
+}

@@ -1,0 +1,100 @@
+//! The condition `v2_data`. Snapshots never contain data of etcd's old API.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::Site;
+use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
+use crate::op::Observations;
+use crate::procedures::recovery::assess::{Assessment, History};
+
+/// The hosts have no data of the v2 API that a backup lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct V2Data {
+    /// The hosts whose copies must hold none, unless the backup does.
+    #[schemars(extend("x-host" = true))]
+    pub on: Vec<String>,
+    /// The backup that takes their place.
+    pub backup: String,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<V2Data>("v2_data").acceptable();
+
+impl Condition for V2Data {
+    fn text(&self, _site: &Site<'_>) -> String {
+        format!("no data of the v2 API is lost by backup {}", self.backup)
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (kept, read) =
+            (seen.backup(&self.backup), Assessment::ask(site.cluster, seen, &self.on, History::default()));
+        let Some(kept) = kept? else {
+            return Err(Unmet::Unknown(format!("there is no backup {}", self.backup)));
+        };
+        if kept.manifest.is_v2_backup() {
+            return Ok("it brings v2 data back".to_owned());
+        }
+        let copies = read.copies();
+        let holding: Vec<&str> = copies.read.iter().filter(|(_, copy)| copy.v2_data).map(|(host, _)| *host).collect();
+        if !holding.is_empty() {
+            return refuse(
+                format!(
+                    "data of the v2 API on {}, of which backup {} holds nothing: all of it would be lost to clients",
+                    holding.join(", "),
+                    self.backup
+                ),
+                "choose a backup that holds it (`v2` in etcdops backups list), or take one: etcdops backup --offline HOST",
+            );
+        }
+        let blind: Vec<&str> = copies.blind.iter().map(|(host, _)| *host).collect();
+        Ok(match blind.as_slice() {
+            [] => "none".to_owned(),
+            blind => format!("none that could be read; not read: {}", blind.join(", ")),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::V2Data;
+    use crate::action::membership::tests::site_of;
+    use crate::cluster::member::Id;
+    use crate::cluster::version::Version;
+    use crate::condition::Unmet;
+    use crate::condition::tests::WithAnswers;
+    use crate::op::copy::CopySeen;
+    use crate::op::host::HostAnswer;
+    use crate::op::{LibraryAnswer, Observation};
+    use crate::snapshot::manifest::tests::sample;
+    use crate::snapshot::{Forced, Form};
+
+    #[test]
+    fn a_snapshot_is_refused_if_v2_data_would_be_lost() {
+        let condition = V2Data { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], backup: "b".to_owned() };
+        let copy = |v2_data| {
+            let copy = CopySeen { v2_data, ..CopySeen::default() };
+            Observation::Host(HostAnswer::Copy(Box::new(copy)))
+        };
+        let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
+        let judged = |kept: &crate::snapshot::StoredBackup, second: bool| {
+            let found = Observation::Library(LibraryAnswer::Found(Some(Box::new(kept.clone()))));
+            let mut verdict = None;
+            site_of(|site| verdict = Some(condition.judged(site, &[found.clone(), copy(false), copy(second)])));
+            verdict.unwrap()
+        };
+        assert!(judged(&kept, false).is_ok());
+        let Err(Unmet::No { saw, .. }) = judged(&kept, true) else {
+            panic!("it would be lost without a word");
+        };
+        assert!(saw.starts_with("data of the v2 API on etcd-2,"), "{saw}");
+        // The data directory of a member that held some.
+        (kept.manifest.form, kept.manifest.v2_data) = (Form::DataDir, true);
+        kept.manifest.source.member_id = Some(Id(1));
+        assert!(judged(&kept, true).is_ok());
+        kept.manifest.source.version = Some(Version::new(3, 6, 16));
+        assert!(matches!(judged(&kept, true), Err(Unmet::No { .. })), "3.6 serves none of it");
+        kept.manifest.form = Form::V2Backup;
+        kept.manifest.forced = Some(Forced { member_id: Id(1), cluster_id: Id(2) });
+        assert!(judged(&kept, true).is_ok());
+    }
+}

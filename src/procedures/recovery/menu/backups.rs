@@ -1,0 +1,166 @@
+//! The options that restore a backup.
+
+use std::path::Path;
+
+use jiff::Timestamp;
+
+use super::ways::silent;
+use super::{Choice, Findings, Obstacle, Way};
+use crate::base::quote::quote;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Member;
+use crate::cluster::member_lookup::restored_hosts;
+use crate::cluster::observed::Remembered;
+use crate::op::Fault;
+use crate::procedures::recovery::assess::text::{dead_flags, list};
+use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, Copies, OtherLoss};
+use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
+use crate::snapshot::Shelf;
+use crate::snapshot::kubernetes::has_kubernetes;
+
+/// A verified backup, as far as it matters here.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupFound {
+    pub name: String,
+    pub taken: Timestamp,
+    /// The time since then, in words.
+    pub age: String,
+    pub revision: BackupRevision,
+    /// It is what `etcdctl backup` made, with data of the v2 API.
+    pub v2: bool,
+    /// Why it may be another cluster's.
+    pub doubt: Option<String>,
+    /// A warning, if it has far fewer keys than the backup before it.
+    pub fell: Option<String>,
+    /// What is missing compared with the copy from which it was extracted.
+    pub lacks: Option<String>,
+    /// The members that it contains.
+    pub members: Vec<Member>,
+    /// It holds objects of Kubernetes.
+    pub kubernetes: bool,
+}
+
+impl BackupFound {
+    /// The backups to choose from: see [`BackupCandidate::all`].
+    pub fn of(shelf: &Shelf, cluster: &ClusterConfig, known: &Remembered, now: Timestamp) -> Vec<Self> {
+        let found = BackupCandidate::all(shelf, cluster, known, now).into_iter().map(|candidate| {
+            let (kept, revision) = (candidate.kept, candidate.revision());
+            Self {
+                name: kept.manifest.name.clone(),
+                taken: kept.manifest.taken,
+                age: kept.manifest.age(now),
+                revision,
+                v2: kept.manifest.is_v2_backup(),
+                doubt: candidate.doubt,
+                fell: shelf.key_loss_warning(kept),
+                lacks: kept.manifest.lacks(),
+                members: kept.manifest.content.members.clone(),
+                kubernetes: match &kept.manifest.encrypted {
+                    Some(encrypted) => encrypted.kubernetes,
+                    None => has_kubernetes(Path::new(&kept.path)),
+                },
+            }
+        });
+        found.collect()
+    }
+
+    /// Whether a restore makes a member on this host by default, as its runbook decides that. If the former hosts are dead or unknown, any
+    /// other one may get a member. `last`: the last known members.
+    fn returns_to(&self, host: &str, cluster: &ClusterConfig, last: &[Member], dead: &[String]) -> bool {
+        // Data of the v2 API returns to the hosts that the backup names, if it names any.
+        let last: &[Member] = if self.v2 && !self.members.is_empty() { &[] } else { last };
+        let mut hosts = restored_hosts(cluster, last, &self.members);
+        hosts.retain(|host| !dead.iter().any(|dead| dead == host));
+        hosts.is_empty() || hosts.contains(&host)
+    }
+
+    /// The option that restores this backup without these hosts.
+    fn choice(&self, dead: &[String]) -> Choice {
+        let mut what = format!("backup {} of {}", self.name, self.taken.strftime("%Y-%m-%d %H:%M UTC"));
+        if self.v2 {
+            what.push_str(", with data of the v2 API");
+        }
+        if !dead.is_empty() {
+            what.push_str(&format!(", without {}, which cannot be reached", list(dead)));
+        }
+        let command = format!("etcdops recover --from-backup {}{}", quote(&self.name), dead_flags(dead));
+        Choice {
+            from: Some(self.name.clone()),
+            dead: dead.to_vec(),
+            v2: self.v2,
+            ..Choice::new(Way::FromBackup, what, command)
+        }
+    }
+}
+
+impl Findings {
+    /// One option for each backup. `known`: the last known state of the cluster.
+    pub(super) fn backup_choices(
+        &self,
+        assessment: &Assessment<'_>,
+        cluster: &ClusterConfig,
+        backups: &[BackupFound],
+        known: &Remembered,
+    ) -> Vec<Choice> {
+        let copies = assessment.copies();
+        let dead = silent(&copies);
+        let has_v2_data = copies.read.iter().any(|(_, copy)| copy.v2_data) || backups.iter().any(|backup| backup.v2);
+        let choice = |backup: &BackupFound| {
+            let unmanaged = UnmanagedVoters::of(cluster, &dead, &copies, known, &backup.members);
+            let mut choice = backup.choice(&dead);
+            choice.loss = assessment.revisions_lost_by(backup.revision).loss(&backup.age);
+            if !unmanaged.bare.is_empty() {
+                choice.loss.other.push(OtherLoss::OnEmptyHosts(unmanaged.bare.clone()));
+            }
+            if has_v2_data && !backup.v2 {
+                choice.loss.other.push(OtherLoss::V2Data);
+                choice.accept.push("v2_data".to_owned());
+                choice.command.push_str(" --accept v2_data");
+            }
+            let gaps = backup.fell.iter().chain(&backup.lacks).cloned();
+            choice.loss.other.extend(gaps.map(OtherLoss::IncompleteBackup));
+            choice.refused =
+                self.unusable_host(&copies, |host| backup.returns_to(host, cluster, &known.members, &dead));
+            if choice.refused.is_none() {
+                refuse_if_doubtful(&mut choice, backup, unmanaged);
+            }
+            if backup.kubernetes && self.can_raise && !backup.v2 {
+                choice.raise_revision();
+            }
+            choice
+        };
+        backups.iter().map(choice).collect()
+    }
+
+    /// Why no backup can be restored on these hosts. `restored`: whether the backup is restored on a host.
+    fn unusable_host(&self, copies: &Copies<'_>, restored: impl Fn(&str) -> bool) -> Option<Obstacle> {
+        let unusable = copies.unread().into_iter().find(|unread| match unread.error.fault {
+            // The host can be stopped and fenced like the others, wherever its data is.
+            Fault::Missing => restored(&unread.host),
+            Fault::Masked => restored(&unread.host) || self.answers(&unread.host),
+            _ => !unread.is_silent() || self.answers(&unread.host),
+        });
+        unusable.map(Obstacle::HostUnusable).or(copies.read.is_empty().then_some(Obstacle::NoHostReachable))
+    }
+
+    /// Whether etcd on this host has answered.
+    fn answers(&self, host: &str) -> bool {
+        let seen = self.evidence.observed.on_host(host);
+        seen.is_some_and(|seen| seen.version.is_some() || seen.raft_term.is_some())
+    }
+}
+
+/// Refuses a backup that may be another cluster's, or that unmanaged voters would serve next to. Adds the command that accepts this, if any.
+fn refuse_if_doubtful(choice: &mut Choice, backup: &BackupFound, unmanaged: UnmanagedVoters) {
+    let unmanaged = Some(unmanaged).filter(UnmanagedVoters::could_serve);
+    let guards = [backup.doubt.as_ref().map(|_| "backup"), unmanaged.as_ref().map(|_| "strangers")];
+    let flags: String = guards.into_iter().flatten().map(|guard| format!(" --accept {guard}")).collect();
+    if flags.is_empty() {
+        return;
+    }
+    // This cluster must never have a second majority.
+    if unmanaged.as_ref().is_none_or(|unmanaged| unmanaged.elsewhere) {
+        choice.anyway = Some(format!("{}{flags}", choice.command));
+    }
+    choice.refused = Some(Obstacle::Backup { doubt: backup.doubt.clone(), unmanaged });
+}

@@ -1,0 +1,76 @@
+//! Ways to recover from data with which etcd cannot start at present: a sound database with a damaged log, members that cannot find each
+//! other, or a directory that was moved aside.
+
+use super::{Choice, Way};
+use crate::base::quote::quote;
+use crate::op::copy::CopySeen;
+use crate::procedures::recovery::assess::text::{dead_flags, list, peer_urls_gone};
+use crate::procedures::recovery::assess::{Assessment, OldData, RestoreReason};
+use crate::procedures::recovery::checks::old_copies::put_back_command;
+
+/// One copy, restored on all hosts: its database, and its log if that is intact.
+pub(super) fn from_copy(assessment: &Assessment<'_>) -> Option<Choice> {
+    let (host, copy) = assessment.copy_to_restore()?;
+    let why = match assessment.reason_to_restore(copy)? {
+        RestoreReason::PeerUrlsGone(urls) => format!("; {}", peer_urls_gone(&urls).saw),
+        RestoreReason::DatabaseAhead => format!(
+            ", which is whole although etcd cannot start from it: {}",
+            copy.damage.first().map_or("its log is damaged", String::as_str)
+        ),
+    };
+    Some(restored(assessment, host, copy, &why))
+}
+
+/// All members, restored from the database on this host.
+pub(super) fn restored(assessment: &Assessment<'_>, host: &str, copy: &CopySeen, why: &str) -> Choice {
+    let dead: Vec<String> = assessment.absent_voters(copy).into_iter().filter_map(|voter| voter.host).collect();
+    let command = format!("etcdops recover --from-copy {}{}", quote(host), dead_flags(&dead));
+    Choice {
+        loss: assessment.restore_loss(copy),
+        from: Some(host.to_owned()),
+        dead,
+        ..Choice::new(Way::FromCopy, format!("all members again, from the copy on {host}{why}"), command)
+    }
+}
+
+/// The readable parts of damaged data, if no copy is intact. This way is never recommended.
+pub(super) fn salvage(assessment: &Assessment<'_>) -> Option<Choice> {
+    let hosts = assessment.copies().hosts(|_, copy| copy.there && !copy.running);
+    if hosts.is_empty() || assessment.host_with_intact_data().is_some() {
+        return None;
+    }
+    Some(Choice {
+        loss: assessment.salvage_loss(),
+        from: Some(hosts.join(",")),
+        ..Choice::new(
+            Way::Salvage,
+            format!("all members again, from what can still be read of the damaged data on {}", list(&hosts)),
+            "etcdops recover --salvage".to_owned(),
+        )
+    })
+}
+
+/// Data directories that were moved aside, each put back on its own host.
+pub(super) fn put_back(assessment: &Assessment<'_>) -> Vec<Choice> {
+    assessment.old_data(None, |_| true).into_iter().map(put_back_of).collect()
+}
+
+fn put_back_of(found: OldData<'_>) -> Choice {
+    let named = found.rival.map(|_| found.cluster);
+    let hosts = found.hosts();
+    let what = match named.and(found.directories.first()) {
+        Some((_, old)) => format!("the old data of {}", old.origin()),
+        None => "the old data".to_owned(),
+    };
+    let places = found.directories.iter().map(|(host, old)| {
+        let log = if old.with_log { ", which fits the log" } else { "" };
+        format!("{} on {host}{log}", old.path)
+    });
+    let what = format!("put {what} back: {}", places.collect::<Vec<_>>().join("; "));
+    Choice {
+        loss: found.loss,
+        from: Some(hosts.join(",")),
+        of_cluster: named,
+        ..Choice::new(Way::PutBack, what, put_back_command(named, &hosts))
+    }
+}

@@ -1,0 +1,78 @@
+//! A cluster that serves without its former data: its members started again with empty disks, or it was restored. The old data may still exist.
+
+use super::copies::{put_back, restored};
+use super::{BackupFound, Choice, Choices, Findings};
+use crate::base::quote::join;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Standing;
+use crate::look::record::LastKnown;
+use crate::op::copy::CopySeen;
+use crate::procedures::recovery::assess::History;
+use crate::procedures::recovery::assess::text::list;
+
+/// The size of the loss.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RevisionDrop {
+    pub now: u64,
+    pub highest: u64,
+}
+
+impl Findings {
+    /// The cluster serves, and an earlier look or a stopped copy knows a later revision of it.
+    pub fn revision_drop(&self, record: Option<&LastKnown>) -> Option<RevisionDrop> {
+        let observed = &self.evidence.observed;
+        let leader = observed.by_id(observed.leader?)?;
+        let (now, index) = (leader.revision?, leader.raft_index?);
+        if !observed.quorum_proved {
+            return None;
+        }
+        let record = record.filter(|record| record.cluster_id == observed.cluster_id);
+        let recorded = record.and_then(|record| record.revision).unwrap_or_default();
+        let further =
+            self.not_serving().filter(|(_, copy)| copy.cluster == observed.cluster_id && copy.committed() > index);
+        let in_copies = further.map(|(_, copy)| copy.reaches()).max().unwrap_or_default();
+        let highest = recorded.max(in_copies);
+        (highest > now).then_some(RevisionDrop { now, highest })
+    }
+
+    /// Copies that the cluster does not use: etcd is stopped, or runs without taking part in the cluster.
+    fn not_serving(&self) -> impl Iterator<Item = (&str, &CopySeen)> {
+        let serves = |host: &str| {
+            let seen = self.evidence.observed.on_host(host);
+            seen.is_some_and(|seen| seen.revision.is_some())
+        };
+        let read = self.copies.iter().filter_map(|(host, copy)| Some((host.as_str(), copy.as_ref().ok()?)));
+        read.filter(move |(host, copy)| copy.there && !(copy.running && serves(host)))
+    }
+
+    /// The ways to bring the old data back. Each replaces the data that the cluster serves now.
+    pub fn ways_to_old_data(&self, fallen: RevisionDrop, cluster: &ClusterConfig, backups: &[BackupFound]) -> Choices {
+        let mut later = backups.to_vec();
+        later.retain(|backup| backup.revision.revision > fallen.now);
+        let history = History::summarized(self.evidence.observed.cluster_id, fallen.highest);
+        let assessment = self.assess(cluster, history.with_backups(later.iter().map(|backup| backup.revision)));
+        let further = self.not_serving().filter(|(_, copy)| copy.sound_database && copy.revision > fallen.now);
+        let mut all: Vec<Choice> = further.map(|(host, copy)| restored(&assessment, host, copy, "")).collect();
+        all.extend(put_back(&assessment));
+        all.extend(self.backup_choices(&assessment, cluster, &later, &self.known(None)));
+        all.sort_by_key(Choice::order);
+        let mute = assessment.copies().unread_hosts();
+        Choices {
+            all,
+            // The cluster's newer writes would be lost, so the operator must decide.
+            recommended: None,
+            // etcd starts with its host, and would then replace its data with that of the others.
+            better: (!mute.is_empty()).then(|| {
+                let serving = self.evidence.observed.members.iter();
+                let serving = serving.filter(|seen| seen.standing != Standing::Unreachable);
+                let hosts: Vec<&str> = serving.filter_map(|seen| seen.host.as_deref()).collect();
+                format!(
+                    "{} may have the old data: keep it switched off until etcd is stopped on the others: etcdops stop {} --accept quorum; then \
+                     switch it on: etcdops recover",
+                    list(&mute),
+                    join(&hosts)
+                )
+            }),
+        }
+    }
+}

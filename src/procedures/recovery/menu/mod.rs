@@ -1,0 +1,112 @@
+//! Everything that a recovery could start from, and what each way would lose.
+
+mod backups;
+mod choice;
+mod copies;
+mod fallen;
+mod obstacle;
+#[cfg(test)]
+mod tests;
+mod ways;
+
+use futures_util::future::{join, join_all};
+
+pub use self::backups::BackupFound;
+pub use self::choice::{Choice, Choices, Tried, Way};
+pub use self::fallen::RevisionDrop;
+pub use self::obstacle::Obstacle;
+use crate::base::duration::Span;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Remembered;
+use crate::look::record::LastKnown;
+use crate::look::{Depth, Evidence, READING_BOUND, observe_with_evidence, see};
+use crate::op::copy::CopySeen;
+use crate::op::library::LocalTool;
+use crate::op::{self, CallError, Look};
+use crate::procedures::recovery::assess::{Assessment, History};
+use crate::procedures::recovery::checks::restorable::why_not_restorable;
+use crate::transport::{Transport, ask_host};
+
+/// A host, and the copy on it.
+type CopyOnHost = (String, Result<CopySeen, CallError>);
+
+/// The findings on the hosts and from the members.
+#[derive(Debug, Default)]
+pub struct Findings {
+    pub evidence: Evidence,
+    /// By host, in the inventory's order.
+    pub copies: Vec<CopyOnHost>,
+    /// The tools on all hosts that answer can raise the revision in a restore.
+    pub can_raise: bool,
+}
+
+/// Looks at all copies and members in parallel.
+pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Findings {
+    let read = cluster.hosts.iter().map(async |host| {
+        let copy = ask_host(&host.name, op::ReadCopy, transport, READING_BOUND);
+        // If both run at the same time, the host is asked for its unit only once.
+        let service = ask_host(&host.name, op::InspectService, transport, bound);
+        let (copy, service) = join(copy, service).await;
+        let service = service.ok().filter(|service| service.exists);
+        ((host.name.clone(), copy), service.map(|service| (host.name.clone(), service)))
+    });
+    let members = observe_with_evidence(cluster, transport, bound, Depth::Thorough);
+    let ((evidence, read), lent) = join(join(members, join_all(read)), lent(cluster, transport)).await;
+    let (copies, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
+    let services: Vec<_> = services.into_iter().flatten().collect();
+    Findings {
+        evidence,
+        copies,
+        can_raise: !services.is_empty() && why_not_restorable(&services, lent.as_ref(), 1).is_none(),
+    }
+}
+
+/// The program for restores that this machine can send to hosts without one.
+pub async fn lent(cluster: &ClusterConfig, transport: &dyn Transport) -> Option<LocalTool> {
+    let seen = see(&Look::tool("etcdutl"), cluster, transport, Span::seconds(10)).await;
+    seen.read::<Option<LocalTool>>().ok().cloned().flatten()
+}
+
+impl Findings {
+    /// What is known about the cluster: from the members that answer, or else from the record of earlier looks.
+    pub fn known(&self, record: Option<&LastKnown>) -> Remembered {
+        self.evidence.observed.or_remembered(&record.map(LastKnown::remembered).unwrap_or_default())
+    }
+
+    /// Assesses the copies that were found.
+    pub fn assess<'a>(&'a self, cluster: &'a ClusterConfig, history: History) -> Assessment<'a> {
+        Assessment::of(cluster, self.copies.iter().map(|(host, copy)| (host.as_str(), copy.as_ref())), history)
+    }
+
+    /// The possible ways, and the loss of each.
+    pub fn choices(&self, cluster: &ClusterConfig, backups: &[BackupFound], record: Option<&LastKnown>) -> Choices {
+        let known = self.known(record);
+        // The members that answer may have been bootstrapped again since the record was written.
+        let cluster_id = record.and_then(|record| record.cluster_id).or(known.cluster_id);
+        let history = History::of(&Remembered { cluster_id, ..known.clone() });
+        let assessment = self.assess(cluster, history.with_backups(backups.iter().map(|backup| backup.revision)));
+
+        let mut others: Vec<Choice> = ways::from_survivor(&assessment).into_iter().collect();
+        others.extend(copies::from_copy(&assessment));
+        others.extend(copies::put_back(&assessment));
+        others.extend(self.backup_choices(&assessment, cluster, backups, &known));
+        others.sort_by_key(Choice::order);
+        let mut all: Vec<Choice> = std::iter::once(ways::start(&assessment)).chain(others).collect();
+        // A quorum that is only fenced, or that runs without electing a leader (its certificates may have expired), still has all data: no
+        // other way is recommended.
+        let (fenced, runs) = (assessment.copies().quorum_stays_fenced(), assessment.quorum_runs());
+        let apart = assessment.peer_urls_are_gone();
+        // A way that declares hosts dead is never recommended: they may only be booting. Nor is old data that may not be the newest.
+        for choice in &mut all {
+            let needed = choice.way == Way::Start || !runs || apart;
+            let decided = choice.dead.is_empty() && choice.of_cluster.is_none();
+            choice.sound = choice.refused.is_none() && decided && !fenced && needed;
+        }
+        let left = all.iter().any(|choice| choice.way != Way::Start) || fenced || runs;
+        all.extend(copies::salvage(&assessment).filter(|_| !left));
+        let better = ways::switch_on(&assessment, cluster, &known.members);
+        let mut choices = Choices { better, all, recommended: None };
+        choices.recommend();
+        choices
+    }
+}

@@ -1,0 +1,260 @@
+//! The offered ways, their order, and their stated losses.
+
+mod backups;
+mod copies;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::*;
+use crate::cluster::host::Host;
+use crate::cluster::member::{Id, Member};
+use crate::look::sample::{assert_contains, member};
+use crate::op::Fault;
+use crate::op::copy::MemberRole;
+use crate::procedures::recovery::assess::{BackupRevision, BackupStanding};
+use crate::snapshot::Shelf;
+use crate::snapshot::manifest::tests::sample;
+
+impl Choice {
+    fn loses(&self) -> String {
+        self.loss.to_string()
+    }
+
+    fn refusal(&self) -> Option<String> {
+        self.refused.as_ref().map(ToString::to_string)
+    }
+}
+
+fn cluster() -> ClusterConfig {
+    let mut cluster = crate::cluster::inventory::ClusterEntry::empty("sim").config;
+    let host = |name: &str| Host {
+        peer_url: Some(format!("http://{name}:2380")),
+        client_url: Some(format!("http://{name}:2379")),
+        ..Host::named(name)
+    };
+    cluster.hosts = ["etcd-1", "etcd-2", "etcd-3"].map(host).to_vec();
+    cluster
+}
+
+fn copy(number: u64, commit: u64, last: u64) -> CopySeen {
+    CopySeen {
+        there: true,
+        unit: true,
+        member: Some(Id(number)),
+        cluster: Some(Id(9)),
+        commit,
+        last_index: last,
+        last_term: 2,
+        revision: commit,
+        part: MemberRole::Voter,
+        voters: (1..=3).map(Id).collect(),
+        members: (1..=3).map(member).collect(),
+        ..CopySeen::default()
+    }
+}
+
+/// Of a host with etcd's unit and no data.
+fn empty() -> CopySeen {
+    CopySeen { unit: true, ..CopySeen::default() }
+}
+
+fn found(copies: &[Option<CopySeen>]) -> Findings {
+    let lost = || Err(CallError::new(Fault::Timeout, "read", "etcd", "no answer in time"));
+    let copies = copies.iter().cloned().zip(1..);
+    Findings {
+        copies: copies.map(|(copy, number)| (format!("etcd-{number}"), copy.map_or_else(lost, Ok))).collect(),
+        ..Findings::default()
+    }
+}
+
+fn backup(revision: u64) -> BackupFound {
+    BackupFound {
+        name: "b1".to_owned(),
+        taken: "2026-11-20T03:00:00Z".parse().unwrap(),
+        age: "41 minutes".to_owned(),
+        revision: BackupRevision { cluster: None, revision, standing: BackupStanding::Current },
+        v2: false,
+        doubt: None,
+        fell: None,
+        lacks: None,
+        members: Vec::new(),
+        kubernetes: false,
+    }
+}
+
+#[test]
+fn what_is_stopped_is_started_first() {
+    let found = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 12)), None]);
+    let choices = found.choices(&cluster(), &[], None);
+    assert_eq!(choices.recommended, Some(0));
+    assert_eq!(choices.all[0].what, "start what is stopped: etcd-1 and etcd-2");
+    assert_eq!(choices.all[0].loses(), "nothing");
+    let survivor = &choices.all[1];
+    assert_eq!(survivor.refusal().as_deref(), Some("not needed: etcd-1 and etcd-2 make a quorum"));
+}
+
+#[test]
+fn a_survivor_and_a_backup_show_what_they_lose() {
+    let found = found(&[None, Some(copy(2, 2000, 2003)), None]);
+    let backup = backup(796);
+    let choices = found.choices(&cluster(), &[backup], None);
+    let reported: Vec<(Way, String)> = choices.all.iter().map(|choice| (choice.way, choice.loses())).collect();
+    assert_eq!(
+        reported,
+        [
+            (Way::Start, "nothing"),
+            (Way::FromSurvivor, "3 entries, possibly acknowledged; whatever only etcd-1 and etcd-3 had"),
+            (Way::FromBackup, "at least 1,204 revisions, 41 minutes"),
+        ]
+        .map(|(way, loses)| (way, loses.to_owned()))
+    );
+    assert_eq!(
+        choices.all[0].refusal().as_deref(),
+        Some(
+            "too few: 1 of 3 voters have intact data, 2 are needed; etcd-1 and etcd-3 cannot be reached: get that back first if you can, \
+             for then nothing may be lost"
+        )
+    );
+    // They may only be booting.
+    assert_eq!(choices.recommended, None);
+    assert_eq!(
+        choices.better.as_deref(),
+        Some("switch etcd-1 or etcd-3 on: one is enough, and nothing is lost; then: etcdops recover --start")
+    );
+    assert_eq!(choices.all[1].command, "etcdops recover --from-survivor etcd-2 --dead etcd-1 --dead etcd-3");
+}
+
+/// After a power cut their disks were not mounted: the hosts answer, and look empty.
+#[test]
+fn a_host_on_which_no_data_is_found_may_have_some_all_the_same() {
+    let choices = found(&[Some(copy(1, 9, 9)), Some(empty()), Some(empty())]).choices(&cluster(), &[], None);
+    let start = choices.all[0].refusal().unwrap();
+    assert_contains(&start, "none was found on etcd-2 and etcd-3: are the disks mounted?");
+    let survivor = &choices.all[1];
+    assert_eq!((survivor.refused.as_ref(), survivor.dead.len()), (None, 0));
+    assert_contains(&survivor.loses(), "whatever was on etcd-2 and etcd-3: no data was found there");
+}
+
+#[test]
+fn hosts_whose_unit_has_another_name_are_not_called_too_few() {
+    let unnamed = |number| Some(CopySeen { unit: false, ..copy(number, 9, 9) });
+    let found = found(&[Some(copy(1, 9, 9)), unnamed(2), unnamed(3)]);
+    let choices = found.choices(&cluster(), &[backup(1)], None);
+    assert_eq!(choices.recommended, None);
+    for choice in choices.all {
+        let refused = choice.refusal().unwrap();
+        let words = "unit that the inventory names does not exist on etcd-2 and etcd-3";
+        assert!(refused.contains(words) && refused.contains("service: {unit: …}"), "{refused}");
+    }
+}
+
+#[test]
+fn without_any_data_nothing_is_recommended() {
+    let found = found(&[Some(CopySeen::default()), None, None]);
+    let choices = found.choices(&cluster(), &[], None);
+    assert_eq!((choices.recommended, choices.all.len()), (None, 1));
+}
+
+#[test]
+fn a_store_that_was_never_written_to_loses_nothing_that_is_known() {
+    // Its database says 0, its members say 1.
+    let found = found(&[Some(copy(1, 1, 1)), None, None]);
+    let kept = sample("b1", "2026-11-20T03:00:00Z".parse().unwrap());
+    let now = kept.manifest.taken + SignedDuration::from_mins(41);
+    let shelf = Shelf { backups: vec![kept], broken: Vec::new() };
+    let backups = BackupFound::of(&shelf, &cluster(), &Remembered::default(), now);
+    let choices = found.choices(&cluster(), &backups, None);
+    let backup = choices.all.iter().find(|choice| choice.way == Way::FromBackup);
+    assert_eq!(backup.unwrap().loses(), "41 minutes; no later revision is known");
+}
+
+#[test]
+fn members_that_all_run_are_to_be_looked_at_once_more_and_fenced_ones_are_not_called_running() {
+    let judged = |running, fenced| {
+        let copies = (1..=3).map(|number| Some(CopySeen { running, fenced, ..copy(number, 30, 30) }));
+        let copies: Vec<Option<CopySeen>> = copies.collect();
+        found(&copies).choices(&cluster(), &[backup(1)], None)
+    };
+    let refused = |running, fenced| judged(running, fenced).all[0].refusal();
+    let all_run = refused(true, false).unwrap();
+    assert!(all_run.contains("etcd-1, etcd-2 and etcd-3 run") && all_run.contains("etcdops health"), "{all_run}");
+    let choices = judged(true, false);
+    assert!(choices.all.iter().any(|choice| choice.refused.is_none()));
+    assert_eq!(choices.recommended, None, "a backup would lose what runs and elects no leader");
+    assert_eq!(refused(false, true), None, "a recovery that was given up has left them so");
+    assert_eq!(refused(false, false), None);
+}
+
+/// Hosts that a recovery has fenced are started if no other host can have newer data.
+#[test]
+fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
+    let fenced = |number: u64| CopySeen { fenced: true, ..copy(number, 30, 30) };
+    let all = found(&[Some(fenced(1)), Some(copy(2, 30, 30)), Some(fenced(3))]);
+    let start = all.choices(&cluster(), &[backup(1)], None).all.remove(0);
+    assert_eq!(start.refused, None);
+    assert_contains(
+        &start.what,
+        "etcd-1, etcd-2 and etcd-3 (fenced by a recovery that did not end: etcd-1 and etcd-3)",
+    );
+
+    // One that became a cluster of its own, on a host that cannot be checked now.
+    let mute = found(&[None, Some(fenced(2)), Some(fenced(3))]);
+    let refused = mute.choices(&cluster(), &[], None).all[0].refusal().unwrap();
+    assert!(
+        refused.contains("has fenced etcd on etcd-2, etcd-3")
+            && refused.contains("etcdops recover --start --dead etcd-1"),
+        "{refused}"
+    );
+    let choices = mute.choices(&cluster(), &[backup(1)], None);
+    assert!(choices.all.iter().any(|choice| choice.refused.is_none()));
+    assert_eq!(choices.recommended, None, "a backup would lose what is only fenced");
+    assert_contains(&choices.better.unwrap(), "switch etcd-1 on: then all copies can be compared");
+    // It answers, and would not be taken for dead.
+    let mut masked = mute;
+    let why = "its unit is masked: systemctl unmask etcd.service";
+    masked.copies[0].1 = Err(CallError::new(Fault::Masked, "read", "etcd-1", why));
+    let refused = masked.choices(&cluster(), &[], None).all[0].refusal().unwrap();
+    assert!(refused.contains(why) && !refused.contains("--dead"), "{refused}");
+    // It can be read: the others are none of its members any more, and stay fenced.
+    let alone = CopySeen { voters: vec![Id(1)], ..copy(1, 40, 40) };
+    let forced = found(&[Some(alone), Some(fenced(2)), Some(fenced(3))]);
+    let start = forced.choices(&cluster(), &[], None).all.remove(0);
+    assert_eq!((start.refused, start.what.as_str()), (None, "start what is stopped: etcd-1"));
+}
+
+/// After a restore that was broken off before its first start.
+#[test]
+fn data_of_another_cluster_than_the_last_is_not_called_no_loss() {
+    let record = LastKnown {
+        schema: String::new(),
+        cluster: "c".to_owned(),
+        cluster_id: Some(Id(8)),
+        at: String::new(),
+        ..LastKnown::default()
+    };
+    let all = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), Some(copy(3, 9, 9))]);
+    let loses = all.choices(&cluster(), &[], Some(&record)).all[0].loses();
+    assert_contains(&loses, "to cluster 9: the last one seen was cluster 8");
+}
+
+#[test]
+fn json_has_losses_and_obstacles_as_text() {
+    let choices = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), None]).choices(&cluster(), &[], None);
+    let expected = serde_json::json!([
+        {
+            "way": "start",
+            "what": "start what is stopped: etcd-1 and etcd-2",
+            "loses": "nothing",
+            "command": "etcdops recover --start",
+            "refused": null,
+        },
+        {
+            "way": "from-survivor",
+            "what": "survivor etcd-1 (committed up to 9)",
+            "loses": "whatever only etcd-3 had",
+            "command": "etcdops recover --from-survivor etcd-1 --dead etcd-3",
+            "refused": "not needed: etcd-1 and etcd-2 make a quorum",
+        },
+    ]);
+    assert_eq!(serde_json::to_value(&choices.all).unwrap(), expected);
+}

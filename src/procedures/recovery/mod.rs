@@ -1,0 +1,7 @@
+//! PROCEDURE
+
+pub mod assess;
+pub mod checks;
+pub mod menu;
+pub mod rehearsal;
+pub mod steps;

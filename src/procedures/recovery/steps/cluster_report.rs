@@ -1,0 +1,92 @@
+//! The action `cluster.report`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, observation};
+use crate::base::counted::counted;
+use crate::cluster::observed::Observed;
+use crate::op::{Observations, StoreSeen};
+
+/// Lists the members, and the hash, revision and number of keys of their data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ClusterReport {}
+
+pub const KIND: ActionKind = ActionKind::of::<ClusterReport>("cluster.report").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("members", "The names of the members, with their roles."),
+    Output::bool("equal", "All members have the same hash."),
+    Output::text("hash", "The hash of the first member that answered."),
+    Output::number("revision", "Its revision."),
+    Output::number("keys", "Its number of keys."),
+    Output::SAYS,
+];
+
+fn report(observed: &Observed, stores: &[(String, Result<StoreSeen, String>)]) -> Value {
+    let mut members: Vec<String> = observation::members(observed)
+        .map(|member| {
+            let name = if member.started() { member.name.clone() } else { member.id.to_string() };
+            let learner = if member.learner { ", a learner" } else { "" };
+            let leads = if observed.leader == Some(member.id) { ", leads" } else { "" };
+            format!("{name}{learner}{leads}")
+        })
+        .collect();
+    members.sort();
+    let known: Vec<&StoreSeen> = stores.iter().filter_map(|(_, store)| store.as_ref().ok()).collect();
+    let equal = known.len() == stores.len() && known.windows(2).all(|pair| pair[0].hash == pair[1].hash);
+    let first = known.first().copied().copied().unwrap_or_default();
+    let held = if equal && !known.is_empty() {
+        let keys = counted(first.keys, "key", "keys");
+        format!("each holds the same: hash {:08x}, revision {}, {keys}", first.hash, first.revision)
+    } else {
+        // A member that is still behind the others reports no hash. An earlier step has already waited for equal content.
+        let each = stores.iter().map(|(host, store)| match store {
+            Ok(store) => format!("{host}: hash {:08x}, revision {}, {} keys", store.hash, store.revision, store.keys),
+            Err(why) => format!("{host}: {why}"),
+        });
+        each.collect::<Vec<_>>().join("\n")
+    };
+    json!({
+        "members": members,
+        "equal": equal,
+        "hash": format!("{:08x}", first.hash),
+        "revision": first.revision,
+        "keys": first.keys,
+        SAYS: format!("{}: {}\n{held}", counted(members.len() as u64, "member", "members"), members.join("; ")),
+    })
+}
+
+impl Action for ClusterReport {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "report members, hash, revision and keys".to_owned()
+    }
+
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (observed, stores) = (seen.cluster(), seen.stores(0));
+        Ok(report(observed?, stores.map_or(&[], Vec::as_slice)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_differs_is_not_called_the_same() {
+        let store = |hash| StoreSeen { hash, keys: 3, revision: 7, compacted: 0 };
+        let of = |hash| ("etcd-1".to_owned(), Ok(store(hash)));
+        let observed = Observed::default();
+        let same = report(&observed, &[of(1), of(1)]);
+        assert_eq!((&same["equal"], &same["keys"]), (&json!(true), &json!(3)));
+        assert!(same[SAYS].as_str().unwrap().contains("hash 00000001, revision 7, 3 keys"));
+        assert_eq!(report(&observed, &[of(1), of(2)])["equal"], json!(false));
+        let blind = ("etcd-2".to_owned(), Err("no answer".to_owned()));
+        assert_eq!(report(&observed, &[of(1), blind])["equal"], json!(false));
+    }
+}

@@ -1,0 +1,200 @@
+//! The action `etcd.delete_data`. No other action deletes data.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::etcd_send_data::{folders, in_use};
+use crate::action::{Action, ActionKind, Deferred, Output, Probe, Risk, SAYS, Site, conflict, not_yet, observation};
+use crate::base::duration::Span;
+use crate::base::quote::join;
+use crate::cluster::model::Model;
+use crate::op::host::{HostOp, StatSeen};
+use crate::op::{self, Call, CallError, Observations};
+
+/// Deletes the contents of a stopped and fenced member's data directory, once `etcd.send_data` has copied them to another host: only if both
+/// are still byte for byte the same. The directory itself, and a mount, stay.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdDeleteData {
+    /// The data directory: its content is deleted, the directory stays.
+    pub data_dir: String,
+    /// The log's directory, if the unit has a separate one.
+    #[serde(default)]
+    pub wal_dir: Option<String>,
+    /// The other host, which has the archive.
+    #[schemars(extend("x-host" = true))]
+    pub kept_on: String,
+    /// The archive there, from the output of `etcd.send_data`.
+    pub kept: Deferred<String>,
+    /// Its SHA-256, 64 hex digits.
+    pub sha256: Deferred<String>,
+    /// Its size in bytes.
+    pub size: Deferred<u64>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdDeleteData>("etcd.delete_data").gives(&[Output::SAYS]);
+
+impl EtcdDeleteData {
+    /// Why the archive on the other host is not the copy that was sent.
+    fn archive_fault(&self, stat: &StatSeen) -> Option<String> {
+        let (Some(sha256), Some(size)) = (self.sha256.known(), self.size.known()) else {
+            return Some("it is not known what was sent".to_owned());
+        };
+        let place = format!("{}:{}", self.kept_on, self.kept);
+        if stat.kind.as_deref() != Some("file") {
+            return Some(format!("{place} does not exist"));
+        }
+        (stat.sha256.as_ref() != Some(sha256) || stat.size != *size)
+            .then(|| format!("{place} is not what was sent any more"))
+    }
+
+    fn delete(&self, sha256: String, size: u64) -> HostOp {
+        op::DeleteData {
+            data_dir: self.data_dir.clone(),
+            wal_dir: self.wal_dir.clone(),
+            kept_on: self.kept_on.clone(),
+            kept: self.kept.to_string(),
+            sha256,
+            size,
+        }
+        .into()
+    }
+}
+
+impl Action for EtcdDeleteData {
+    fn risk(&self) -> Risk {
+        Risk::Destroy
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        format!(
+            "delete the contents of {}, only if they are still byte for byte the same as on {}",
+            folders(&self.data_dir, self.wal_dir.as_deref()),
+            self.kept_on
+        )
+    }
+
+    fn loses(&self, site: &Site<'_>) -> Option<String> {
+        Some(format!(
+            "The old data of {} is deleted there, and is only on {} from then on.",
+            site.host_name(),
+            self.kept_on
+        ))
+    }
+
+    fn effect(&self, site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+        if self.kept_on == site.host_name() {
+            return Err(format!("{} itself does not keep what is deleted there", self.kept_on));
+        }
+        Ok(())
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let left =
+            seen.ask(site.host_name(), op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() });
+        let (service, kept) =
+            (seen.service(site.host_name()), self.kept.known().map(|kept| seen.stat(&self.kept_on, kept)));
+        let left = left?;
+        if !left.holds && left.refused.is_none() {
+            let back = join(["tar", "-C", &self.data_dir, "-xpf", &self.kept.to_string()]);
+            let says = format!(
+                "deleted; a copy is on {}; to bring it back into an empty directory of a stopped etcd: {back}",
+                self.kept_on
+            );
+            return Ok(json!({ SAYS: says }));
+        }
+        let service = service?;
+        let stat = kept.ok_or_else(|| "it is not known where the archive is".to_owned())??;
+        let used = in_use(service, &self.data_dir, self.wal_dir.as_deref());
+        match used.or_else(|| self.archive_fault(stat)) {
+            Some(why) => conflict(format!("{why}: nothing is deleted")),
+            None => not_yet("the old data is still there"),
+        }
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        let op = self.delete(self.sha256.known()?.clone(), *self.size.known()?);
+        Some(observation::slow_on_host(site, op, Span::seconds(600)))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        vec![observation::on_host(site, self.delete(self.sha256.to_string(), 0))]
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    fn is_temporary(&self, error: &CallError) -> bool {
+        error.is_connection_fault()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::action::Undone;
+    use crate::action::membership::tests::{WithAnswers, site_of};
+    use crate::host::service::ServiceSeen;
+    use crate::op::Observation;
+    use crate::op::host::{HostAnswer, OldDataSeen};
+
+    fn seen(holds: bool, service: ServiceSeen, stat: StatSeen) -> Vec<Observation> {
+        let left = OldDataSeen { holds, ..OldDataSeen::default() };
+        vec![
+            Observation::Host(HostAnswer::OldData(left)),
+            Observation::Host(HostAnswer::Service(Box::new(service))),
+            Observation::Host(HostAnswer::Stat(stat)),
+        ]
+    }
+
+    #[test]
+    fn nothing_is_deleted_unless_all_of_it_lies_whole_elsewhere_and_etcd_is_fenced() {
+        let action = EtcdDeleteData {
+            data_dir: "/var/lib/etcd".to_owned(),
+            wal_dir: None,
+            kept_on: "etcd-4".to_owned(),
+            kept: Deferred::Known("/srv/a.tar".to_owned()),
+            sha256: Deferred::Known("ab".to_owned()),
+            size: Deferred::Known(7),
+        };
+        let stopped = ServiceSeen {
+            fenced: true,
+            active: "inactive".to_owned(),
+            data_dir: Some("/var/lib/etcd".to_owned()),
+            ..ServiceSeen::default()
+        };
+        let whole =
+            StatSeen { kind: Some("file".to_owned()), size: 7, sha256: Some("ab".to_owned()), ..StatSeen::default() };
+        let with = |change: fn(&mut StatSeen)| {
+            let mut stat = whole.clone();
+            change(&mut stat);
+            stat
+        };
+        let fence_less = ServiceSeen { fenced: false, ..stopped.clone() };
+        site_of(|site| {
+            let probe = |holds, service: &ServiceSeen, stat: &StatSeen| {
+                action.probed(site, None, &seen(holds, service.clone(), stat.clone()))
+            };
+            assert!(matches!(probe(true, &stopped, &whole), Err(Undone::NotYet(_))));
+            assert!(probe(false, &stopped, &whole).is_ok());
+            for (service, stat, words) in [
+                (&fence_less, whole.clone(), "not fenced"),
+                (&stopped, StatSeen::default(), "does not exist"),
+                (&stopped, with(|stat| stat.size = 6), "not what was sent"),
+                (&stopped, with(|stat| stat.sha256 = Some("cd".to_owned())), "not what was sent"),
+                (&stopped, with(|stat| stat.kind = Some("link".to_owned())), "does not exist"),
+            ] {
+                let Err(Undone::Conflict(why)) = probe(true, service, &stat) else {
+                    panic!("{words}: it would be deleted");
+                };
+                assert!(why.contains(words) && why.contains("nothing is deleted"), "{why}");
+            }
+            let late =
+                EtcdDeleteData { sha256: Deferred::Slot("${{ send@etcd-1#sha256 }}".to_owned()), ..action.clone() };
+            assert!(late.called(site, &[]).is_none(), "the digest must be known");
+            let itself = EtcdDeleteData { kept_on: site.host_name().to_owned(), ..action.clone() };
+            assert!(itself.effect(site, &mut Model::default()).is_err());
+        });
+    }
+}

@@ -1,0 +1,181 @@
+//! The action `etcd.force_new_cluster`. A hold around this step sets `force-new-cluster` with `service.override`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::action::service_start::{ServiceStart, check_not_ended};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, Undone, membership, not_yet, observation};
+use crate::base::duration::Span;
+use crate::cluster::member::Id;
+use crate::cluster::model::{Model, ModelMember};
+use crate::cluster::observed::Observed;
+use crate::host::service::ServiceSeen;
+use crate::op::{self, Call, CallError, EtcdOp, Observations};
+
+/// The name of the setting, and of the override with it.
+const SETTING: &str = "force-new-cluster";
+
+/// Starts etcd, with the override `force-new-cluster` in place, so that its member is alone in the cluster; learners that stay are removed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdForce {
+    /// The ID of the member that survives, in hex: an empty data directory would found another cluster.
+    pub member: String,
+    /// The ID of its cluster, in hex.
+    pub cluster: String,
+    /// Its name.
+    #[serde(default)]
+    pub name: String,
+    /// Its peer URL, as its copy has it.
+    pub peer_url: String,
+    /// Its client URL.
+    #[serde(default)]
+    pub client_url: Option<String>,
+    /// Entries of its log that are not known to be committed: they are discarded.
+    #[serde(default)]
+    pub discards: u64,
+    /// The index up to which its database has the entries: of those that a shorter log takes up to there etcd keeps nothing.
+    #[serde(default)]
+    pub past: u64,
+    /// All that the override around this step brings: a restart of the host takes it away, and then it is set again.
+    pub settings: BTreeMap<String, String>,
+    /// Of its etcd.
+    #[serde(default)]
+    pub version: String,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdForce>("etcd.force_new_cluster")
+    .starts_member()
+    .gives(&[Output::text("member_id", "The survivor's ID in hex.")]);
+
+impl EtcdForce {
+    fn start() -> ServiceStart {
+        ServiceStart { unfence: true, enable: false }
+    }
+
+    /// Whether the member is the only one. Another cluster is an error.
+    fn is_alone(&self, observed: &Observed) -> Result<bool, String> {
+        let known = |id: Option<Id>| id.map(|id| id.to_string()).unwrap_or_default();
+        if !observed.member_list_known || !observed.quorum_proved {
+            return Ok(false);
+        }
+        if known(observed.cluster_id) != self.cluster {
+            return Err(format!("cluster {} answers, not {}", known(observed.cluster_id), self.cluster));
+        }
+        let ids: Vec<String> = observation::members(observed).map(|member| member.id.to_string()).collect();
+        Ok(ids.as_slice() == [self.member.as_str()])
+    }
+
+    /// Why the member must not accept writes yet.
+    fn log_too_short(&self, observed: &Observed) -> Option<String> {
+        let mut members = observed.members.iter().filter(|seen| seen.member.is_some());
+        let index = members.find_map(|seen| seen.raft_index)?;
+        (index <= self.past).then(|| {
+            format!(
+                "its log is at {index}, its database at {}: etcd would keep nothing of the next {} entries; each `etcdctl alarm list` is one",
+                self.past,
+                self.past - index + 1
+            )
+        })
+    }
+}
+
+/// A remaining learner: versions before 3.5.25 and 3.6.6 do not remove learners.
+fn learner(observed: &Observed) -> Option<Id> {
+    observation::members(observed).find(|member| member.learner).map(|member| member.id)
+}
+
+fn is_forced(service: &ServiceSeen) -> bool {
+    service.setting(SETTING) == Some("true")
+}
+
+impl Action for EtcdForce {
+    fn risk(&self) -> Risk {
+        Risk::Destroy
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "lift the fence, start etcd as the only member of its cluster".to_owned()
+    }
+
+    fn loses(&self, site: &Site<'_>) -> Option<String> {
+        let entries = match self.discards {
+            0 => String::new(),
+            1 => "; 1 entry after its commit index, possibly acknowledged, is discarded".to_owned(),
+            many => format!("; {many} entries after its commit index, possibly acknowledged, are discarded"),
+        };
+        Some(format!(
+            "{}: every other member is put out of the cluster, and what only they had is given up{entries}",
+            site.host_name()
+        ))
+    }
+
+    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+        let id = self.member.parse().map_err(|_| format!("`{}` is not a member ID", self.member))?;
+        model.cluster_id = self.cluster.parse().ok();
+        model.members = vec![ModelMember {
+            id: Some(id),
+            name: self.name.clone(),
+            host: Some(site.host_name().to_owned()),
+            peer_urls: vec![self.peer_url.clone()],
+            client_urls: self.client_url.iter().cloned().collect(),
+            learner: false,
+            up: true,
+            version: self.version.parse().ok(),
+        }];
+        model.stopped.remove(site.host_name());
+        Ok(())
+    }
+
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let (service, observed) = (seen.service(site.host_name()), seen.cluster());
+        let (service, observed) = (service?, observed?);
+        if service.fenced {
+            return not_yet("fenced");
+        }
+        if self.is_alone(observed).map_err(Undone::Conflict)? {
+            return self.log_too_short(observed).map_or_else(|| Ok(json!({ "member_id": self.member })), not_yet);
+        }
+        if service.is_active() && service.main_pid.is_some() && !is_forced(service) {
+            return not_yet(format!("etcd runs without {SETTING}"));
+        }
+        check_not_ended(service, before, site.host_name())?;
+        not_yet(format!("unit is {}; its member is not alone in the cluster", service.active))
+    }
+
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
+        Self::start().before(site, seen)
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
+        // A reboot of the host removes the override, and may start etcd without it.
+        if !service.overrides.contains_key(SETTING) {
+            let (name, settings) = (SETTING.to_owned(), self.settings.clone());
+            return Some(observation::on_host(site, op::SetOverride { name, settings }));
+        }
+        if service.fenced || !service.is_active() {
+            return Self::start().call(site, seen);
+        }
+        if !is_forced(service) {
+            return Some(observation::on_host(site, op::Restart));
+        }
+        let observed = seen.cluster().ok()?;
+        let id = learner(observed).filter(|_| observed.quorum_proved)?;
+        membership::through_leader(site, seen, EtcdOp::MemberRemove { id })
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        Self::start().by_hand(site)
+    }
+
+    fn is_temporary(&self, error: &CallError) -> bool {
+        membership::is_temporary(error)
+    }
+
+    fn patience(&self) -> Span {
+        Span::seconds(300)
+    }
+}

@@ -1,0 +1,51 @@
+//! The action `etcd.prove`. The write is a transaction whose condition is never true: it leaves no key and no revision in the data.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::action::{Action, ActionKind, Probe, Site, not_yet, unknown};
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observations, Reply, To};
+
+/// Writes and reads through the host's member: a transaction that goes through the log and changes no key, then a read through the quorum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdProve {}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdProve>("etcd.prove");
+
+fn endpoint(site: &Site<'_>, seen: &Observations) -> Option<String> {
+    let observed = seen.cluster().ok();
+    let seen = observed.and_then(|observed| observed.on_host(site.host_name()));
+    seen.map(|seen| seen.endpoint.clone()).or_else(|| site.host.and_then(|host| host.client_url.clone()))
+}
+
+impl Action for EtcdProve {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "write and read through this member: a transaction that changes no key, then a read through the quorum"
+            .to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        match endpoint(site, seen) {
+            Some(_) => not_yet("not tried yet"),
+            None => unknown(format!("no client URL is known for {}", site.host_name())),
+        }
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        Some(site.call(To::Etcd { endpoint: endpoint(site, seen)?, op: EtcdOp::Prove }))
+    }
+
+    fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
+        matches!(reply, Reply::Etcd(EtcdAnswer::Done)).then(|| json!({}))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    /// An election may be under way.
+    fn is_temporary(&self, error: &CallError) -> bool {
+        !matches!(error.fault, Fault::Auth | Fault::Tls) && !error.message.contains("database space exceeded")
+    }
+}

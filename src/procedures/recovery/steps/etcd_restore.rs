@@ -1,0 +1,280 @@
+//! The action `etcd.restore`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::action::restoring::{parse_initial_cluster, proof, tool};
+use crate::action::{
+    Action, ActionKind, Deferred, Output, Probe, SAYS, Site, Undone, conflict, not_yet, observation, service_inspect,
+};
+use crate::base::duration::Span;
+use crate::cluster::host::Host;
+use crate::cluster::model::Model;
+use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
+use crate::op::host::Restore;
+use crate::op::{Call, Observations};
+
+/// Makes a data directory from a backup, next to the old one, with a fresh cluster token; nothing has to be stopped for it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdRestore {
+    /// The backup's file on the host.
+    pub file: Deferred<String>,
+    /// Its digest, 64 hex digits.
+    pub sha256: Deferred<String>,
+    /// The new data directory: next to the old one, with `.etcdops-` in its name. It must not exist yet.
+    pub into: String,
+    /// The new log directory, if the unit has a separate one.
+    #[serde(default)]
+    pub wal_into: Option<String>,
+    /// The file is an archive with data of the v2 API: what `etcdctl backup` made is unpacked from it, to be started with
+    /// `force-new-cluster`.
+    #[serde(default)]
+    pub v2_backup: bool,
+    /// The file is an archive of the data directory itself, a cold copy or what `etcd.restore_for` has made on another host, which has the
+    /// tool: it is unpacked.
+    #[serde(default)]
+    pub packed: bool,
+    /// The members of the new cluster, as `name=peer-url,…`; the same on every host.
+    pub initial_cluster: String,
+    /// The member's name in it (default: as the unit names it).
+    #[serde(default)]
+    pub name: Option<String>,
+    /// `etcdutl` restores that this run has sent with `file.put`.
+    #[serde(default)]
+    pub lent: bool,
+    /// Raise the revision by this much and mark what is older as compacted, for clients that watch (Kubernetes).
+    #[serde(default)]
+    pub bump: Option<u64>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestore>("etcd.restore").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("path", "The new data directory."),
+    Output::text("sha256", "The digest of the file that it was made from."),
+    Output::SAYS,
+];
+
+/// A unique cluster token: with that of the old cluster, old members could join.
+pub(super) fn token(site: &Site<'_>) -> String {
+    format!("etcdops-{}", site.run)
+}
+
+/// The tool for archives, which are only unpacked.
+const UNPACK: &str = "tar";
+/// The folder of the data in an archive made by `etcdctl backup`, and in an archive of a data directory.
+const V2_BACKUP: &str = "./v2/member";
+const PACKED: &str = "./member";
+
+/// The tool that restores on this host. It must be able to raise the revision unless `bump` is 0.
+pub fn fitting(service: &ServiceSeen, host: &str, bump: u64) -> Result<(&'static str, Version), String> {
+    let (tool, version) = tool(service, host)?;
+    if bump > 0 && !version.restore_can_bump() {
+        return Err(format!(
+            "{tool} {version} on {host} cannot raise the revision (3.4.27, 3.5.10 and newer can): use a newer one, or restore without"
+        ));
+    }
+    Ok((tool, version))
+}
+
+/// Whether a restore is done. The digest in the output is that of the backup, or of the archive if one was made.
+pub(super) fn restore_probe(
+    site: &Site<'_>,
+    seen: &Observations,
+    into: &str,
+    wanted: impl FnOnce(&ServiceSeen) -> Result<Restore, String>,
+) -> Probe {
+    let service = seen.service(site.host_name());
+    let [made, proof, old_proof] =
+        [into, &proof(site, into), &Restore::old_proof(into)].map(|path| seen.stat(site.host_name(), path));
+    let (service, made, proof, old_proof) = (service?, made?, proof?, old_proof?);
+    let restore = wanted(service).map_err(Undone::Conflict)?;
+    let (kind, sha256) =
+        if restore.pack { ("file", made.sha256.as_deref()) } else { ("dir", Some(restore.sha256.as_str())) };
+    let is_proved = proof.content.as_deref().map(str::trim) == Some(restore.stamp().as_str());
+    match made.kind.as_deref() {
+        Some(found) if found == kind && is_proved => Ok(json!({
+            "path": restore.into,
+            "sha256": sha256,
+            SAYS: summary(&restore, service.tools.get(&restore.tool)),
+        })),
+        Some(_) if old_proof.kind.is_some() => not_yet(format!(
+            "{} was restored by an older etcdops, whose proof etcd's account could have written: it is put aside, and restored again",
+            restore.into
+        )),
+        Some(_) => conflict(format!("{} already exists, and no restore of this run made it", restore.into)),
+        None => not_yet("not restored yet"),
+    }
+}
+
+/// The call for a restore, with enough time for a large database.
+pub(super) fn restore_call(site: &Site<'_>, restore: Restore) -> Call {
+    observation::slow_on_host(site, restore, Span::seconds(600))
+}
+
+impl EtcdRestore {
+    fn bump(&self) -> u64 {
+        self.bump.unwrap_or(0)
+    }
+
+    /// The folder with the data in an archive.
+    fn inside(&self) -> Option<&'static str> {
+        match (self.v2_backup, self.packed) {
+            (_, true) => Some(PACKED),
+            (true, false) => Some(V2_BACKUP),
+            (false, false) => None,
+        }
+    }
+
+    /// The restore without the data directory and user, which the service or the inventory decides.
+    fn restore_with(&self, site: &Site<'_>, tool: &str, name: String, peer_urls: String) -> Restore {
+        Restore {
+            tool: tool.to_owned(),
+            file: self.file.to_string(),
+            sha256: self.sha256.to_string(),
+            into: self.into.clone(),
+            wal_into: self.wal_into.clone(),
+            data_dir: String::new(),
+            user: None,
+            name,
+            initial_cluster: self.initial_cluster.clone(),
+            peer_urls,
+            token: token(site),
+            bump: self.bump(),
+            pack: false,
+            inside: self.inside().map(str::to_owned),
+        }
+    }
+
+    fn restore(&self, site: &Site<'_>, service: &ServiceSeen) -> Result<Restore, String> {
+        let host = site.host_name();
+        let sent = site.own_file("etcdutl").unwrap_or_default();
+        let tool = match (self.inside(), service.version) {
+            (Some(_), Some(version)) if self.v2_backup && !version.has_v2_api() => {
+                return Err(format!(
+                    "etcd {version} on {host} has no v2 API: install the version that made the backup"
+                ));
+            }
+            (Some(_), _) => UNPACK,
+            (None, _) if self.lent => &sent,
+            (None, _) => fitting(service, host, self.bump())?.0,
+        };
+        if self.file.known().is_none() || self.sha256.known().is_none() {
+            return Err("the file is not known yet".to_owned());
+        }
+        let name = self.name.clone().unwrap_or_else(|| service_inspect::name(service, site));
+        let members = parse_initial_cluster(&self.initial_cluster)?;
+        let Some((_, urls)) = members.iter().find(|(member, _)| *member == name) else {
+            return Err(format!("{name} of {host} is not among {}", self.initial_cluster));
+        };
+        Ok(Restore {
+            data_dir: service.data_dir.clone().unwrap_or_default(),
+            user: service.user.clone(),
+            ..self.restore_with(site, tool, name, urls.join(","))
+        })
+    }
+}
+
+/// The part of a plan's text about raised revisions.
+pub(super) fn bump_text(bump: u64) -> String {
+    let text = (bump > 0).then(|| format!(", revisions raised by {bump}"));
+    text.unwrap_or_default()
+}
+
+/// The result for people, with a warning if the tool is older than 3.5.
+fn summary(restore: &Restore, version: Option<&Version>) -> String {
+    if restore.tool == UNPACK {
+        return "unpacked".to_owned();
+    }
+    let old = version.filter(|version| **version < Version::new(3, 5, 0));
+    old.map_or_else(
+        || format!("restored with {}", restore.tool.rsplit('/').next().unwrap_or_default()),
+        |version| {
+            format!(
+                "restored with {} {version}, which leaves the old members in the database: harmless up to 3.5, to be restored again with a newer tool before 3.6",
+                restore.tool
+            )
+        },
+    )
+}
+
+impl Action for EtcdRestore {
+    fn describe(&self, site: &Site<'_>) -> String {
+        if self.packed {
+            return format!("unpack {} into {}; nothing is stopped for it", self.file.named("archive"), self.into);
+        }
+        if self.v2_backup {
+            return format!(
+                "unpack what `etcdctl backup` made from {} into {}; nothing is stopped for it",
+                self.file, self.into
+            );
+        }
+        format!(
+            "restore {} into {} for the new cluster {} with the token {}{}; nothing is stopped for it",
+            self.file,
+            self.into,
+            self.initial_cluster,
+            token(site),
+            bump_text(self.bump())
+        )
+    }
+
+    fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+        if !self.into.contains(".etcdops-") {
+            return Err(format!("`into: {}` needs `.etcdops-` in its name", self.into));
+        }
+        parse_initial_cluster(&self.initial_cluster).map(|_| ())
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        restore_probe(site, seen, &self.into, |service| self.restore(site, service))
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let restore = self.restore(site, seen.service(site.host_name()).ok()?).ok()?;
+        Some(restore_call(site, restore))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        let tool = self.inside().map_or("etcdutl", |_| UNPACK);
+        let name = self.name.clone().unwrap_or_else(|| site.host_name().to_owned());
+        let peer_urls = site.host.and_then(|host| host.peer_url.clone()).unwrap_or_default();
+        let restore = Restore {
+            data_dir: site.host.and_then(|host| host.data_dir.clone()).unwrap_or_default(),
+            user: Some("etcd".to_owned()),
+            ..self.restore_with(site, tool, name, peer_urls)
+        };
+        vec![observation::on_host(site, restore)]
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    fn patience(&self) -> Span {
+        Span::seconds(3600)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::action::restoring::parse_initial_cluster;
+
+    #[test]
+    fn an_initial_cluster_names_each_member_once() {
+        let read = parse_initial_cluster("a=http://a:2380,a=http://a2:2380,b=http://b:2380").unwrap();
+        assert_eq!(read.len(), 2);
+        assert_eq!(read[0].1, ["http://a:2380", "http://a2:2380"]);
+        for (text, why) in [
+            ("", "no members"),
+            ("a", "is not a member"),
+            ("=http://a:2380", "is not a member"),
+            ("a=http://a:2380,b=http://b:2380,a=http://c:2380", "two members have the name a"),
+            ("a=http://a:2380,b=http://a:2380", "two members have the peer URL"),
+        ] {
+            assert!(parse_initial_cluster(text).unwrap_err().contains(why), "{text}");
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! The action `etcd.restore_for`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::etcd_restore::{bump_text, fitting, restore_call, restore_probe, token};
+use crate::action::restoring::parse_initial_cluster;
+use crate::action::{Action, ActionKind, Deferred, Output, Probe, Site, observation};
+use crate::base::duration::Span;
+use crate::base::files::safe_name;
+use crate::cluster::model::Model;
+use crate::host::service::ServiceSeen;
+use crate::op::host::Restore;
+use crate::op::{Call, Observations};
+
+/// Makes the data directory of another host, which lacks the tool, in an archive in the run's folder: carry it there with `file.carry`, and
+/// unpack it with `etcd.restore`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdRestoreFor {
+    /// The host that lacks the tool.
+    #[schemars(extend("x-host" = true))]
+    pub host: String,
+    /// The backup's file on the host that has the tool.
+    pub file: Deferred<String>,
+    /// Its digest, 64 hex digits.
+    pub sha256: Deferred<String>,
+    /// The members of the new cluster, as `name=peer-url,…`; the same for every host.
+    pub initial_cluster: String,
+    /// The name in it of the member on the host that lacks the tool.
+    pub name: String,
+    /// Raise the revision by this much and mark what is older as compacted, for clients that watch (Kubernetes).
+    #[serde(default)]
+    pub bump: Option<u64>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestoreFor>("etcd.restore_for").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("path", "The archive's path on this host."), Output::text("sha256", "Its digest."), Output::SAYS];
+
+impl EtcdRestoreFor {
+    fn archive(&self, site: &Site<'_>) -> String {
+        let name = format!("{}.etcdops-data.tar", safe_name(&self.host));
+        site.own_file(&name).unwrap_or_default()
+    }
+
+    fn restore_with(&self, site: &Site<'_>, tool: &str) -> Result<Restore, String> {
+        let members = parse_initial_cluster(&self.initial_cluster)?;
+        let Some((_, urls)) = members.iter().find(|(member, _)| *member == self.name) else {
+            return Err(format!("{} of {} is not among {}", self.name, self.host, self.initial_cluster));
+        };
+        Ok(Restore {
+            tool: tool.to_owned(),
+            file: self.file.to_string(),
+            sha256: self.sha256.to_string(),
+            into: self.archive(site),
+            wal_into: None,
+            data_dir: String::new(),
+            user: None,
+            name: self.name.clone(),
+            initial_cluster: self.initial_cluster.clone(),
+            peer_urls: urls.join(","),
+            token: token(site),
+            bump: self.bump.unwrap_or(0),
+            pack: true,
+            inside: None,
+        })
+    }
+
+    fn restore(&self, site: &Site<'_>, service: &ServiceSeen) -> Result<Restore, String> {
+        let (tool, _) = fitting(service, site.host_name(), self.bump.unwrap_or(0))?;
+        if self.file.known().is_none() || self.sha256.known().is_none() {
+            return Err("the file is not known yet".to_owned());
+        }
+        self.restore_with(site, tool)
+    }
+}
+
+impl Action for EtcdRestoreFor {
+    fn describe(&self, site: &Site<'_>) -> String {
+        format!(
+            "restore {} for {}, which lacks the tool, into {}, for the new cluster {} with the token {}{}; nothing is stopped for it",
+            self.file,
+            self.host,
+            self.archive(site),
+            self.initial_cluster,
+            token(site),
+            bump_text(self.bump.unwrap_or(0))
+        )
+    }
+
+    fn effect(&self, site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+        self.restore_with(site, "").map(|_| ())
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        restore_probe(site, seen, &self.archive(site), |service| self.restore(site, service))
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let restore = self.restore(site, seen.service(site.host_name()).ok()?).ok()?;
+        Some(restore_call(site, restore))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        let call = |restore| observation::on_host(site, restore);
+        self.restore_with(site, "etcdutl").map(call).into_iter().collect()
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    fn patience(&self) -> Span {
+        Span::seconds(3600)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::action::Undone;
+    use crate::action::membership::tests::{WithAnswers, site_of, site_on};
+    use crate::op::host::{HostAnswer, StatSeen};
+    use crate::op::{HostOp, Observation, To};
+
+    fn for_two() -> EtcdRestoreFor {
+        EtcdRestoreFor {
+            host: "etcd-2".to_owned(),
+            file: Deferred::Known("/b.db".to_owned()),
+            sha256: Deferred::Known("ab".to_owned()),
+            initial_cluster: "one=http://etcd-1:2380,two=http://etcd-2:2380".to_owned(),
+            name: "two".to_owned(),
+            bump: None,
+        }
+    }
+
+    fn seen(made: StatSeen, proof: StatSeen, old_proof: StatSeen) -> Vec<Observation> {
+        let service =
+            ServiceSeen { tools: [("etcdutl".to_owned(), "3.5.30".parse().unwrap())].into(), ..ServiceSeen::default() };
+        vec![
+            Observation::Host(HostAnswer::Service(Box::new(service))),
+            Observation::Host(HostAnswer::Stat(made)),
+            Observation::Host(HostAnswer::Stat(proof)),
+            Observation::Host(HostAnswer::Stat(old_proof)),
+        ]
+    }
+
+    #[test]
+    fn it_is_made_under_the_name_of_the_host_that_lacks_the_tool_and_told_with_its_own_digest() {
+        site_on("etcd-1", |site| {
+            let action = for_two();
+            let nothing = seen(StatSeen::default(), StatSeen::default(), StatSeen::default());
+            assert!(matches!(action.probed(site, None, &nothing), Err(Undone::NotYet(_))));
+            let Some(Call { to: To::Host { op: HostOp::Restore(restore), .. }, .. }) = action.called(site, &nothing)
+            else {
+                panic!("nothing is restored");
+            };
+            assert!(restore.pack && restore.wal_into.is_none());
+            assert_eq!((restore.name.as_str(), restore.peer_urls.as_str()), ("two", "http://etcd-2:2380"));
+            assert!(restore.into.ends_with("/files/etcd-2.etcdops-data.tar"), "{}", restore.into);
+            let file = StatSeen { kind: Some("file".to_owned()), sha256: Some("cd".to_owned()), ..StatSeen::default() };
+            let proof = StatSeen { content: Some(format!("{}\n", restore.stamp())), ..file.clone() };
+            let Ok(output) = action.probed(site, None, &seen(file.clone(), proof.clone(), StatSeen::default())) else {
+                panic!("it is there");
+            };
+            assert_eq!(output["sha256"], "cd");
+            let foreign = seen(file.clone(), StatSeen::default(), StatSeen::default());
+            let foreign = action.probed(site, None, &foreign);
+            assert!(matches!(foreign, Err(Undone::Conflict(_))), "{foreign:?}");
+            let old = action.probed(site, None, &seen(file, StatSeen::default(), proof));
+            assert!(matches!(&old, Err(Undone::NotYet(why)) if why.contains("restored again")), "{old:?}");
+        });
+    }
+
+    #[test]
+    fn a_name_that_the_new_cluster_lacks_is_refused_before_anything_changes() {
+        site_of(|site| {
+            let action = EtcdRestoreFor { name: "three".to_owned(), ..for_two() };
+            let why = action.effect(site, &mut Model::default()).unwrap_err();
+            assert!(why.contains("three of etcd-2 is not among"), "{why}");
+        });
+    }
+}

@@ -1,0 +1,187 @@
+//! The action `etcd.send_data`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
+use crate::base::duration::Span;
+use crate::base::files::safe_name;
+use crate::base::size::bytes;
+use crate::cluster::model::Model;
+use crate::host::service::ServiceSeen;
+use crate::op::host::HostOp;
+use crate::op::{self, Call, CallError, Observations};
+
+/// Sends the data directory of a stopped and fenced member, with its log, into an archive on another host, through the bastion, which keeps
+/// nothing of it; the archive gets its name when it is whole. Nothing is deleted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdSendData {
+    /// The data directory.
+    pub data_dir: String,
+    /// The log's directory, if the unit has a separate one.
+    #[serde(default)]
+    pub wal_dir: Option<String>,
+    /// The other host.
+    #[schemars(extend("x-host" = true))]
+    pub to: String,
+    /// An absolute folder there, which exists.
+    pub folder: String,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSendData>("etcd.send_data").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("path", "The archive's path on the other host."),
+    Output::number("size", "Its size in bytes."),
+    Output::text("sha256", "Its digest."),
+    Output::SAYS,
+];
+
+/// Why the data directory must not be touched.
+pub(super) fn in_use(service: &ServiceSeen, data_dir: &str, wal_dir: Option<&str>) -> Option<String> {
+    if !service.fenced {
+        return Some("etcd is not fenced there".to_owned());
+    }
+    if let Some(why) = service.why_not_stopped() {
+        return Some(format!("etcd is not proved stopped there: {why}"));
+    }
+    let same = |used: Option<&str>, given: Option<&str>| {
+        used.map(|path| path.trim_end_matches('/')) == given.map(|path| path.trim_end_matches('/'))
+    };
+    if !same(service.data_dir.as_deref(), Some(data_dir)) || !same(service.wal_dir.as_deref(), wal_dir) {
+        return Some(format!("etcd is set to use another directory than {data_dir} by now"));
+    }
+    None
+}
+
+/// The data directory and the separate log directory, for people.
+pub(super) fn folders(data_dir: &str, wal_dir: Option<&str>) -> String {
+    wal_dir.map_or_else(|| data_dir.to_owned(), |log| format!("{data_dir} and {log}"))
+}
+
+impl EtcdSendData {
+    fn path(&self, site: &Site<'_>) -> String {
+        let name = [site.cluster.name.as_str(), site.host_name()].map(safe_name).join("-");
+        format!("{}/{name}-{}.tar", self.folder.trim_end_matches('/'), site.run)
+    }
+
+    fn send(&self, site: &Site<'_>) -> HostOp {
+        op::SendData {
+            data_dir: self.data_dir.clone(),
+            wal_dir: self.wal_dir.clone(),
+            to: self.to.clone(),
+            path: self.path(site),
+        }
+        .into()
+    }
+}
+
+impl Action for EtcdSendData {
+    fn describe(&self, site: &Site<'_>) -> String {
+        format!(
+            "send {}, through this machine, to {}:{}",
+            folders(&self.data_dir, self.wal_dir.as_deref()),
+            self.to,
+            self.path(site)
+        )
+    }
+
+    fn effect(&self, site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+        if self.to == site.host_name() {
+            return Err(format!("the old data of {} would stay on {}", self.to, self.to));
+        }
+        Ok(())
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let path = self.path(site);
+        let (stat, service) = (seen.stat(&self.to, &path), seen.service(site.host_name()));
+        let stat = stat?;
+        match stat.kind.as_deref() {
+            Some("file") => {
+                let sha256 = stat.sha256.as_deref().unwrap_or_default();
+                let says = format!("{} in {}:{path}, SHA-256 {sha256}", bytes(stat.size), self.to);
+                return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SAYS: says }));
+            }
+            Some(_) => return conflict(format!("{path} already exists on {}, and is not a file", self.to)),
+            None => {}
+        }
+        match in_use(service?, &self.data_dir, self.wal_dir.as_deref()) {
+            Some(why) => conflict(format!("{why}: nothing is sent")),
+            None => not_yet("not sent yet"),
+        }
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        Some(observation::slow_on_host(site, self.send(site), Span::seconds(600)))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    fn is_temporary(&self, error: &CallError) -> bool {
+        error.is_connection_fault()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::action::Undone;
+    use crate::action::membership::tests::{WithAnswers, site_on};
+    use crate::op::Observation;
+    use crate::op::host::{HostAnswer, StatSeen};
+
+    fn seen(stat: StatSeen, service: ServiceSeen) -> Vec<Observation> {
+        vec![Observation::Host(HostAnswer::Stat(stat)), Observation::Host(HostAnswer::Service(Box::new(service)))]
+    }
+
+    #[test]
+    fn only_what_is_stopped_and_fenced_is_sent_and_a_whole_archive_is_the_end() {
+        let action = EtcdSendData {
+            data_dir: "/var/lib/etcd/x/".to_owned(),
+            wal_dir: None,
+            to: "etcd-4".to_owned(),
+            folder: "/srv/old/".to_owned(),
+        };
+        let stopped = ServiceSeen {
+            fenced: true,
+            active: "inactive".to_owned(),
+            data_dir: Some("/var/lib/etcd/x".to_owned()),
+            ..ServiceSeen::default()
+        };
+        site_on("etcd-1", |site| {
+            let path = format!("/srv/old/c-etcd-1-{}.tar", site.run);
+            assert_eq!(action.path(site), path);
+            let probe = |stat: StatSeen, service: &ServiceSeen| action.probed(site, None, &seen(stat, service.clone()));
+            assert!(matches!(probe(StatSeen::default(), &stopped), Err(Undone::NotYet(_))));
+            for (service, words) in [
+                (ServiceSeen { fenced: false, ..stopped.clone() }, "not fenced"),
+                (ServiceSeen { active: "active".to_owned(), ..stopped.clone() }, "not proved stopped"),
+                (ServiceSeen { holders: vec!["7 etcd".to_owned()], ..stopped.clone() }, "held by 7 etcd"),
+                (ServiceSeen { data_dir: Some("/srv/etcd".to_owned()), ..stopped.clone() }, "another directory"),
+                (ServiceSeen { wal_dir: Some("/srv/wal".to_owned()), ..stopped.clone() }, "another directory"),
+            ] {
+                let Err(Undone::Conflict(why)) = probe(StatSeen::default(), &service) else {
+                    panic!("{words}: it would be sent");
+                };
+                assert!(why.contains(words), "{why}");
+            }
+            let there = StatSeen {
+                kind: Some("file".to_owned()),
+                size: 10_240,
+                sha256: Some("ab".to_owned()),
+                ..StatSeen::default()
+            };
+            // Later changes on the host do not matter.
+            let Ok(output) = probe(there, &ServiceSeen::default()) else {
+                panic!("it is there");
+            };
+            assert_eq!((&output["path"], &output["size"]), (&json!(path), &json!(10_240)));
+            let itself = EtcdSendData { to: "etcd-1".to_owned(), ..action.clone() };
+            assert!(itself.effect(site, &mut Model::default()).is_err());
+        });
+    }
+}

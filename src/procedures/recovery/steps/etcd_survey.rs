@@ -1,0 +1,170 @@
+//! The action `etcd.survey`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
+use crate::cluster::member::Id;
+use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
+use crate::op::{self, Observations};
+
+/// Reads the data directory of a host without changing it: its member, and how far its log and database go.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdSurvey {
+    /// The cluster whose old data is reported, by its ID in hex (default: the one that was written to last).
+    #[serde(default)]
+    pub old_data_of: Option<String>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSurvey>("etcd.survey").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::bool("read", "The host answered."),
+    Output::bool("intact", "etcd can start from the data."),
+    Output::bool("empty", "The host was searched, and has no data."),
+    Output::bool("blank", "The database never had a key."),
+    Output::text("why", "Why the data is not intact, or was not read."),
+    Output::bool("running", "etcd is running with this data."),
+    Output::bool("fenced", "Nothing can start etcd until the fence is lifted."),
+    Output::text("cluster_id", "The cluster ID in hex."),
+    Output::text("member_id", "The member ID in hex."),
+    Output::bool("voter", "The member votes."),
+    Output::list("voters", "The IDs of the voters, according to this copy."),
+    Output::number("term", "The highest raft term that the member knows."),
+    Output::number("commit", "The greater of the log's commit index and the database's consistent index."),
+    Output::bool("log_short", "The database has entries that the log does not mark as committed."),
+    Output::number("last_term", "The term of the last entry in the log."),
+    Output::number("last_index", "Its index."),
+    Output::number("uncommitted", "How many entries of the log are not committed."),
+    Output::number("revision", "The revision of the database."),
+    Output::number("reaches", "The revision once the log has been applied."),
+    Output::number("size", "The size of the database in bytes."),
+    Output::text("data_dir", "The data directory."),
+    Output::text("wal_dir", "The log's directory, if it is outside the data directory."),
+    Output::text("name", "The member's name."),
+    Output::text("version", "The installed version of etcd."),
+    Output::text("peer_url", "The member's peer URL."),
+    Output::bool("v2_data", "The data has keys of the v2 API."),
+    Output::list("members", "The members, according to this copy."),
+    Output::list("member_hosts", "The hosts of these members."),
+    Output::bool("dead_quorum", "The hosts that `--dead` named carried most of its voters."),
+    Output::list("alarms", "The alarms that the database carries."),
+    Output::bool("kubernetes", "The data has keys of Kubernetes."),
+    Output::text("beside", "An intact data directory, or its folder `member`, that was put aside."),
+    Output::text("beside_place", "The original place of that directory."),
+    Output::text("beside_log", "Its separate log, if that was put aside as well."),
+    Output::SAYS,
+];
+
+impl EtcdSurvey {
+    /// The data that was put aside and would return.
+    fn old_data<'c>(&self, copy: &'c CopySeen) -> Option<&'c SetAsideData> {
+        let Some(wanted) = &self.old_data_of else {
+            return copy.beside.first();
+        };
+        let wanted: Id = wanted.parse().ok()?;
+        copy.beside.iter().find(|old| old.cluster == Some(wanted))
+    }
+}
+
+impl Action for EtcdSurvey {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "read the data directory: how far its log and database go".to_owned()
+    }
+
+    /// A host that does not answer is reported as an unusable copy: the others must still be seen.
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        Ok(match seen.ask(site.host_name(), op::ReadCopy) {
+            Ok(copy) => output(site, (copy, self.old_data(copy)), true, &why(copy)),
+            Err(why) => output(site, (&CopySeen::default(), None), false, &why.to_string()),
+        })
+    }
+}
+
+/// `old`: the data that was put aside and would return. `read`: the host has answered.
+fn output(site: &Site<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read: bool, why: &str) -> Value {
+    let hosts = copy.members.iter().filter_map(|member| site.cluster.host_of_member(member));
+    let member_hosts: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
+    let mut place = copy.data_dir.clone().unwrap_or_default();
+    if old.is_some_and(|old| old.only_member) {
+        place.push_str("/member");
+    }
+    json!({
+        "members": copy.members,
+        "member_hosts": member_hosts,
+        "dead_quorum": site.cluster.quorum_on(copy.voting_members(), site.dead),
+        "read": read,
+        "intact": copy.intact(),
+        "empty": copy.is_empty(),
+        "blank": copy.is_blank(),
+        "why": why,
+        "running": copy.running,
+        "fenced": copy.fenced,
+        "cluster_id": copy.cluster.map(|id| id.to_string()).unwrap_or_default(),
+        "member_id": copy.member.map(|id| id.to_string()).unwrap_or_default(),
+        "voter": copy.part == MemberRole::Voter,
+        "voters": copy.voters.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "term": copy.term,
+        "commit": copy.committed(),
+        "log_short": copy.log_short(),
+        "last_term": copy.last_term,
+        "last_index": copy.last_index,
+        "uncommitted": copy.uncommitted(),
+        "revision": copy.revision,
+        "reaches": copy.reaches(),
+        "size": copy.db_size,
+        "data_dir": copy.data_dir.clone().unwrap_or_default(),
+        "wal_dir": copy.wal_dir.clone().unwrap_or_default(),
+        "name": copy.own().map(|member| member.name.as_str()).unwrap_or_default(),
+        "version": copy.version.map(|version| version.to_string()).unwrap_or_default(),
+        "peer_url": copy.peer_url().unwrap_or_default(),
+        "v2_data": copy.v2_data,
+        "alarms": copy.alarms,
+        "kubernetes": copy.kubernetes,
+        "beside": old.map(|old| old.path.as_str()).unwrap_or_default(),
+        "beside_place": place,
+        "beside_log": old.and_then(|old| old.log.as_deref()).unwrap_or_default(),
+        SAYS: says(copy, why),
+    })
+}
+
+/// The reason why the copy is not intact; empty if it is.
+fn why(copy: &CopySeen) -> String {
+    if copy.there {
+        copy.damage.join("; ")
+    } else {
+        format!("no data in {}", copy.data_dir.as_deref().unwrap_or("its data directory"))
+    }
+}
+
+fn says(copy: &CopySeen, why: &str) -> String {
+    if !copy.intact() {
+        return why.to_owned();
+    }
+    let mut text = copy.position();
+    if copy.revision > 0 {
+        text.push_str(&format!(", revision {}", copy.revision));
+    }
+    match copy.part {
+        MemberRole::Voter => {}
+        MemberRole::Learner => text.push_str(", a learner"),
+        MemberRole::Removed => text.push_str(", removed from the cluster"),
+        MemberRole::Unknown => text.push_str(", not known to vote"),
+    }
+    if copy.running {
+        text.push_str("; etcd runs, so this is a moment old");
+    }
+    if copy.v2_data {
+        text.push_str("; holds v2 data");
+    }
+    for note in copy.unread.iter().chain(&copy.notes).chain(&copy.alarms) {
+        text.push_str("; ");
+        text.push_str(note);
+    }
+    text
+}

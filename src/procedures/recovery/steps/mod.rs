@@ -1,0 +1,18 @@
+//! The facts of recoveries: which hosts take part, which revisions are lost, and how that is put to the operator. All of them are looks.
+
+pub mod cluster_report;
+pub mod etcd_delete_data;
+pub mod etcd_force_new_cluster;
+pub mod etcd_prove;
+pub mod etcd_restore;
+pub mod etcd_restore_for;
+pub mod etcd_send_data;
+pub mod etcd_survey;
+pub mod recovery_dead;
+pub mod recovery_from_backup;
+pub mod recovery_from_survivor;
+pub mod recovery_from_v2_backup;
+pub mod recovery_start;
+mod remains;
+mod revisions;
+mod sentences;

@@ -1,0 +1,193 @@
+//! The action `recovery.from_survivor`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::recovery_dead;
+use super::remains::{HostRemains, Remains};
+use super::sentences::Sentences;
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
+use crate::cluster::observed::Remembered;
+use crate::host::service::cold_copy;
+use crate::op::{CopySeen, Observations};
+use crate::procedures::recovery::assess::Assessment;
+
+/// The room for what a run notes on a host, in bytes.
+const NOTES: u64 = 1 << 20;
+
+/// Finds the newest copy and the part of each other host, and says what a recovery from it loses. A look: for `facts`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecoveryFromSurvivor {
+    /// The host whose copy is taken (default: the newest one found).
+    #[serde(default)]
+    pub survivor: Option<String>,
+    /// The other members join again.
+    #[serde(default = "crate::action::yes")]
+    pub grow: bool,
+    /// The command that continues afterwards, if this is the first part of a recovery.
+    #[serde(default)]
+    pub then: String,
+    /// The last known state of the cluster: `cluster.known`.
+    #[schemars(with = "Value")]
+    pub known: Remembered,
+}
+
+pub const KIND: ActionKind = ActionKind::of::<RecoveryFromSurvivor>("recovery.from_survivor").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("survivor", "The host with the copy from which the cluster is rebuilt."),
+    Output::list("stopped", "The hosts on which etcd is stopped."),
+    Output::list("joiners", "The hosts that join the survivor, in order."),
+    Output::object("next", "For each of them the one after it, as a list."),
+    Output::list("empty", "The hosts without data."),
+    Output::number("latest", "The highest known revision under any cluster ID."),
+    Output::number("missing", "How many revisions that clients have seen the copy lacks."),
+    Output::number("size", "The size of its database in bytes."),
+    Output::number("copy_size", "The bytes that a cold copy of it needs."),
+    Output::bool("log_may_be_short", "Its database may have entries that its log does not mark as committed."),
+    Output::text("loss", "What the recovery loses, in words."),
+    Output::text("afterwards", "What the operator must know afterwards, in words."),
+];
+
+impl Action for RecoveryFromSurvivor {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "find the newest copy, and what a recovery from it loses".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let remains = Remains::ask(site, seen)?;
+        let assessment = remains.assess(site, &self.known);
+        let newest = assessment.survivor().map(|(host, _)| host);
+        // Without a usable copy any host will do: the condition `newest` gives the reason.
+        let any = || remains.hosts.last().map(|host| host.name);
+        let Some(name) = self.survivor.as_deref().or(newest).or_else(any) else {
+            return conflict("there is no host that is not declared dead");
+        };
+        let Some(survivor) = remains.hosts.iter().find(|host| host.name == name) else {
+            return conflict(recovery_dead::cannot_take_part(name));
+        };
+        let unread = CopySeen::default();
+        Ok(Rebuild::new(self, site, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread)).output())
+    }
+}
+
+struct Rebuild<'a> {
+    wanted: &'a RecoveryFromSurvivor,
+    site: &'a Site<'a>,
+    remains: &'a Remains<'a>,
+    survivor: &'a HostRemains<'a>,
+    copy: &'a CopySeen,
+    stopped: Vec<&'a str>,
+    /// The stopped hosts, besides the survivor, that carry a member according to its copy.
+    members: Vec<&'a str>,
+    /// The highest known revision.
+    highest: u64,
+    /// The number of revisions that clients have seen and the copy lacks.
+    missing: u64,
+}
+
+impl<'a> Rebuild<'a> {
+    fn new(
+        wanted: &'a RecoveryFromSurvivor,
+        site: &'a Site<'a>,
+        remains: &'a Remains<'a>,
+        assessment: &Assessment<'_>,
+        survivor: &'a HostRemains<'a>,
+        copy: &'a CopySeen,
+    ) -> Self {
+        let homes = copy.members.iter().filter_map(|member| site.cluster.host_of_member(member));
+        let homes: Vec<&str> = homes.map(|host| host.name.as_str()).collect();
+        // On an empty host that carries no member there is nothing to keep from serving.
+        let is_idle = |host: &HostRemains<'_>| {
+            let carries = homes.contains(&host.name) || remains.model.on_host(host.name).is_some();
+            !carries && host.copy.is_ok_and(|copy| copy.is_empty() && !copy.running)
+        };
+        let stopped = remains.names(|host| !host.lacks_unit() && !is_idle(host));
+        let members = stopped.iter().copied().filter(|host| homes.contains(host) && *host != survivor.name).collect();
+        let (highest, missing) =
+            (assessment.highest_revision_for(copy.cluster), assessment.survivor_loss(copy).revisions);
+        Self { wanted, site, remains, survivor, copy, stopped, members, highest, missing }
+    }
+
+    fn joiners(&self) -> &[&'a str] {
+        if self.wanted.grow { &self.members } else { &[] }
+    }
+
+    fn output(&self) -> Value {
+        let joiners = self.joiners();
+        let next = joiners
+            .iter()
+            .zip(1..)
+            .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
+        let loss = format!(
+            "{} was at revision {}, and the copy on {} is at {}. Revisions lost that clients have seen: {}. They may be on hosts that are \
+             only switched off.",
+            self.site.cluster.name,
+            self.highest,
+            self.survivor.name,
+            self.copy.revision_after_start().unwrap_or_default(),
+            self.missing
+        );
+        json!({
+            "survivor": self.survivor.name,
+            "stopped": self.stopped,
+            "joiners": joiners,
+            "next": next.collect::<Map<_, _>>(),
+            "empty": self.remains.names(HostRemains::is_empty),
+            "latest": self.highest.max(self.wanted.known.revision),
+            "missing": self.missing,
+            "size": self.copy.db_size,
+            "copy_size": self.survivor.service.map_or(0, cold_copy::needed_space) + NOTES,
+            // A member that runs may still be killed.
+            "log_may_be_short": self.copy.log_short() || self.copy.running,
+            "loss": loss,
+            "afterwards": self.afterwards(),
+        })
+    }
+
+    fn afterwards(&self) -> String {
+        let (then, dead) = (&self.wanted.then, self.site.dead);
+        let mut text = Sentences::default();
+        text.say(match then.as_str() {
+            "" => "Take a backup now (etcdops backup).".to_owned(),
+            then => format!("This is only the first part. Continue with: {then}."),
+        });
+        text.about(&[&[self.survivor.name], self.joiners()].concat(), "Members: {}; the cluster ID is unchanged.");
+        text.about(dead, "Lost: the newer data of {}, if any.");
+        if let missing @ 1.. = self.missing {
+            text.say(format!("Revisions lost: {missing}, up to {}.", self.highest));
+        }
+        if let dropped @ 1.. = self.copy.uncommitted() {
+            text.say(format!("Entries after the commit index that were dropped: {dropped}, possibly acknowledged."));
+        }
+        text.say(format!(
+            "The cold copy from before is in the library (etcdops backups list); the old data of hosts that joined is next to each data \
+             directory as *.etcdops-{}.old.",
+            self.site.run
+        ));
+        text.restart_clients(self.remains);
+        if !self.wanted.grow && !self.members.is_empty() {
+            text.about(&self.members, "Still stopped and fenced: {}.");
+            if then.is_empty() {
+                text.say("Let them join one by one: etcdops add-member HOST.");
+            }
+        }
+        let is_other = |host: &&&str| **host != self.survivor.name && !self.members.contains(host);
+        text.about(
+            &self.stopped.iter().filter(is_other).collect::<Vec<_>>(),
+            "Also fenced, although not members: {}; etcdops add-member lifts the fence of a host that it adds.",
+        );
+        text.without_unit(self.remains);
+        text.about(
+            dead,
+            "NOT fenced, because they were declared dead: {}; switched on together they may serve their own clients: keep them off the \
+             network until they are wiped or have joined with etcdops add-member.",
+        );
+        text.text()
+    }
+}

@@ -1,0 +1,48 @@
+//! The action `recovery.start`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::remains::history;
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site};
+use crate::cluster::observed::Remembered;
+use crate::op::Observations;
+use crate::procedures::recovery::assess::Assessment;
+
+/// Finds the hosts on which etcd can be started without a loss. A look: for `facts`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecoveryStart {
+    /// The hosts to look at.
+    #[schemars(extend("x-host" = true))]
+    pub among: Vec<String>,
+    /// The last known state of the cluster: `cluster.known`.
+    #[serde(default)]
+    #[schemars(with = "Value")]
+    pub known: Remembered,
+}
+
+pub const KIND: ActionKind = ActionKind::of::<RecoveryStart>("recovery.start").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("started", "The hosts with intact data."),
+    Output::list("unfenced", "Those of them whose fence is lifted."),
+    Output::number("seen", "The highest revision at the last look or in the newest backup."),
+];
+
+impl Action for RecoveryStart {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "find the hosts on which etcd can be started".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let history = history(site, &self.known, seen.library().ok());
+        let assessment = Assessment::ask(site.cluster, seen, &self.among, history);
+        let start = assessment.start();
+        Ok(json!({ "started": start.running, "unfenced": start.unfenced, "seen": assessment.remembered_revision() }))
+    }
+}

@@ -1,0 +1,103 @@
+//! What is left of a cluster: the units and copies on the hosts that are not declared dead, the members that answer, and the backups.
+
+use crate::action::{Site, Undone};
+use crate::cluster::host::{Host, ServiceKind};
+use crate::cluster::model::Model;
+use crate::cluster::observed::Remembered;
+use crate::host::service::ServiceSeen;
+use crate::op::{self, Answered, CopySeen, Observations};
+use crate::procedures::recovery::assess::{Assessment, History};
+use crate::snapshot::{Shelf, StoredBackup};
+
+/// The last look at the cluster and its backups. `library`: `None` if it cannot be read.
+pub(super) fn history(site: &Site<'_>, known: &Remembered, library: Option<&Shelf>) -> History {
+    match library {
+        Some(library) => History::with_store(site.cluster, known, library, site.run.reference_time()),
+        None => History::of(known),
+    }
+}
+
+/// A host that is not declared dead.
+pub(super) struct HostRemains<'a> {
+    pub(super) name: &'a str,
+    /// `None`: the host did not answer.
+    pub(super) service: Option<&'a ServiceSeen>,
+    /// Its data directory, or the reason why it could not be read.
+    pub(super) copy: Answered<'a, CopySeen>,
+}
+
+impl HostRemains<'_> {
+    /// It has no unit of etcd, or a masked and stopped one: there is nothing to stop, fence or join.
+    pub(super) fn lacks_unit(&self) -> bool {
+        self.service.is_some_and(|service| !service.exists)
+    }
+
+    pub(super) fn has_data(&self) -> bool {
+        self.service.is_some_and(|service| service.data_dir_exists && !service.data_dir_empty)
+    }
+
+    /// It was searched, and has no data.
+    pub(super) fn is_empty(&self) -> bool {
+        self.copy.is_ok_and(CopySeen::is_empty)
+    }
+}
+
+pub(super) struct Remains<'a> {
+    /// In the order of the inventory.
+    pub(super) hosts: Vec<HostRemains<'a>>,
+    /// The members that are listed now.
+    pub(super) model: Model,
+    /// `None`: it cannot be read.
+    pub(super) library: Option<&'a Shelf>,
+}
+
+impl<'a> Remains<'a> {
+    pub(super) fn ask(site: &Site<'a>, seen: &'a Observations) -> Result<Self, Undone> {
+        let alive = site.cluster.hosts.iter().filter(|host| !site.dead.contains(&host.name));
+        let hosts = alive.map(|Host { name, .. }| HostRemains {
+            name,
+            service: seen.service(name).ok(),
+            copy: seen.ask(name, op::ReadCopy),
+        });
+        Ok(Self { hosts: hosts.collect(), library: seen.library().ok(), model: seen.cluster()?.model() })
+    }
+
+    pub(super) fn assess(&self, site: &Site<'a>, known: &Remembered) -> Assessment<'a> {
+        let copies = self.hosts.iter().map(|host| (host.name, host.copy));
+        Assessment::of(site.cluster, copies, history(site, known, self.library))
+    }
+
+    /// The names of the wanted hosts.
+    pub(super) fn names(&self, wanted: impl Fn(&HostRemains<'a>) -> bool) -> Vec<&'a str> {
+        self.hosts.iter().filter(|host| wanted(host)).map(|host| host.name).collect()
+    }
+
+    /// The copies that could be read.
+    pub(super) fn copies(&self) -> impl Iterator<Item = &'a CopySeen> + Clone {
+        self.hosts.iter().filter_map(|host| host.copy.ok())
+    }
+
+    pub(super) fn backups(&self) -> &'a [StoredBackup] {
+        self.library.map_or(&[], |library| &library.backups)
+    }
+
+    pub(super) fn backup(&self, name: &str) -> Result<&'a StoredBackup, Undone> {
+        let found = self.library.and_then(|library| library.find(name));
+        found.ok_or_else(|| Undone::Conflict(format!("there is no backup `{name}`: etcdops backups list")))
+    }
+
+    /// Whether etcd could serve old data there: the host has some, may have some, or carries a member.
+    pub(super) fn may_serve(&self, host: &HostRemains<'_>) -> bool {
+        host.has_data() || host.copy.is_err() || self.model.on_host(host.name).is_some()
+    }
+
+    /// Whether one of these is the host's peer URL: that of the inventory, or else the one that etcd lists.
+    pub(super) fn has_peer_url(&self, host: &Host, urls: &[&String]) -> bool {
+        let listed = || self.model.on_host(&host.name)?.peer_urls.first();
+        host.peer_url.as_ref().or_else(listed).is_some_and(|url| urls.contains(&url))
+    }
+
+    pub(super) fn has_static_pods(&self) -> bool {
+        self.hosts.iter().filter_map(|host| host.service).any(|service| service.kind == ServiceKind::StaticPod)
+    }
+}

@@ -1,0 +1,65 @@
+//! The revisions that a restore loses, and the one at which the cluster begins again.
+
+use crate::action::Site;
+use crate::op::CopySeen;
+use crate::procedures::recovery::assess::{BackupCandidate, BackupRevision};
+use crate::snapshot::StoredBackup;
+
+use super::recovery_from_backup::RecoveryFromBackup;
+use super::remains::Remains;
+
+/// The least amount by which `--bump-revision` raises the revision if it is given no number.
+const LEAST_BUMP: u64 = 1_000_000_000;
+
+pub(super) struct Revisions {
+    /// The least number of revisions that are lost.
+    pub(super) lost: u64,
+    /// The highest known one.
+    pub(super) highest: u64,
+    /// A host has exactly the revision of the backup.
+    pub(super) is_on_a_host: bool,
+    /// The number of later revisions that logs may contain.
+    pub(super) in_logs: u64,
+    /// The highest one under any cluster ID. Each restore changes the ID, but clients have seen all of them.
+    ever: u64,
+    /// The amount by which the restore raises the revision.
+    pub(super) bump: u64,
+    /// The revision after the restore.
+    pub(super) after: u64,
+}
+
+impl Revisions {
+    pub(super) fn of(wanted: &RecoveryFromBackup, site: &Site<'_>, remains: &Remains<'_>, kept: &StoredBackup) -> Self {
+        let (known, backup) = (&wanted.known, &kept.manifest);
+        let now = site.run.reference_time();
+        let candidates = remains.library.map(|all| BackupCandidate::all(all, site.cluster, known, now));
+        let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == kept);
+        let revision = candidate.map_or_else(|| BackupRevision::other(kept), BackupCandidate::revision);
+        let lost = remains.assess(site, known).revisions_lost_by(revision);
+
+        let restored = revision.revision;
+        let cluster = revision.cluster.or(known.cluster_id);
+        let mut copies = remains.copies().filter(|copy| cluster.is_none() || copy.cluster == cluster);
+        // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
+        let reached = copies.clone().map(CopySeen::reaches).fold(lost.highest, u64::max);
+        let in_backups = remains.backups().iter().map(|other| other.manifest.content.store_revision());
+        let all = remains.copies().map(|copy| copy.revision).chain(in_backups);
+        let ever = all.fold(lost.highest.max(known.revision), u64::max);
+        let bump = if wanted.bump == 0 && wanted.raise { LEAST_BUMP.max(ever.saturating_mul(2)) } else { wanted.bump };
+        Self {
+            lost: lost.count,
+            highest: lost.highest,
+            is_on_a_host: copies.any(|copy| copy.revision == restored),
+            in_logs: if remains.model.has_quorum() { 0 } else { reached - lost.highest },
+            ever,
+            bump,
+            // A restore raises the last entry, which a compaction may have passed.
+            after: restored.max(backup.content.revision.saturating_add(bump)),
+        }
+    }
+
+    /// Watching clients start over automatically, because the cluster begins above all that they have seen.
+    pub(super) fn passes_clients(&self) -> bool {
+        self.bump > 0 && self.after > self.ever
+    }
+}
