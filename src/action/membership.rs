@@ -38,7 +38,7 @@ pub(crate) fn through_leader(site: &Site<'_>, seen: &Observations, op: EtcdOp) -
 }
 
 /// The same call for a person to make: with all endpoints, because the first one may be down.
-pub(super) fn by_hand(site: &Site<'_>, op: EtcdOp) -> Vec<Call> {
+pub(crate) fn by_hand(site: &Site<'_>, op: EtcdOp) -> Vec<Call> {
     let endpoint = match site.cluster.endpoints.as_slice() {
         [] => "ENDPOINTS".to_owned(),
         some => some.join(","),

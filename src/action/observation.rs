@@ -11,7 +11,7 @@ use crate::op::{self, Answered, Call, Observations, Tag, To};
 use super::{Site, Undone};
 
 /// The service of a host that must have the unit.
-pub(super) fn unit<'s>(site: &Site<'_>, seen: &'s Observations) -> Result<&'s ServiceSeen, Undone> {
+pub(crate) fn unit<'s>(site: &Site<'_>, seen: &'s Observations) -> Result<&'s ServiceSeen, Undone> {
     let service = seen.service(site.host_name())?;
     service.lacks_unit().map_or(Ok(service), |why| Err(Undone::Conflict(why)))
 }

@@ -24,7 +24,7 @@ fn is_between_processes(service: &ServiceSeen) -> bool {
 }
 
 /// Whether systemd is still working on a restart that this step has requested.
-pub(super) fn is_being_restarted(site: &Site<'_>, seen: &Observations) -> bool {
+pub(crate) fn is_being_restarted(site: &Site<'_>, seen: &Observations) -> bool {
     site.attempts > 0 && seen.service(site.host_name()).is_ok_and(is_between_processes)
 }
 

@@ -2,3 +2,4 @@
 
 pub mod health;
 pub mod recovery;
+pub mod upgrade;

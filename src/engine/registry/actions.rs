@@ -4,16 +4,18 @@ use crate::action::kind::ActionKind;
 use crate::action::{
     alarm_disarm, authorities_inspect, authorities_trust, backup_copy, backup_fetch, backup_prune, backup_salvage,
     backup_send, backup_take, backup_verify, certificates_inspect, certificates_make, certificates_renew, clients_stop,
-    cluster_downgrade, config_freeze, etcd_compact, etcd_configure, etcd_defragment, etcd_log_level, etcd_swap,
-    etcd_upgrade, file_carry, file_discard, file_move, file_move_aside, file_own, file_put, file_swap, file_write,
-    host_reboot, host_run, http_request, keys_compare, keys_restore, leader_move, member_add, member_order,
-    member_promote, member_remove, member_update, members_compare, members_tell, messages, programs_send,
-    raft_snapshot, service_inspect, service_listen, service_override, service_restart, service_start, service_stop,
-    upgrade_path,
+    config_freeze, etcd_compact, etcd_configure, etcd_defragment, etcd_log_level, etcd_swap, file_carry, file_discard,
+    file_move, file_move_aside, file_own, file_put, file_swap, file_write, host_reboot, host_run, http_request,
+    keys_compare, keys_restore, leader_move, member_add, member_order, member_promote, member_remove, member_update,
+    members_compare, members_tell, messages, service_inspect, service_listen, service_override, service_restart,
+    service_start, service_stop,
 };
 use crate::procedures::recovery::steps::{
     self, cluster_report, etcd_delete_data, etcd_force_new_cluster, etcd_prove, etcd_restore, etcd_restore_for,
     etcd_send_data, etcd_survey,
+};
+use crate::procedures::upgrade::steps::{
+    cluster_downgrade, etcd_raft_snapshot, etcd_send_programs, etcd_upgrade, etcd_upgrade_path,
 };
 
 /// The actions, in the order of the reference.
@@ -55,10 +57,10 @@ pub static ACTIONS: &[ActionKind] = &[
     certificates_renew::KIND,
     authorities_inspect::KIND,
     authorities_trust::KIND,
-    upgrade_path::KIND,
-    programs_send::KIND,
+    etcd_upgrade_path::KIND,
+    etcd_send_programs::KIND,
     etcd_upgrade::KIND,
-    raft_snapshot::KIND,
+    etcd_raft_snapshot::KIND,
     cluster_downgrade::CLUSTER_DOWNGRADE,
     cluster_downgrade::CANCEL_DOWNGRADE,
     etcd_restore::KIND,

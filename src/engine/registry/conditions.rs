@@ -2,13 +2,14 @@
 
 use crate::condition::kind::ConditionKind;
 use crate::condition::{
-    backup, below_quota, bootstrap, certificates, clock, cluster, cluster_version, command, configurable, defrag_room,
-    dns, http, listens, log_level_reset, majority, member, member_store, members, members_listen, next_start, peers,
-    quorum, room, served, service, spares, unused, version,
+    backup, below_quota, bootstrap, certificates, clock, cluster, command, configurable, defrag_room, dns, http,
+    listens, log_level_reset, majority, member, members, members_listen, next_start, peers, quorum, room, served,
+    service, spares, unused, version,
 };
 use crate::procedures::recovery::checks::{
     content, dead, disk, fenced, newest, old_copies, old_data, quota, restorable, startable, strangers, v2_data,
 };
+use crate::procedures::upgrade::checks::{cluster_version, member_store};
 
 /// The conditions, in the order of the reference.
 pub static CONDITIONS: &[ConditionKind] = &[

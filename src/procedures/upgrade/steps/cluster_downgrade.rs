@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Probe, Site, conflict, membership, not_yet, unknown};
+use crate::action::{Action, ActionKind, Probe, Site, conflict, membership, not_yet, unknown};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations, To};

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
+use crate::action::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::op::host::upgrade::OFTEN;
 use crate::op::{self, Call, EtcdOp, Observations, To};
@@ -59,7 +59,7 @@ impl Action for RaftSnapshot {
     }
 
     fn is_under_way(&self, site: &Site<'_>, seen: &Observations) -> bool {
-        super::service_restart::is_being_restarted(site, seen)
+        crate::action::service_restart::is_being_restarted(site, seen)
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {

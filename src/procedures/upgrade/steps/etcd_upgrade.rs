@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::programs_send::place;
-use super::upgrade_path::install;
-use super::{Action, ActionKind, Output, Probe, Site, Undone, not_yet, observation};
+use super::etcd_send_programs::place;
+use super::etcd_upgrade_path::install;
+use crate::action::{Action, ActionKind, Output, Probe, Site, Undone, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::WantedVersion;

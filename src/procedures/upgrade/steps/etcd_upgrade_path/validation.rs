@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::gates::PlannedSettings;
-use crate::action::programs_send::in_directory_of;
 use crate::cluster::host::Install;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::flag_check::{FlagReport, RequiredFlags};
 use crate::op::host::check_flags;
 use crate::op::{self, Observations};
+use crate::procedures::upgrade::steps::etcd_send_programs::in_directory_of;
 
 pub(super) struct Validator<'a> {
     pub(super) source: Option<&'a Install>,

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::host::Host;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
 use crate::op::http::HttpRequest;
 

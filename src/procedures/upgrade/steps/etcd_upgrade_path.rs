@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, Undone, membership, observation};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, Undone, membership, observation};
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberSeen, Observed};

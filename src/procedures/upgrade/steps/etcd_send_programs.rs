@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::upgrade_path::install;
-use super::{Action, ActionKind, Probe, Site, Undone, conflict, not_yet, observation, unknown};
+use super::etcd_upgrade_path::install;
+use crate::action::{Action, ActionKind, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::host::Install;

@@ -1,0 +1,7 @@
+//! The actions of this procedure. Pure.
+
+pub mod cluster_downgrade;
+pub mod etcd_raft_snapshot;
+pub mod etcd_send_programs;
+pub mod etcd_upgrade;
+pub mod etcd_upgrade_path;
