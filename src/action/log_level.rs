@@ -20,20 +20,20 @@ const START_TOLERANCE: i64 = 1;
 const FIRST_LINES_WITHIN: i64 = 10;
 
 /// The newest log lines about a change of the level.
-pub(super) fn log<'s>(site: &Site<'_>, seen: &'s Observations) -> Answered<'s, LogSeen> {
+pub(crate) fn log<'s>(site: &Site<'_>, seen: &'s Observations) -> Answered<'s, LogSeen> {
     seen.ask(site.host_name(), op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) })
 }
 
 /// The level of a running etcd, upper-case.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Level {
+pub(crate) enum Level {
     Known(String),
     /// The reason why the level is unknown until it is set again.
     Doubtful(String),
 }
 
 /// The level that was last set since this process started, or else the unit's level.
-pub(super) fn current(service: &ServiceSeen, log: &LogSeen) -> Level {
+pub(crate) fn current(service: &ServiceSeen, log: &LogSeen) -> Level {
     let since = i64::try_from(service.started_at.unwrap_or(0)).unwrap_or(0);
     let newest = log.lines.iter().rev().find_map(|line| {
         let at = line.split(' ').next()?.parse::<jiff::Timestamp>().ok();
@@ -61,6 +61,6 @@ pub(super) fn current(service: &ServiceSeen, log: &LogSeen) -> Level {
 }
 
 /// The level in a log line about its change.
-pub(super) fn level_in(line: &str) -> Option<&str> {
+pub(crate) fn level_in(line: &str) -> Option<&str> {
     Some(line.split_once(PROOF)?.1.trim_matches([' ', '"', '\\', '}']))
 }

@@ -24,7 +24,7 @@ pub fn list(seen: &Observations) -> Result<&Observed, String> {
     observed.member_list_known.then_some(observed).ok_or_else(|| NO_LIST.to_owned())
 }
 
-pub(super) fn is_healthy_voter(seen: &MemberSeen) -> bool {
+pub(crate) fn is_healthy_voter(seen: &MemberSeen) -> bool {
     seen.standing == Standing::Healthy && matches!(seen.role, Some(Role::Leader | Role::Follower))
 }
 

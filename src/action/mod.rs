@@ -1,7 +1,6 @@
 //! Actions, one file each: what a step does. They are pure: they decide what to look at, what the answers mean and which call to make, but
 //! never contact a host or etcd.
 
-pub mod alarm_disarm;
 pub mod authorities_inspect;
 pub mod authorities_trust;
 pub mod backup_copy;
@@ -17,10 +16,7 @@ pub mod certificates_renew;
 pub mod clients_stop;
 pub mod config_freeze;
 pub mod deferred;
-pub mod etcd_compact;
 pub mod etcd_configure;
-pub mod etcd_defragment;
-pub mod etcd_log_level;
 pub mod etcd_swap;
 pub mod explain;
 pub mod file_carry;
@@ -31,13 +27,11 @@ pub mod file_own;
 pub mod file_put;
 pub mod file_swap;
 pub mod file_write;
-pub mod host_reboot;
 pub mod host_run;
 pub mod http_request;
 pub mod keys_compare;
 pub mod keys_restore;
 pub mod kind;
-pub mod leader_move;
 pub mod log_level;
 pub mod majority;
 pub mod member_add;

@@ -35,7 +35,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceOverride>("service.ov
 const TURN: u64 = 15;
 
 /// Arms the host's timer that reverts `name`. Hosts take turns in the order of the inventory.
-pub(super) fn arm_lease(site: &Site<'_>, name: &str, after: Span) -> HostOp {
+pub(crate) fn arm_lease(site: &Site<'_>, name: &str, after: Span) -> HostOp {
     let hosts = &site.cluster.hosts;
     let place = hosts.iter().position(|host| host.name == site.host_name());
     op::ArmLease {

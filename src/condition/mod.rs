@@ -1,19 +1,16 @@
 //! Conditions, one file each: what must hold before a run, right before a change, or at the end of a wait. They make no calls themselves.
 
 pub mod backup;
-pub mod below_quota;
 pub mod bootstrap;
 pub mod certificates;
 pub mod clock;
 pub mod cluster;
 pub mod command;
 pub mod configurable;
-pub mod defrag_room;
 pub mod dns;
 pub mod http;
 pub mod kind;
 pub mod listens;
-pub mod log_level_reset;
 pub mod majority;
 pub mod member;
 pub mod members;
@@ -22,7 +19,6 @@ pub mod next_start;
 pub mod peers;
 mod progress;
 pub mod quorum;
-pub mod room;
 pub mod served;
 pub mod service;
 pub mod spares;

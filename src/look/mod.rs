@@ -8,7 +8,6 @@ pub mod certificates;
 pub mod compare;
 pub mod losses;
 pub mod off_site;
-pub mod old_copies;
 pub mod peer_ports;
 pub mod problem;
 pub mod record;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::table::{Cell, Column, Table};
 use crate::base::size::bytes;
 use crate::cluster::host::ClusterConfig;
-use crate::look::old_copies::CopyDecision;
+use crate::procedures::maintenance::old_copies::CopyDecision;
 
 pub fn table(fates: &[CopyDecision]) -> Table {
     let mut table = Table::new([

@@ -2,13 +2,15 @@
 
 use crate::action::kind::ActionKind;
 use crate::action::{
-    alarm_disarm, authorities_inspect, authorities_trust, backup_copy, backup_fetch, backup_prune, backup_salvage,
-    backup_send, backup_take, backup_verify, certificates_inspect, certificates_make, certificates_renew, clients_stop,
-    config_freeze, etcd_compact, etcd_configure, etcd_defragment, etcd_log_level, etcd_swap, file_carry, file_discard,
-    file_move, file_move_aside, file_own, file_put, file_swap, file_write, host_reboot, host_run, http_request,
-    keys_compare, keys_restore, leader_move, member_add, member_order, member_promote, member_remove, member_update,
-    members_compare, members_tell, messages, service_inspect, service_listen, service_override, service_restart,
-    service_start, service_stop,
+    authorities_inspect, authorities_trust, backup_copy, backup_fetch, backup_prune, backup_salvage, backup_send,
+    backup_take, backup_verify, certificates_inspect, certificates_make, certificates_renew, clients_stop,
+    config_freeze, etcd_configure, etcd_swap, file_carry, file_discard, file_move, file_move_aside, file_own, file_put,
+    file_swap, file_write, host_run, http_request, keys_compare, keys_restore, member_add, member_order,
+    member_promote, member_remove, member_update, members_compare, members_tell, messages, service_inspect,
+    service_listen, service_override, service_restart, service_start, service_stop,
+};
+use crate::procedures::maintenance::steps::{
+    etcd_alarm_disarm, etcd_compact, etcd_defragment, etcd_log_level, host_reboot, leader_move,
 };
 use crate::procedures::recovery::steps::{
     self, cluster_report, etcd_delete_data, etcd_force_new_cluster, etcd_prove, etcd_restore, etcd_restore_for,
@@ -48,7 +50,7 @@ pub static ACTIONS: &[ActionKind] = &[
     host_reboot::KIND,
     http_request::KIND,
     leader_move::KIND,
-    alarm_disarm::KIND,
+    etcd_alarm_disarm::KIND,
     etcd_compact::KIND,
     etcd_defragment::KIND,
     etcd_configure::KIND,

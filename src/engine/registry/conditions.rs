@@ -2,10 +2,10 @@
 
 use crate::condition::kind::ConditionKind;
 use crate::condition::{
-    backup, below_quota, bootstrap, certificates, clock, cluster, command, configurable, defrag_room, dns, http,
-    listens, log_level_reset, majority, member, members, members_listen, next_start, peers, quorum, room, served,
-    service, spares, unused, version,
+    backup, bootstrap, certificates, clock, cluster, command, configurable, dns, http, listens, majority, member,
+    members, members_listen, next_start, peers, quorum, served, service, spares, unused, version,
 };
+use crate::procedures::maintenance::checks::{below_quota, defrag_room, room, way_back};
 use crate::procedures::recovery::checks::{
     content, dead, disk, fenced, newest, old_copies, old_data, quota, restorable, startable, strangers, v2_data,
 };
@@ -43,7 +43,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
     quota::KIND,
     room::KIND,
     restorable::KIND,
-    log_level_reset::KIND,
+    way_back::KIND,
     dns::KIND,
     spares::KIND,
     unused::KIND,

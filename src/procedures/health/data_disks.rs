@@ -1,10 +1,10 @@
 //! The disks of the members' data: nearly full, or with what a failed defragmentation has left there.
 
 use super::next_start::UnitOnHost;
-use crate::action::etcd_defragment::remove_left;
 use crate::base::size::bytes;
 use crate::host::service::{DiskSeen, ServiceSeen};
 use crate::look::problem::{Code, Problem, warning};
+use crate::procedures::maintenance::steps::etcd_defragment::remove_left;
 
 /// A disk with less free space than this, in percent, is nearly full.
 const LEAST: u64 = 10;

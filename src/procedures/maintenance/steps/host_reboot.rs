@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
+use crate::action::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::{BOOT_ID, DetachedState, Tag};
@@ -15,7 +15,7 @@ use crate::op::{self, Answered, Call, CallError, Observations};
 #[serde(deny_unknown_fields)]
 pub struct HostReboot {
     /// The boot starts etcd. If not, the member stays down until a `service.start`.
-    #[serde(default = "super::yes")]
+    #[serde(default = "crate::action::yes")]
     pub starts_etcd: bool,
 }
 

@@ -4,9 +4,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::log_level::{Level, current, level_in, log};
-use super::service_override::arm_lease;
-use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
+use crate::action::log_level::{Level, current, level_in, log};
+use crate::action::service_override::arm_lease;
+use crate::action::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;

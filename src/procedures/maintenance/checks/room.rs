@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::below_quota::Quotas;
-use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::host::settings::quota::DEFAULT;
 use crate::op::Observations;
 

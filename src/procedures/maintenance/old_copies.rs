@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::join_all;
 
 use self::history::History;
-use super::ask_hosts;
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::size;
 use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Standing};
+use crate::look::ask_hosts;
 use crate::look::problem::{Code, Problem, notice};
 use crate::op::copy::CopySeen;
 use crate::op::host::{OldCopiesSeen, OldCopy};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, SAYS, Site, membership, not_yet, observation};
+use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::base::size::bytes;

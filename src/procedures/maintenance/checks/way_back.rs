@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
+use crate::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::Setting;
 use crate::host::settings::tls::known_by_key;

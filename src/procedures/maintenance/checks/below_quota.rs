@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
+use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::host::settings::quota::{self, DEFAULT};
 use crate::op::Observations;
 

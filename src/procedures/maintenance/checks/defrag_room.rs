@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
+use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::op::{self, Observations};
 
 /// The disks of members have room for a second copy of the database, which each defragmentation writes.

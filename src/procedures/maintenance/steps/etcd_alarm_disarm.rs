@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Probe, Risk, Site, membership, not_yet, observation};
+use crate::action::{Action, ActionKind, Probe, Risk, Site, membership, not_yet, observation};
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::{Call, EtcdAnswer, EtcdOp, Observations, Reply, To};

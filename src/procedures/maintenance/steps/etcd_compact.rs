@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_defragment::{largest, rewrite_timeout};
-use super::{Action, ActionKind, Probe, Site, membership, not_yet, observation};
+use crate::action::{Action, ActionKind, Probe, Site, membership, not_yet, observation};
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 
 /// Drops the history of all keys up to the present revision, and waits until its pages are free. Keys and values stay.

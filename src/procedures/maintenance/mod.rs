@@ -1,0 +1,5 @@
+//! PROCEDURE
+
+pub mod checks;
+pub mod old_copies;
+pub mod steps;

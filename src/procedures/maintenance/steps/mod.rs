@@ -1,0 +1,8 @@
+//! The actions of this procedure. Pure.
+
+pub mod etcd_alarm_disarm;
+pub mod etcd_compact;
+pub mod etcd_defragment;
+pub mod etcd_log_level;
+pub mod host_reboot;
+pub mod leader_move;
