@@ -1,8 +1,6 @@
 //! Actions, one file each: what a step does. They are pure: they decide what to look at, what the answers mean and which call to make, but
 //! never contact a host or etcd.
 
-pub mod authorities_inspect;
-pub mod authorities_trust;
 pub mod backup_copy;
 pub mod backup_fetch;
 pub mod backup_prune;
@@ -10,9 +8,6 @@ pub mod backup_salvage;
 pub mod backup_send;
 pub mod backup_take;
 pub mod backup_verify;
-pub mod certificates_inspect;
-pub mod certificates_make;
-pub mod certificates_renew;
 pub mod clients_stop;
 pub mod config_freeze;
 pub mod deferred;

@@ -2,7 +2,6 @@
 
 pub mod backup;
 pub mod bootstrap;
-pub mod certificates;
 pub mod clock;
 pub mod cluster;
 pub mod command;
@@ -17,9 +16,8 @@ pub mod members;
 pub mod members_listen;
 pub mod next_start;
 pub mod peers;
-mod progress;
+pub(crate) mod progress;
 pub mod quorum;
-pub mod served;
 pub mod service;
 pub mod spares;
 pub mod unused;

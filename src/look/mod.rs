@@ -4,7 +4,6 @@
 pub mod alarms;
 pub mod answers;
 pub mod backups;
-pub mod certificates;
 pub mod compare;
 pub mod losses;
 pub mod off_site;

@@ -1,5 +1,6 @@
 //! What etcdops does, one directory per procedure. `steps` holds its actions, and `checks` holds its conditions.
 
+pub mod certs;
 pub mod health;
 pub mod maintenance;
 pub mod recovery;

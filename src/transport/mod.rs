@@ -7,7 +7,6 @@ pub mod host_access;
 pub mod http;
 pub mod library;
 pub mod process;
-mod renewal;
 mod resolver;
 pub(crate) mod scrub;
 mod silence;

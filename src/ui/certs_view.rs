@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use crate::base::clock::{days_until, rfc3339};
-use crate::look::certificates::{FoundCertificate, Overview};
+use crate::procedures::certs::listing::{FoundCertificate, Overview};
 
 /// `names`: adds a column with the names for which each certificate is valid.
 pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) -> Table {

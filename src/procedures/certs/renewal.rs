@@ -7,9 +7,6 @@ mod signer;
 use std::time::{Duration, Instant};
 
 use self::signer::{Signer, issuers};
-use super::dial::Dialer;
-use super::host::Hosts;
-use super::host_access::HostAccess;
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::{Certificate, Terms, pem};
 use crate::host::service::ServiceSeen;
@@ -18,6 +15,9 @@ use crate::op::host::{
     certificate_mismatch,
 };
 use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Query, THIS_MACHINE, Tag, Watch};
+use crate::transport::dial::Dialer;
+use crate::transport::host::Hosts;
+use crate::transport::host_access::HostAccess;
 
 /// New connections must get the new certificates within this time.
 const PROOF: Duration = Duration::from_secs(10);

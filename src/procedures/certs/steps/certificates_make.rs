@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
+use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::authorities_inspect::Bundle;
-use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
+use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::FileState;

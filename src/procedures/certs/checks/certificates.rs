@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::action::Site;
 use crate::base::clock::rfc3339;
 use crate::cluster::host::Host;
+use crate::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::op::host::{CertificateSeen, CertificatesSeen};
 use crate::op::{self, Observations};
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
-use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
 use crate::cluster::certificate::{Certificate, all, chains_to, pem};
 use crate::op::host::CertificateSeen;
 use crate::op::{self, Observations};

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::progress::WaitProgress;
-use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::explain::how_it_ended;
 use crate::action::{Site, observation};
 use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::condition::progress::WaitProgress;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::host::service::ServiceSeen;
 use crate::op::Observations;
 

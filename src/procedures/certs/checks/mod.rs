@@ -1,0 +1,4 @@
+//! The conditions of this procedure. Pure.
+
+pub mod certificates;
+pub mod served;

@@ -1,0 +1,6 @@
+//! PROCEDURE
+
+pub mod checks;
+pub mod listing;
+mod renewal;
+pub mod steps;
