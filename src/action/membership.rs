@@ -13,7 +13,7 @@ use crate::op::{Call, CallError, EtcdOp, Observations, To};
 
 /// Longer than etcd's own timeout for a proposal, which is 5 s plus two elections of 1 s. Until then, a change whose answer was lost may
 /// still take effect.
-pub(super) const PROPOSAL_TIMEOUT: Span = Span::seconds(8);
+pub(crate) const PROPOSAL_TIMEOUT: Span = Span::seconds(8);
 
 /// After a permanent loss of quorum, no member will ever report the list again.
 const NO_LIST: &str = "no member gives the member list; if none will again: etcdops recover";
@@ -72,20 +72,20 @@ pub fn unstarted(learner: bool) -> ModelMember {
     }
 }
 
-pub(super) fn same_urls(one: &[String], other: &[String]) -> bool {
+pub(crate) fn same_urls(one: &[String], other: &[String]) -> bool {
     let set =
         |urls: &[String]| -> BTreeSet<String> { urls.iter().map(|url| url.trim_end_matches('/').to_owned()).collect() };
     set(one) == set(other)
 }
 
 /// The peer URLs in a comma-separated list.
-pub(super) fn urls(text: &str) -> Vec<String> {
+pub(crate) fn urls(text: &str) -> Vec<String> {
     text.split(',').map(|url| url.trim().trim_end_matches('/').to_owned()).filter(|url| !url.is_empty()).collect()
 }
 
 /// Checks whether etcd can parse these peer URLs. etcd accepts an update of a member without this check, but each of the other members
 /// exits when it receives a URL that it cannot parse, and again at every start (seen with 3.5.35: the whole cluster was lost).
-pub(super) fn check_readable(urls: &[String]) -> Result<(), String> {
+pub(crate) fn check_readable(urls: &[String]) -> Result<(), String> {
     let is_valid = |url: &&String| url.contains("://") && address(url, false).is_ok();
     match urls.iter().find(|url| !is_valid(url)) {
         Some(url) => Err(format!(
@@ -97,7 +97,7 @@ pub(super) fn check_readable(urls: &[String]) -> Result<(), String> {
 }
 
 /// Checks whether the member `own` can have these peer URLs; `None`: a new member.
-pub(super) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Model) -> Result<(), String> {
+pub(crate) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Model) -> Result<(), String> {
     if urls.is_empty() {
         return Err("no peer URL is given, and the inventory knows none for the host".to_owned());
     }
@@ -120,7 +120,7 @@ pub(super) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Mod
 }
 
 /// Checks whether etcd accepts a new member, learner or not, with these voters up. Until 3.5.30 and 3.6.11, all voters must be up.
-pub(super) fn check_can_add(model: &Model) -> Result<(), String> {
+pub(crate) fn check_can_add(model: &Model) -> Result<(), String> {
     let voters = model.voter_count();
     let enough = match model.lowest_version() {
         Some(version) if version.add_needs_only_quorum() => crate::cluster::model::needed(voters + 1),
@@ -143,7 +143,7 @@ pub(crate) fn is_temporary(error: &CallError) -> bool {
 }
 
 /// etcd refuses changes until the member that receives them has been connected to enough voters for 5 s.
-pub(super) fn ends_after_start(error: &CallError) -> Option<Span> {
+pub(crate) fn ends_after_start(error: &CallError) -> Option<Span> {
     error.message.contains("unhealthy cluster").then_some(Span::seconds(5))
 }
 

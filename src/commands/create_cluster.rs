@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::base::duration::Span;
 use crate::cluster::discover::service_records;
 use crate::cluster::host::{Discovery, TlsFiles};
-use crate::condition::dns::{differing, impossible_record, needed};
+use crate::procedures::membership::checks::dns::{differing, impossible_record, needed};
 use crate::session::act::{act_on, given};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;

@@ -1,27 +1,18 @@
 //! Conditions, one file each: what must hold before a run, right before a change, or at the end of a wait. They make no calls themselves.
 
 pub mod backup;
-pub mod bootstrap;
 pub mod clock;
 pub mod cluster;
 pub mod command;
 pub mod configurable;
-pub mod dns;
 pub mod http;
 pub mod kind;
-pub mod listens;
 pub mod majority;
 pub mod member;
-pub mod members;
-pub mod members_listen;
 pub mod next_start;
-pub mod peers;
 pub(crate) mod progress;
 pub mod quorum;
 pub mod service;
-pub mod spares;
-pub mod unused;
-pub mod version;
 
 use crate::action::Site;
 use crate::cluster::model::Model;
@@ -71,7 +62,7 @@ pub(crate) fn hosts<'a>(named: &'a [String], site: &'a Site<'_>) -> Vec<&'a str>
 }
 
 /// The words for the parameters that are set.
-fn words_of<'w>(parameters: &[(bool, &'w str)]) -> Vec<&'w str> {
+pub(crate) fn words_of<'w>(parameters: &[(bool, &'w str)]) -> Vec<&'w str> {
     parameters.iter().filter(|(is_set, _)| *is_set).map(|(_, words)| *words).collect()
 }
 

@@ -173,7 +173,7 @@ fn with_kubeadm(verdict: Verdict, host: &str, config: &ConfigSeen) -> Verdict {
 }
 
 /// Refuses a host without the unit. Nothing else is checked then, because etcd may be there under another name.
-pub(super) fn no_unit(site: &Site<'_>, host: &str, config: &ConfigSeen) -> Verdict {
+pub(crate) fn no_unit(site: &Site<'_>, host: &str, config: &ConfigSeen) -> Verdict {
     if let Some(manifest) = config.lacks.first() {
         let saw = format!("{host}: kubelet has no manifest of etcd ({manifest})");
         return refuse_without_hint(saw);

@@ -3,5 +3,6 @@
 pub mod certs;
 pub mod health;
 pub mod maintenance;
+pub mod membership;
 pub mod recovery;
 pub mod upgrade;

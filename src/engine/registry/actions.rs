@@ -4,15 +4,17 @@ use crate::action::kind::ActionKind;
 use crate::action::{
     backup_copy, backup_fetch, backup_prune, backup_salvage, backup_send, backup_take, backup_verify, clients_stop,
     config_freeze, etcd_configure, etcd_swap, file_carry, file_discard, file_move, file_move_aside, file_own, file_put,
-    file_swap, file_write, host_run, http_request, keys_compare, keys_restore, member_add, member_order,
-    member_promote, member_remove, member_update, members_compare, members_tell, messages, service_inspect,
-    service_listen, service_override, service_restart, service_start, service_stop,
+    file_swap, file_write, host_run, http_request, keys_compare, keys_restore, members_compare, messages,
+    service_inspect, service_override, service_restart, service_start, service_stop,
 };
 use crate::procedures::certs::steps::{
     authorities_inspect, authorities_trust, certificates_inspect, certificates_make, certificates_renew,
 };
 use crate::procedures::maintenance::steps::{
     etcd_alarm_disarm, etcd_compact, etcd_defragment, etcd_log_level, host_reboot, leader_move,
+};
+use crate::procedures::membership::steps::{
+    member_add, member_order, member_promote, member_remove, member_update, members_tell, service_listen,
 };
 use crate::procedures::recovery::steps::{
     self, cluster_report, etcd_delete_data, etcd_force_new_cluster, etcd_prove, etcd_restore, etcd_restore_for,

@@ -2,11 +2,13 @@
 
 use crate::condition::kind::ConditionKind;
 use crate::condition::{
-    backup, bootstrap, clock, cluster, command, configurable, dns, http, listens, majority, member, members,
-    members_listen, next_start, peers, quorum, service, spares, unused, version,
+    backup, clock, cluster, command, configurable, http, majority, member, next_start, quorum, service,
 };
 use crate::procedures::certs::checks::{certificates, served};
 use crate::procedures::maintenance::checks::{below_quota, defrag_room, room, way_back};
+use crate::procedures::membership::checks::{
+    bootstrap, dns, listens, members, members_listen, peers, spares, unused, version,
+};
 use crate::procedures::recovery::checks::{
     content, dead, disk, fenced, newest, old_copies, old_data, quota, restorable, startable, strangers, v2_data,
 };

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::inventory::address::parse_url;
+use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::op::host::{PeerProof, PeerSeen};
 use crate::op::{self, Observations};
 

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::majority::{DataRisk, Majority};
-use super::membership::{listed, named_urls};
-use super::{Action, ActionKind, Output, Probe, Site, conflict, membership, not_yet, observation};
+use crate::action::majority::{DataRisk, Majority};
+use crate::action::membership::{self, listed, named_urls};
+use crate::action::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
 

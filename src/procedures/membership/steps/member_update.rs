@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, Site, Undone, conflict, membership, not_yet, observation};
+use crate::action::{Action, ActionKind, Output, Probe, Site, Undone, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, Risk, Site, Undone, unknown};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, Undone, unknown};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::called::{FOR_PEERS, hears, reaches};

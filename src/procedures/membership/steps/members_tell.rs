@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, observation};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, observation};
 use crate::cluster::host::{ClusterConfig, Discovery};
 use crate::cluster::member::Member;
 use crate::cluster::url_policy::UrlPolicy;

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
 
 /// Hosts hold no data that clients have written, only what a package's etcd made when it was installed.

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::majority::{DataRisk, Majority};
-use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, membership, not_yet, observation};
+use crate::action::majority::{DataRisk, Majority};
+use crate::action::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::version::Version;

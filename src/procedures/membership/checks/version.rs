@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::service::no_unit;
-use super::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::action::Site;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
+use crate::condition::service::no_unit;
+use crate::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::op::Observations;
 
 /// The etcd on a host has a version that may join the cluster, or is new enough.

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::majority::Majority;
-use super::{Action, ActionKind, Output, Probe, Risk, Site, membership, observation};
+use crate::action::majority::Majority;
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, membership, observation};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::{Model, ModelMember};

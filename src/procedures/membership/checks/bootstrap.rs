@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::action::Site;
 use crate::action::explain::{is_to_join, missing_data_dir};
+use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::op::{self, Observations};
 
 /// etcd does not start without data on any of these hosts: each has its data, or is a new member that is set to join.

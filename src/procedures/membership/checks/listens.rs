@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, HostParameter, Verdict, refuse};
 use crate::action::Site;
 use crate::cluster::host::Route;
+use crate::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse};
 use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
 

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::Site;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
 
 /// There are enough hosts without a member.

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, Verdict, refuse, words_of};
 use crate::action::{Deferred, Site, membership};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, OwnList};
+use crate::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
 use crate::op::Observations;
 
 /// The member list as a whole: counts, names, peer URLs, agreement.

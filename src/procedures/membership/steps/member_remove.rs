@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::majority::{DataRisk, Majority};
-use super::{Action, ActionKind, Output, Probe, Risk, Site, membership, not_yet, observation};
+use crate::action::majority::{DataRisk, Majority};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup::Ambiguous;

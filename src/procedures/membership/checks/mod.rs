@@ -1,0 +1,11 @@
+//! The conditions of this procedure. Pure.
+
+pub mod bootstrap;
+pub mod dns;
+pub mod listens;
+pub mod members;
+pub mod members_listen;
+pub mod peers;
+pub mod spares;
+pub mod unused;
+pub mod version;

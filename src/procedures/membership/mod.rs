@@ -1,0 +1,4 @@
+//! PROCEDURE
+
+pub mod checks;
+pub mod steps;

@@ -1,0 +1,9 @@
+//! The actions of this procedure. Pure.
+
+pub mod member_add;
+pub mod member_order;
+pub mod member_promote;
+pub mod member_remove;
+pub mod member_update;
+pub mod members_tell;
+pub mod service_listen;
