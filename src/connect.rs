@@ -11,12 +11,12 @@ use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::op::host::RunOutput;
 use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, THIS_MACHINE, Tag, To, Watch};
+use crate::procedures::backup::store::{Library, Plain};
 use crate::transport::dial::Dialer;
 use crate::transport::etcd::{Credentials, Etcd};
 use crate::transport::host::Hosts;
 use crate::transport::host_access::HostAccess;
 use crate::transport::http::Http;
-use crate::transport::library::{Library, Plain};
 use crate::transport::tls::{Tls, TlsError};
 use crate::transport::{FutureReply, Transport, process, scrub};
 

@@ -1,13 +1,6 @@
 //! Actions, one file each: what a step does. They are pure: they decide what to look at, what the answers mean and which call to make, but
 //! never contact a host or etcd.
 
-pub mod backup_copy;
-pub mod backup_fetch;
-pub mod backup_prune;
-pub mod backup_salvage;
-pub mod backup_send;
-pub mod backup_take;
-pub mod backup_verify;
 pub mod clients_stop;
 pub mod config_freeze;
 pub mod deferred;
@@ -24,8 +17,6 @@ pub mod file_swap;
 pub mod file_write;
 pub mod host_run;
 pub mod http_request;
-pub mod keys_compare;
-pub mod keys_restore;
 pub mod kind;
 pub mod log_level;
 pub mod majority;

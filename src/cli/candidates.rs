@@ -18,10 +18,10 @@ use crate::engine::runbook::types::{ParameterType, Runbook};
 use crate::look::losses::LookResult;
 use crate::look::record::LastKnown;
 use crate::look::{Depth, observe};
+use crate::procedures::backup::store;
 use crate::session::folders;
 use crate::session::settings::{self, GlobalOptions, Surroundings};
 use crate::snapshot::StoredBackup;
-use crate::transport::library;
 use crate::ui::runbook_view::short;
 use crate::ui::text;
 
@@ -191,7 +191,7 @@ impl CompletionSource {
         let of = |entry: &ClusterEntry| {
             let mut config = entry.config.clone();
             config.backups.store.get_or_insert_with(folders::backups);
-            let found = config.library().and_then(|folder| library::list(&folder).ok());
+            let found = config.library().and_then(|folder| store::list(&folder).ok());
             let backups = found.map(|found| found.backups).unwrap_or_default();
             let line = |kept: StoredBackup| {
                 let content = &kept.manifest.content;

@@ -20,6 +20,7 @@ use super::backups::shelf_of;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::op::LibraryOp;
+use crate::procedures::backup::store::PreviewTransport;
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::menu::Findings;
 use crate::session::act::{act, act_on, given};
@@ -29,7 +30,6 @@ use crate::session::remembered::{known_id, last_record};
 use crate::session::{Context, Exit, Failure};
 use crate::snapshot::Shelf;
 use crate::transport::Transport;
-use crate::transport::library::PreviewTransport;
 
 /// The time limit for reading and verifying a backup.
 const ADDING: Span = Span::seconds(3600);

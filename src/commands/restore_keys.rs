@@ -9,11 +9,11 @@ use crate::base::counted::counted;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::begin;
 use crate::op::CallError;
+use crate::procedures::backup::store::Library;
 use crate::session::act::{carry_out, given, make_plan, show};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::restored_keys::write_action;
 use crate::session::{Context, Exit, Failure, run_retention};
-use crate::transport::library::Library;
 use crate::ui::text;
 
 /// Keys that are shown without `-v`.

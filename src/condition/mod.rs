@@ -1,6 +1,5 @@
 //! Conditions, one file each: what must hold before a run, right before a change, or at the end of a wait. They make no calls themselves.
 
-pub mod backup;
 pub mod clock;
 pub mod cluster;
 pub mod command;

@@ -3,10 +3,8 @@
 
 pub mod alarms;
 pub mod answers;
-pub mod backups;
 pub mod compare;
 pub mod losses;
-pub mod off_site;
 pub mod peer_ports;
 pub mod problem;
 pub mod record;

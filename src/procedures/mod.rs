@@ -1,5 +1,6 @@
 //! What etcdops does, one directory per procedure. `steps` holds its actions, and `checks` holds its conditions.
 
+pub mod backup;
 pub mod certs;
 pub mod health;
 pub mod maintenance;

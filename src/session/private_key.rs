@@ -14,8 +14,8 @@ use crate::base::secret::Secret;
 use crate::connect::RealTransport;
 use crate::engine::run::store::Stored;
 use crate::op::Fault;
+use crate::procedures::backup::store::list;
 use crate::snapshot::StoredBackup;
-use crate::transport::library::list;
 use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
 

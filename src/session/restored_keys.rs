@@ -4,7 +4,7 @@ use super::{Exit, Failure};
 use crate::action::Named;
 use crate::base::counted::counted;
 use crate::engine::plan::types::Plan;
-use crate::transport::library::Library;
+use crate::procedures::backup::store::Library;
 use crate::ui::text;
 
 /// The step that writes, if this plan has one.

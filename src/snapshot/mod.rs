@@ -2,7 +2,6 @@
 
 pub mod archive;
 pub mod bolt;
-pub mod choice;
 pub mod content;
 mod crc;
 pub mod damage;
@@ -16,16 +15,14 @@ pub mod keys;
 pub mod kubernetes;
 pub mod manifest;
 pub mod off_site;
-pub mod off_site_retention;
 pub mod packing;
 mod proto;
 pub mod ranges;
-pub mod retention;
 pub mod salvage;
 pub(crate) mod shelf;
 pub mod source;
 pub mod summary;
-mod suspect;
+pub(crate) mod suspect;
 pub mod voters;
 pub mod wal;
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::retention;
 use super::shelf::{Shelf, StoredBackup};
 use crate::cluster::host::Keep;
+use crate::procedures::backup::retention;
 
 /// Format of the record of copies.
 pub const SENT_SCHEMA: &str = "etcdops/copies/v1";

@@ -5,7 +5,6 @@ pub mod etcd;
 pub mod host;
 pub mod host_access;
 pub mod http;
-pub mod library;
 pub mod process;
 mod resolver;
 pub(crate) mod scrub;
@@ -55,12 +54,12 @@ pub trait Transport: Send + Sync {
 }
 
 /// The error and its causes, one after the other.
-fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+pub(crate) fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| error.source())
 }
 
 /// Data that a thread held while it panicked can still be used.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

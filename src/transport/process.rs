@@ -46,7 +46,7 @@ pub(super) async fn launch(argv: &[&str]) -> io::Result<ExitStatus> {
 }
 
 /// Starts a program with all three streams piped.
-pub(super) fn spawn(argv: &[&str]) -> io::Result<Child> {
+pub(crate) fn spawn(argv: &[&str]) -> io::Result<Child> {
     command(argv)?.stdin(Stdio::piped()).spawn()
 }
 

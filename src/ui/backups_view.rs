@@ -8,8 +8,8 @@ use super::{Ui, text};
 use crate::base::clock::rfc3339;
 use crate::base::counted::counted;
 use crate::cluster::host::ClusterConfig;
+use crate::procedures::backup::retention::BackupDecision;
 use crate::snapshot::off_site::OffSiteCopies;
-use crate::snapshot::retention::BackupDecision;
 use crate::snapshot::{Form, How, Manifest, Proof, Shelf, StoredBackup};
 
 /// Names the form of `backups list -o json`.

@@ -27,13 +27,13 @@ use crate::engine::runbook::parse::parse;
 use crate::look::problem::{Code, Problem, Severity};
 use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault};
+use crate::procedures::backup::retention::BackupDecision;
 use crate::procedures::health::verdict::{ClusterVerdict, Health, Quorum};
 use crate::procedures::health::writes::Writes;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::procedures::recovery::menu::{Choice, Choices, Findings, Obstacle, Way};
 use crate::procedures::recovery::rehearsal::{self, Rehearsal};
 use crate::snapshot::manifest::tests::sample as kept;
-use crate::snapshot::retention::BackupDecision;
 
 /// Clears the screen, blinks, returns to the start of the line, reverses what follows, and begins a line of its own.
 const NAME: &str = "etcd-\x1b[2J\x1b[5m\u{9b}5m\r\u{8}\u{202e}\u{2066}\u{200b}\nforged: all is well";

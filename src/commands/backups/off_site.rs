@@ -7,11 +7,11 @@ use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::size::bytes;
 use crate::op::{CallError, LibraryAnswer, LibraryOp, Watch};
+use crate::procedures::backup::off_site_retention::due;
 use crate::session::calls::watched_library;
 use crate::session::confirm::confirm_yes_no;
 use crate::session::{Exit, Failure};
 use crate::snapshot::off_site::{Deletions, OffSiteCopies};
-use crate::snapshot::off_site_retention::due;
 use crate::snapshot::{Shelf, StoredBackup};
 use crate::ui::{Ui, backups_view, text};
 

@@ -8,9 +8,10 @@ use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::op::LibraryOp;
+use crate::procedures::backup::retention;
 use crate::session::confirm::{confirm, confirm_yes_no};
 use crate::session::{Exit, Failure};
-use crate::snapshot::{Manifest, Shelf, StoredBackup, retention};
+use crate::snapshot::{Manifest, Shelf, StoredBackup};
 use crate::ui::{backups_view, text};
 
 /// The message after a refusal.

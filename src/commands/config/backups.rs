@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use super::findings::{CheckVerdict, Finding, finding};
 use crate::base::encryption::{KeyError, PrivateKeys, Recipients, try_out};
 use crate::cluster::host::{ClusterConfig, Encrypt};
-use crate::transport::library::Library;
+use crate::procedures::backup::store::Library;
 use crate::ui::text;
 
 /// `None`: backups are not encrypted.

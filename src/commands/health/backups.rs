@@ -7,14 +7,13 @@ use tokio::task::JoinHandle;
 use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
-use crate::look;
 use crate::look::problem::{Code, Problem, warning};
 use crate::op::CallError;
+use crate::procedures::backup::{off_site_problems, problems, store};
 use crate::session::Context;
 use crate::session::settings::Settings;
 use crate::snapshot::Shelf;
 use crate::snapshot::off_site::Sent;
-use crate::transport::library;
 
 /// The backup library, read in parallel: it may be on a file server that never answers.
 #[derive(Default)]
@@ -35,8 +34,7 @@ impl LibraryReading {
             if by_default && !folder.exists() {
                 return;
             }
-            self.reading =
-                Some(tokio::task::spawn_blocking(move || Ok((library::list(&folder)?, library::sent(&folder)))));
+            self.reading = Some(tokio::task::spawn_blocking(move || Ok((store::list(&folder)?, store::sent(&folder)))));
         }
     }
 
@@ -70,9 +68,9 @@ impl LibraryReading {
             Ok(Ok((found, sent))) => {
                 let mut problems = Vec::new();
                 if !by_default || !found.backups.is_empty() {
-                    problems = look::backups::problems(&found, observed.cluster_id, context.now());
+                    problems = problems::problems(&found, observed.cluster_id, context.now());
                     let places = &settings.cluster.backups.copies;
-                    problems.extend(look::off_site::problems(places, &sent, context.now()));
+                    problems.extend(off_site_problems::problems(places, &sent, context.now()));
                 }
                 self.found = Some(found);
                 problems

@@ -8,12 +8,12 @@ use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
 use crate::op::library::Add;
 use crate::op::{CallError, LibraryAnswer, LibraryOp};
+use crate::procedures::backup::store::Library;
 use crate::session::act_options::ActOptions;
 use crate::session::calls::library;
 use crate::session::{Context, Exit, Failure};
 use crate::snapshot::StoredBackup;
 use crate::transport::Transport;
-use crate::transport::library::Library;
 
 fn add(file: &Path) -> Add {
     Add { name: own_name(file), from: file.display().to_string(), reuse: true, ..Add::default() }

@@ -6,11 +6,11 @@ use super::make_backup;
 use crate::base::files::safe_name;
 use crate::connect::RealTransport;
 use crate::op::LibraryOp;
+use crate::procedures::backup::store::Library;
 use crate::session::remembered::known_id;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
 use crate::snapshot::Shelf;
-use crate::transport::library::Library;
 
 /// The name of the new backup, which is made only once; `named`: the backup (default: the newest).
 pub(super) async fn rewrite(

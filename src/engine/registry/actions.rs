@@ -2,10 +2,13 @@
 
 use crate::action::kind::ActionKind;
 use crate::action::{
-    backup_copy, backup_fetch, backup_prune, backup_salvage, backup_send, backup_take, backup_verify, clients_stop,
-    config_freeze, etcd_configure, etcd_swap, file_carry, file_discard, file_move, file_move_aside, file_own, file_put,
-    file_swap, file_write, host_run, http_request, keys_compare, keys_restore, members_compare, messages,
-    service_inspect, service_override, service_restart, service_start, service_stop,
+    clients_stop, config_freeze, etcd_configure, etcd_swap, file_carry, file_discard, file_move, file_move_aside,
+    file_own, file_put, file_swap, file_write, host_run, http_request, members_compare, messages, service_inspect,
+    service_override, service_restart, service_start, service_stop,
+};
+use crate::procedures::backup::steps::{
+    backup_copy, backup_fetch, backup_prune, backup_salvage, backup_send, backup_take, backup_verify, keys_compare,
+    keys_restore,
 };
 use crate::procedures::certs::steps::{
     authorities_inspect, authorities_trust, certificates_inspect, certificates_make, certificates_renew,

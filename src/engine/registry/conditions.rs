@@ -1,9 +1,8 @@
 //! The list of all conditions.
 
 use crate::condition::kind::ConditionKind;
-use crate::condition::{
-    backup, clock, cluster, command, configurable, http, majority, member, next_start, quorum, service,
-};
+use crate::condition::{clock, cluster, command, configurable, http, majority, member, next_start, quorum, service};
+use crate::procedures::backup::checks::backup;
 use crate::procedures::certs::checks::{certificates, served};
 use crate::procedures::maintenance::checks::{below_quota, defrag_room, room, way_back};
 use crate::procedures::membership::checks::{

@@ -3,7 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::Builder;
-use crate::action::{Action, Named, backup_take};
+use crate::action::{Action, Named};
+use crate::procedures::backup::steps::backup_take;
 use crate::snapshot::shelf::Upcoming;
 
 impl Builder<'_> {

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Remembered;
-use crate::snapshot::choice::{ClusterIdentity, doubt};
+use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 use crate::snapshot::{Shelf, StoredBackup};
 
 /// How a backup relates to the present cluster.

@@ -2,10 +2,10 @@
 
 use jiff::Timestamp;
 
-use super::off_site::{Due, newest_first};
 use super::retention;
-use super::shelf::StoredBackup;
 use crate::cluster::host::Keep;
+use crate::snapshot::off_site::{Due, newest_first};
+use crate::snapshot::shelf::StoredBackup;
 
 pub fn due(library: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> Due {
     let whole = || there.iter().filter(|copy| copy.manifest.damage.is_none());

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_take::{alarm_note, output};
-use super::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
+use crate::action::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
 use crate::base::duration::Span;
 use crate::op::{Call, LibraryOp, Observations, To};
 use crate::snapshot::Proof;

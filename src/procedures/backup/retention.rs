@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::manifest::{How, Manifest};
-use super::off_site::newest_first;
-use super::shelf::{StoredBackup, Upcoming};
 use crate::cluster::host::Keep;
 use crate::cluster::member::Id;
+use crate::snapshot::manifest::{How, Manifest};
+use crate::snapshot::off_site::newest_first;
+use crate::snapshot::shelf::{StoredBackup, Upcoming};
 
 /// The decision about a backup, and its reason.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]

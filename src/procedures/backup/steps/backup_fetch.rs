@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
-use super::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
+use crate::action::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
 use crate::snapshot::{Agreement, BackupSource, Form};

@@ -3,8 +3,8 @@
 use std::error::Error;
 
 use crate::op::Fault;
+use crate::procedures::backup::store::aws::Access;
 use crate::transport::causes;
-use crate::transport::library::aws::Access;
 
 /// The fault and the message for a failure: the server's answer, or why there is none, with advice.
 pub(super) fn explain(error: &(dyn Error + 'static), access: &Access) -> (Fault, String) {

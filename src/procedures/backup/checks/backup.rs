@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, ConditionKind, Verdict, refuse};
 use crate::action::{Deferred, Site};
 use crate::base::clock::rfc3339;
 use crate::cluster::member::Id;
+use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
-use crate::snapshot::choice::{ClusterIdentity, doubt};
+use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 use crate::snapshot::{Manifest, Shelf};
 
 /// A backup of the library: there, verified, of this cluster.

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::majority::Majority;
-use super::membership::is_healthy_voter;
-use super::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
+use crate::action::majority::Majority;
+use crate::action::membership::is_healthy_voter;
+use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;

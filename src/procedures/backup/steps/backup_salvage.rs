@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
-use super::{Action, ActionKind, Output, Probe, Site, conflict, not_yet};
+use crate::action::{Action, ActionKind, Output, Probe, Site, conflict, not_yet};
 use crate::host::service::ServiceSeen;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, Call, CallError, LibraryOp, Observations, To};

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
+use crate::action::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 use crate::base::counted::counted;
 use crate::op::{Call, LibraryOp, Look, Observations, To};
+use crate::procedures::backup::off_site_retention::due;
 use crate::snapshot::off_site::{Deletions, OffSiteCopies, Sent};
-use crate::snapshot::off_site_retention::due;
 use crate::snapshot::shelf::Upcoming;
 use crate::snapshot::{Shelf, StoredBackup};
 

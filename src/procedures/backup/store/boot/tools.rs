@@ -97,7 +97,7 @@ fn program(name: &str, folder: Option<&Path>) -> Option<String> {
 }
 
 /// The first version that a program prints.
-pub(in crate::transport::library) async fn version_of(argv: &[&str]) -> Option<Version> {
+pub(in crate::procedures::backup::store) async fn version_of(argv: &[&str]) -> Option<Version> {
     let ended = process::run(argv, &[("ETCDCTL_API", "3")], Duration::from_secs(10)).await.ok()?;
     let mut lines = ended.stdout.lines();
     lines.find_map(|line| line.rsplit(' ').next()?.trim().parse().ok())

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
 use crate::base::counted::counted;
 use crate::op::keys::{KeysRestored, RestoreKeys};
 use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observations, Reply, To};

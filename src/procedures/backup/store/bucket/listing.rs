@@ -10,29 +10,29 @@ use super::ObjectBucket;
 use super::owned::OwnedCopy;
 use crate::base::ownership::{Kind, MARKER_FILE};
 use crate::op::CallError;
+use crate::procedures::backup::store::shelf::{MANIFEST, is_name};
 use crate::snapshot::off_site::newest_first;
 use crate::snapshot::{Shelf, StoredBackup};
-use crate::transport::library::shelf::{MANIFEST, is_name};
 
 /// The number of directories that are read in parallel.
 const AT_ONCE: usize = 16;
 
 /// The contents of the cluster's directory in a bucket.
 #[derive(Default)]
-pub(in crate::transport::library) struct Listing {
-    pub(in crate::transport::library) shelf: Shelf,
+pub(in crate::procedures::backup::store) struct Listing {
+    pub(in crate::procedures::backup::store) shelf: Shelf,
     /// The copies and unfinished uploads that etcdops owns, by name.
-    pub(in crate::transport::library) owned: BTreeMap<String, OwnedCopy>,
+    pub(in crate::procedures::backup::store) owned: BTreeMap<String, OwnedCopy>,
 }
 
 impl Listing {
     /// The names of unfinished uploads that are old enough to be deleted.
-    pub(in crate::transport::library) fn abandoned(&self, now: Timestamp) -> Vec<String> {
+    pub(in crate::procedures::backup::store) fn abandoned(&self, now: Timestamp) -> Vec<String> {
         self.owned.iter().filter(|(_, copy)| copy.is_abandoned(now)).map(|(name, _)| name.clone()).collect()
     }
 
     /// Reports whether the directory `name` has a manifest that etcdops did not write.
-    pub(in crate::transport::library) fn is_foreign(&self, name: &str) -> bool {
+    pub(in crate::procedures::backup::store) fn is_foreign(&self, name: &str) -> bool {
         !self.owned.contains_key(name) && self.shelf.broken.iter().any(|(broken, _)| broken == name)
     }
 }
@@ -47,7 +47,7 @@ struct Directory {
 
 impl ObjectBucket {
     /// Lists all copies, newest first. A copy whose file does not have the size in its manifest counts as damaged.
-    pub(in crate::transport::library) async fn list(&self) -> Result<Listing, CallError> {
+    pub(in crate::procedures::backup::store) async fn list(&self) -> Result<Listing, CallError> {
         let mut directories: BTreeMap<String, Vec<ObjectMeta>> = BTreeMap::new();
         let folder = self.path(&[])?;
         let mut objects = self.store.list(Some(&folder));

@@ -21,7 +21,7 @@ const BYTES_AT_ONCE: usize = 1 << 20;
 const NAMES: usize = 20;
 
 impl Library {
-    pub(in crate::transport::library) async fn restore_keys(
+    pub(in crate::procedures::backup::store) async fn restore_keys(
         &self,
         restore: &RestoreKeys,
         etcd: &Etcd,

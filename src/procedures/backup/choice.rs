@@ -5,8 +5,8 @@ use crate::base::counted::counted;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
-use super::manifest::Manifest;
-use super::shelf::{Shelf, StoredBackup};
+use crate::snapshot::manifest::Manifest;
+use crate::snapshot::shelf::{Shelf, StoredBackup};
 
 /// What is known about the cluster to which a backup should belong.
 #[derive(Clone, Copy, Debug, Default)]

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_take::name;
-use super::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
+use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::size::bytes;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
@@ -72,8 +72,6 @@ fn copy(site: &Site<'_>, data_dir: String, wal_dir: Option<String>, v2: bool) ->
 #[cfg(test)]
 mod tests {
     use super::BackupCopy;
-    use crate::action::backup_fetch::BackupFetch;
-    use crate::action::backup_salvage::BackupSalvage;
     use crate::action::membership::tests::{WithAnswers, site_on};
     use crate::action::service_stop::ServiceStop;
     use crate::action::{Deferred, Undone};
@@ -81,6 +79,8 @@ mod tests {
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, StatSeen};
     use crate::op::library::LibraryAnswer;
+    use crate::procedures::backup::steps::backup_fetch::BackupFetch;
+    use crate::procedures::backup::steps::backup_salvage::BackupSalvage;
 
     #[test]
     fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {

@@ -27,7 +27,7 @@ const TRIES: usize = 3;
 const NAMESPACES: usize = 1000;
 
 impl Library {
-    pub(in crate::transport::library) async fn compare_keys(
+    pub(in crate::procedures::backup::store) async fn compare_keys(
         &self,
         compare: &CompareKeys,
         etcd: &Etcd,

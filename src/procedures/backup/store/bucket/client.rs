@@ -13,7 +13,7 @@ use reqwest::redirect::Policy;
 
 use super::PART;
 use crate::cluster::host::{OffSite, TlsFiles};
-use crate::transport::library::aws::Access;
+use crate::procedures::backup::store::aws::Access;
 use crate::transport::tls::{Protocol, Tls, install_provider, no_tls};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -45,8 +45,8 @@ use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp, THIS_MACHINE, Watch}
 use crate::snapshot::manifest::SCHEMA;
 use crate::snapshot::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
 
-use super::etcd::Etcd;
-use super::host::Hosts;
+use crate::transport::etcd::Etcd;
+use crate::transport::host::Hosts;
 
 /// The file of a backup: a database, or the archive of a data directory.
 const SNAPSHOT: &str = "snapshot.db";

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::backups::too_old;
+use super::problems::too_old;
 use crate::base::counted::length;
 use crate::base::hint::etcdops;
 use crate::cluster::host::OffSite;

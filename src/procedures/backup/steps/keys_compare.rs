@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Action, ActionKind, Output, Probe, Risk, Site, majority, unknown};
+use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, majority, unknown};
 use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{LibraryOp, Look, Observations};
 use crate::snapshot::keys::Selection;

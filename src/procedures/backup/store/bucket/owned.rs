@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::ObjectBucket;
 use crate::base::ownership::{Kind, MARKER_FILE};
 use crate::op::{CallError, Fault};
-use crate::transport::library::shelf::{MANIFEST, is_name};
+use crate::procedures::backup::store::shelf::{MANIFEST, is_name};
 
 /// The format of upload markers.
 const SCHEMA: &str = "etcdops/upload/v1";
@@ -29,7 +29,7 @@ struct Marker {
 
 /// Proof that etcdops wrote the objects of one off-site copy.
 #[derive(Debug)]
-pub(in crate::transport::library) struct OwnedCopy {
+pub(in crate::procedures::backup::store) struct OwnedCopy {
     name: String,
     file: String,
     has_manifest: bool,
@@ -72,7 +72,7 @@ impl ObjectBucket {
     }
 
     /// Deletes the manifest first and the upload marker last. After an interruption the remains are not a backup, but are still owned.
-    pub(in crate::transport::library) async fn delete_copy(&self, copy: &OwnedCopy) -> Result<(), CallError> {
+    pub(in crate::procedures::backup::store) async fn delete_copy(&self, copy: &OwnedCopy) -> Result<(), CallError> {
         if !copy.has_upload_marker {
             // Older versions wrote no marker. A bucket that is over its quota rejects it, which must not prevent the deletion.
             let _ = self.write_upload_marker(&copy.name, &copy.file).await;
@@ -86,7 +86,7 @@ impl ObjectBucket {
     }
 
     /// Writes a new object, reads it back and deletes it.
-    pub(in crate::transport::library) async fn try_out(&self) -> Result<(), CallError> {
+    pub(in crate::procedures::backup::store) async fn try_out(&self) -> Result<(), CallError> {
         let what = "write, read and remove a file";
         let unique = format!("{}-{}", std::process::id(), crate::base::clock::now().as_nanosecond());
         let path = self.path(&[&format!(".etcdops-check-{unique}")])?;

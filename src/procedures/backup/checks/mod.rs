@@ -1,0 +1,3 @@
+//! The conditions of this procedure. Pure.
+
+pub mod backup;

@@ -1,0 +1,11 @@
+//! The actions of this procedure. Pure.
+
+pub mod backup_copy;
+pub mod backup_fetch;
+pub mod backup_prune;
+pub mod backup_salvage;
+pub mod backup_send;
+pub mod backup_take;
+pub mod backup_verify;
+pub mod keys_compare;
+pub mod keys_restore;
