@@ -4,12 +4,10 @@
 
 #![cfg_attr(test, expect(clippy::disallowed_methods, reason = "unit tests write and delete their own files"))]
 
-pub mod action;
 pub mod base;
 pub mod cli;
 pub mod cluster;
 pub mod commands;
-pub mod condition;
 pub mod connect;
 pub mod engine;
 pub mod host;
@@ -19,5 +17,6 @@ pub mod playground;
 pub mod procedures;
 pub mod session;
 pub mod snapshot;
+pub mod step;
 pub mod transport;
 pub mod ui;

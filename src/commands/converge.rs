@@ -178,7 +178,7 @@ async fn direction(settings: &Settings, transport: &dyn Transport, wanted: Wante
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::{member, observed, three};
+    use crate::step::membership::tests::{member, observed, three};
 
     #[test]
     fn only_voters_count_and_a_learner_differs() {

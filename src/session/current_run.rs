@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use futures_util::future::{join, join_all};
 
 use super::adopt::newer_record;
-use crate::action::Undone;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::connect::RealTransport;
@@ -17,6 +16,7 @@ use crate::engine::run::store::{Store, Stored};
 use crate::look;
 use crate::op::Observations;
 use crate::session::{Context, adopt, folders, visited_hosts};
+use crate::step::Undone;
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 

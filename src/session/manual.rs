@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::action::Risk;
 use crate::cluster::host::Host;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::engine::plan::types::{CALL_BOUND, Plan, PlannedCall, PlannedStep};
@@ -11,6 +10,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::etcd::EtcdOp;
 use crate::op::{Call, To};
 use crate::procedures::health::next_start::ask as ask_for_units;
+use crate::step::Risk;
 use crate::transport::Transport;
 
 /// The units of hosts as they were seen.

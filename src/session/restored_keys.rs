@@ -1,10 +1,10 @@
 //! The result of a run that restored keys.
 
 use super::{Exit, Failure};
-use crate::action::Named;
 use crate::base::counted::counted;
 use crate::engine::plan::types::Plan;
 use crate::procedures::backup::store::Library;
+use crate::step::Named;
 use crate::ui::text;
 
 /// The step that writes, if this plan has one.

@@ -8,11 +8,11 @@ use serde_json::Value;
 
 use super::act_options::Parameters;
 use super::{Context, Exit, Failure};
-use crate::action::Named;
 use crate::base::files::read_private_secret;
 use crate::base::secret::{Secret, SecretSource, keep, known};
 use crate::engine::plan::types::Plan;
 use crate::engine::runbook::types::{ParameterType, Runbook};
+use crate::step::Named;
 
 /// The parameters, with an absolute path for every file of a secret. Loads the secrets that can be read: facts may need them.
 pub(super) async fn load_for_runbook(

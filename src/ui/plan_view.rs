@@ -11,9 +11,9 @@ use std::fmt::Write as _;
 use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};
 use super::text::{self, harmless};
-use crate::action::Risk;
 use crate::cluster::model::{Model, ModelMember};
 use crate::engine::plan::types::{Checked, Plan, PlannedStep};
+use crate::step::Risk;
 
 /// The style of a plan.
 #[derive(Clone, Copy)]

@@ -8,7 +8,6 @@ use super::paint::Paint;
 use super::plan_view::{self, View};
 use super::runs_view;
 use super::step_words::{message, note, warning};
-use crate::action::Risk;
 use crate::base::clock::rfc3339;
 use crate::base::duration::in_seconds;
 use crate::cluster::model::{Model, ModelMember};
@@ -17,6 +16,7 @@ use crate::engine::plan::types::Plan;
 use crate::engine::run::left;
 use crate::engine::run::state::CallState;
 use crate::engine::run::store::Stored;
+use crate::step::Risk;
 
 use rows::{CallRow, calls};
 

@@ -4,10 +4,10 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::text::harmless;
-use crate::action::messages::{Confirm, Note};
-use crate::action::{Named, SAYS};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
+use crate::step::actions::messages::{Confirm, Note};
+use crate::step::{Named, SAYS};
 
 pub(super) fn in_one_line(plan: &Plan, step: &PlannedStep) -> String {
     waits_for(plan, step).unwrap_or_else(|| headline(step))

@@ -2,8 +2,8 @@
 
 use super::meanwhile::{At, is_done, told};
 use super::*;
-use etcdops::action::Named;
 use etcdops::op::{CallError, EtcdAnswer, EtcdOp, Fault, Reply};
+use etcdops::step::Named;
 
 /// Here the joiner receives the database.
 const RECEIVES: At = At::Waits("new/join/joined/start");

@@ -5,12 +5,12 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use etcdops::action::{Risk, Site};
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Become, Shell};
 use etcdops::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use etcdops::engine::registry;
 use etcdops::engine::runbook::catalogue::Catalogue;
+use etcdops::step::{Risk, Site};
 use etcdops::transport::host::manual;
 
 use super::scenarios;

@@ -16,13 +16,13 @@ use crate::base::files::read_private_secret;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::cluster::tls;
-use crate::condition::next_start::around;
 use crate::host::misplaced::{self, Homes, Misplaced};
 use crate::host::service::ServiceSeen;
 use crate::look::{self, Depth};
 use crate::op::{CallError, Look};
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure, find_unit};
+use crate::step::checks::next_start::around;
 use crate::transport::Transport;
 
 pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::action::deferred::{LATE, Slot};
 use crate::base::expr::{EngineValue, Expr, Template};
 use crate::cluster::host::Host;
 use crate::engine::runbook::scope::{plain, plain_of};
+use crate::step::deferred::{LATE, Slot};
 
 use super::scope::ExpressionCache;
 

@@ -13,8 +13,6 @@ use std::rc::Rc;
 use serde_json::Value;
 
 use super::request::{Refusal, Request};
-use crate::action::service_inspect::gave_up;
-use crate::action::{Named, Risk, Site};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host};
@@ -24,6 +22,8 @@ use crate::cluster::observed::{Observed, Remembered};
 use crate::engine::runbook::types::Runbook;
 use crate::op::{CallError, Look};
 use crate::snapshot::Shelf;
+use crate::step::actions::service_inspect::gave_up;
+use crate::step::{Named, Risk, Site};
 
 use super::bind::{Roots, Scope};
 use super::scope::{ExpressionCache, NO_LIBRARY, ValueSources};

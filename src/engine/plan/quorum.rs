@@ -1,8 +1,8 @@
 //! Simulates a step on the model: its effect, and whether the cluster has a quorum before, during and after it.
 
-use crate::action::{Action, Site};
 use crate::cluster::model::Model;
 use crate::engine::runbook::types::Allow;
+use crate::step::{Action, Site};
 
 /// The effect on the model.
 #[derive(Debug)]
@@ -67,10 +67,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::action::Named;
-    use crate::action::membership::tests::{member, observed, site_on};
     use crate::cluster::observed::Standing;
     use crate::engine::registry::action;
+    use crate::step::Named;
+    use crate::step::membership::tests::{member, observed, site_on};
 
     #[test]
     fn a_restart_of_one_host_at_a_time_is_judged_by_the_worst_of_them() {

@@ -2,9 +2,9 @@
 
 use super::quorum::{self, Impossible};
 use super::types::Plan;
-use crate::action::Risk;
 use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
+use crate::step::Risk;
 
 impl Plan {
     /// The plan with all texts that the operator agrees to, made again from its calls: a file, or a host's copy of a journal, can contain any

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::types::{Baseline, Checked, HoldRole, Plan, PlannedCall, PlannedStep, SCHEMA};
-use crate::action::{Named, ReleaseWhen, Risk};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
+use crate::step::{Named, ReleaseWhen, Risk};
 
 pub(crate) fn cluster() -> ClusterConfig {
     ClusterConfig {

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::action::{Named, ReleaseWhen, Risk, Site};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
@@ -14,6 +13,7 @@ use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
+use crate::step::{Named, ReleaseWhen, Risk, Site};
 
 /// Format of plan files and of the plan inside journals. 2: without the commands of the inventory, and with secrets by their source.
 pub const FORMAT: u32 = 2;

@@ -1,11 +1,5 @@
 //! The list of all actions.
 
-use crate::action::kind::ActionKind;
-use crate::action::{
-    clients_stop, config_freeze, etcd_configure, etcd_swap, file_carry, file_discard, file_move, file_move_aside,
-    file_own, file_put, file_swap, file_write, host_run, http_request, members_compare, messages, service_inspect,
-    service_override, service_restart, service_start, service_stop,
-};
 use crate::procedures::backup::steps::{
     backup_copy, backup_fetch, backup_prune, backup_salvage, backup_send, backup_take, backup_verify, keys_compare,
     keys_restore,
@@ -26,6 +20,12 @@ use crate::procedures::recovery::steps::{
 use crate::procedures::upgrade::steps::{
     cluster_downgrade, etcd_raft_snapshot, etcd_send_programs, etcd_upgrade, etcd_upgrade_path,
 };
+use crate::step::actions::{
+    clients_stop, config_freeze, etcd_configure, etcd_swap, file_carry, file_discard, file_move, file_move_aside,
+    file_own, file_put, file_swap, file_write, host_run, http_request, members_compare, messages, service_inspect,
+    service_override, service_restart, service_start, service_stop,
+};
+use crate::step::kind::ActionKind;
 
 /// The actions, in the order of the reference.
 pub static ACTIONS: &[ActionKind] = &[

@@ -1,7 +1,5 @@
 //! The list of all conditions.
 
-use crate::condition::kind::ConditionKind;
-use crate::condition::{clock, cluster, command, configurable, http, majority, member, next_start, quorum, service};
 use crate::procedures::backup::checks::backup;
 use crate::procedures::certs::checks::{certificates, served};
 use crate::procedures::maintenance::checks::{below_quota, defrag_room, room, way_back};
@@ -12,6 +10,8 @@ use crate::procedures::recovery::checks::{
     content, dead, disk, fenced, newest, old_copies, old_data, quota, restorable, startable, strangers, v2_data,
 };
 use crate::procedures::upgrade::checks::{cluster_version, member_store};
+use crate::step::checks::{clock, cluster, command, configurable, http, majority, member, next_start, quorum, service};
+use crate::step::condition::kind::ConditionKind;
 
 /// The conditions, in the order of the reference.
 pub static CONDITIONS: &[ConditionKind] = &[

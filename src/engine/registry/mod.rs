@@ -9,10 +9,10 @@ use std::sync::LazyLock;
 use schemars::Schema;
 use serde_json::{Value, json};
 
-use crate::action::kind::ActionKind;
-use crate::action::{Action, Named, Risk};
-use crate::condition::Condition;
-use crate::condition::kind::{ConditionKind, HostParameter};
+use crate::step::condition::Condition;
+use crate::step::condition::kind::{ConditionKind, HostParameter};
+use crate::step::kind::ActionKind;
+use crate::step::{Action, Named, Risk};
 
 pub use actions::ACTIONS;
 pub use conditions::CONDITIONS;

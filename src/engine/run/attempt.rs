@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::action::{Action, Named, Probe, Site, Undone, deferred};
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::op::host::Tag;
 use crate::op::{Call, CallError, FIND_OUT, Observations, To};
+use crate::step::{Action, Named, Probe, Site, Undone, deferred};
 
 use self::doubt::is_change_on_host;
 use self::guards::{EarlyGuards, not_begun};
@@ -150,7 +150,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         }
         match probe {
             Ok(output) => {
-                let already = so_far.attempts == 0 && self.action.risk() > crate::action::Risk::Look;
+                let already = so_far.attempts == 0 && self.action.risk() > crate::step::Risk::Look;
                 Ok(Turn::End(CallEnd::Done { output, already }))
             }
             Err(Undone::Conflict(why)) => Ok(Turn::End(CallEnd::Failed { why, hint: None })),

@@ -2,9 +2,9 @@
 
 use futures_util::future::BoxFuture;
 
-use crate::action::Risk;
-use crate::action::messages::Confirm;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::step::Risk;
+use crate::step::actions::messages::Confirm;
 
 use super::state::State;
 

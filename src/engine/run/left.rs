@@ -226,9 +226,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::action::Risk;
     use crate::engine::event::CallEnd;
     use crate::engine::plan::sample;
+    use crate::step::Risk;
 
     /// A plan of these calls on etcd-3, and the state in which all of them were begun: each with what it was about to do, or has done.
     fn begun(calls: &[(&str, Value, Value)], is_done: bool) -> (Plan, State) {

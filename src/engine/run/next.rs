@@ -1,8 +1,8 @@
 //! The next step of a run, computed from the plan and the state.
 
-use crate::action::ReleaseWhen;
 use crate::engine::event::{Outcome, RunOutcome};
 use crate::engine::plan::types::{Hold, Plan, PlannedStep};
+use crate::step::ReleaseWhen;
 
 use super::state::{State, given_early};
 

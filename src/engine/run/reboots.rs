@@ -6,13 +6,13 @@ use jiff::SignedDuration;
 
 use super::interrupt::Interrupt;
 use super::recorder::Recorder;
-use crate::action::Action as _;
 use crate::engine::event::EventKind;
 use crate::look;
 use crate::op::host::BOOT_ID;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{Look, Observation};
 use crate::procedures::maintenance::steps::host_reboot::HostReboot;
+use crate::step::Action as _;
 
 const PAUSE: Duration = Duration::from_secs(1);
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::action::deferred::Slot;
 use crate::engine::event::{CallEnd, Event, EventKind, Operator, Outcome, RunOutcome};
 use crate::engine::plan::types::{Hold, Plan, PlannedCall, PlannedStep, StepCall};
+use crate::step::deferred::Slot;
 
 use super::transition::Phase;
 

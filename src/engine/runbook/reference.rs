@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use super::scope::Type;
 use super::shape::{fixed_texts, is_span, word_for};
-use crate::action::kind::ActionKind;
-use crate::action::{Output, OutputType};
-use crate::condition::kind::ConditionKind;
+use crate::step::condition::kind::ConditionKind;
+use crate::step::kind::ActionKind;
+use crate::step::{Output, OutputType};
 
 /// One action or condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

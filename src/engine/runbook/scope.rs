@@ -13,7 +13,7 @@ mod tables;
 mod values;
 
 use super::types::ParameterType;
-use crate::action::OutputType;
+use crate::step::OutputType;
 
 use tables::{ANY_LIST, BACKUPS, HOSTS, MEMBERS, TEXTS};
 pub use tables::{BACKUP, HOST, MEMBER, ROOTS};

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::command::CommandHeader;
-use crate::action::Risk;
 use crate::base::duration::Span;
+use crate::step::Risk;
 
 /// One file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

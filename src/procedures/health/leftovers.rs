@@ -1,6 +1,5 @@
 //! Leftovers of runs on hosts: fences, freezes, overrides, markers. Each with the command that removes it.
 
-use crate::action::service_inspect::gave_up;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
@@ -10,6 +9,7 @@ use crate::look::problem::{Code, Problem, warning};
 use crate::op::host::upgrade::OFTEN;
 use crate::op::host::{LeftoversSeen, Marker};
 use crate::op::{self, CallError};
+use crate::step::actions::service_inspect::gave_up;
 use crate::transport::Transport;
 
 /// A host, and its leftovers.

@@ -8,13 +8,13 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::version::Version;
-use crate::condition::next_start::around;
 use crate::host::misplaced::{Homes, Misplaced};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
 use crate::look::ask_hosts;
 use crate::look::problem::{Code, Problem, notice, warning};
 use crate::op::{self, CallError};
+use crate::step::checks::next_start::around;
 use crate::transport::Transport;
 
 /// A host and its unit.

@@ -20,12 +20,12 @@ mod versions;
 mod whole;
 
 use super::verdict::{Circumstances, ClusterVerdict, Quorum, voters};
-use crate::action::explain::has_damaged_database;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role};
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, warning};
+use crate::step::explain::has_damaged_database;
 
 use self::advertised::advertised;
 use self::groups::{TroubledMembers, groups};

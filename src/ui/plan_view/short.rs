@@ -3,10 +3,11 @@
 
 use super::brief::{brief, continues, is_minor, place};
 use super::{View, check_line, during, heading};
-use crate::action::{Risk, config_freeze};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::engine::plan::types::{NO_HOST, Plan, PlannedStep};
+use crate::step::Risk;
+use crate::step::actions::config_freeze;
 use crate::ui::paint::{Paint, Tone};
 use crate::ui::step_words::{note, warning};
 use crate::ui::text::{self, harmless, one_line};

@@ -1,8 +1,8 @@
 //! The steps of a plan: grouped by path, numbered, each with what must hold before and after.
 
 use super::{View, during, section, strip};
-use crate::action::{ReleaseWhen, Risk};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::step::{ReleaseWhen, Risk};
 use crate::ui::paint::Tone;
 use crate::ui::step_words::{in_one_line, only_waits, wording};
 use crate::ui::text::{self, harmless};

@@ -2,8 +2,6 @@
 
 use serde_json::{Value, json};
 
-use crate::action::{Action, Named, Risk};
-use crate::condition::quorum::ELSEWHERE;
 use crate::engine::plan::bind::Scope;
 use crate::engine::plan::quorum::{self, Impossible, Simulated};
 use crate::engine::plan::scope;
@@ -11,6 +9,8 @@ use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::{action, asks_steps_host, condition, name_steps_host};
 use crate::engine::runbook::types::{Allow, Keyed, Step};
 use crate::op::Fault;
+use crate::step::checks::quorum::ELSEWHERE;
+use crate::step::{Action, Named, Risk};
 
 use super::Builder;
 use super::steps::runs_on_hosts;

@@ -3,18 +3,18 @@
 
 use serde_json::{Value, json};
 
-use crate::action::{Action, Named, Risk};
 use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::member::Id;
-use crate::condition::Unmet;
+use crate::step::condition::Unmet;
+use crate::step::{Action, Named, Risk};
 
-use crate::condition::next_start::{NEXT_START, prepares};
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::condition;
 use crate::host::service;
 use crate::host::settings::next_start::uses_certificates;
 use crate::op;
+use crate::step::checks::next_start::{NEXT_START, prepares};
 
 use super::Builder;
 use crate::engine::plan::request::Refusal;

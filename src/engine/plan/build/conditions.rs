@@ -2,14 +2,15 @@
 
 use serde_json::Value;
 
-use crate::action::{Named, messages};
-use crate::condition::Unmet;
 use crate::engine::plan::bind::Scope;
 use crate::engine::plan::types::Checked;
 use crate::engine::registry::{condition, host_fields, is_acceptable};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::Keyed;
 use crate::op::{Look, Observations};
+use crate::step::Named;
+use crate::step::actions::messages;
+use crate::step::condition::Unmet;
 
 use super::Builder;
 use crate::engine::plan::request::Refusal;

@@ -3,9 +3,9 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::Builder;
-use crate::action::{Action, Named};
 use crate::procedures::backup::steps::backup_take;
 use crate::snapshot::shelf::Upcoming;
+use crate::step::{Action, Named};
 
 impl Builder<'_> {
     /// Returns the action unchanged unless it deletes backups.

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use crate::action::Undone;
 use crate::base::quote::quote;
 use crate::engine::registry;
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, Keyed, Unreachable};
+use crate::step::Undone;
 
 use super::super::bind::{self, Scope};
 use super::Builder;

@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
-use crate::action::{Action, Named};
 use crate::engine::plan::bind::{self, Scope};
 use crate::engine::plan::types::{HoldRole, NO_HOST};
 use crate::engine::registry;
 use crate::engine::runbook::scope::plain;
 use crate::engine::runbook::types::{Keyed, Runbook, Step, Unreachable};
+use crate::step::{Action, Named};
 
 use super::Builder;
 use crate::engine::plan::request::Refusal;

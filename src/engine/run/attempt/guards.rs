@@ -6,12 +6,9 @@ use serde_json::json;
 
 use super::Attempt;
 use super::holding::{Conditions, Objection};
-use crate::action::explain::missing_data_dir;
-use crate::action::{Named, Probe, ReleaseWhen, Risk};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
-use crate::condition::next_start::{self, NEXT_START};
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::plan::types::{HoldRole, PlannedCall};
 use crate::engine::registry::{action_kind, is_acceptable};
@@ -22,6 +19,9 @@ use crate::engine::run::state::CallState;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::StartOutcome;
 use crate::op::{Look, Observation, Observations};
+use crate::step::checks::next_start::{self, NEXT_START};
+use crate::step::explain::missing_data_dir;
+use crate::step::{Named, Probe, ReleaseWhen, Risk};
 
 /// The time limit for a guard to become true, for example after a leader change or the start of a member.
 const PATIENCE: Span = Span::seconds(15);

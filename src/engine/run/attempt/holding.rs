@@ -6,15 +6,15 @@ use serde_json::{Value, json};
 
 use super::Attempt;
 use super::patience::Patience;
-use crate::action::deferred::{self, Slot};
-use crate::action::{Named, SAYS, Site};
 use crate::base::duration::Span;
-use crate::condition::{Condition, Unmet};
 use crate::engine::event::CallEnd;
 use crate::engine::registry;
 use crate::engine::run::driver::Halt;
 use crate::engine::run::state::field;
 use crate::op::Observations;
+use crate::step::condition::{Condition, Unmet};
+use crate::step::deferred::{self, Slot};
+use crate::step::{Named, SAYS, Site};
 
 /// The pause between polls while an expectation holds: some must hold several times in a row.
 const BETWEEN_POLLS: Duration = Duration::from_millis(20);

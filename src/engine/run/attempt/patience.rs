@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use super::holding::{Conditions, Objection};
 use super::{Attempt, later};
 use crate::base::duration::Span;
-use crate::condition::WaitProgress;
 use crate::op::Observations;
+use crate::step::condition::WaitProgress;
 
 /// A crashed etcd counts as ended only after this time, in which systemd may restart it.
 const GRACE: Duration = Duration::from_secs(15);

@@ -1,9 +1,9 @@
 //! Probes and give-backs outside the loop of an attempt, without records.
 
 use super::{Attempt, LONGEST_PAUSE};
-use crate::action::{Probe, Undone};
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::driver::Driver;
+use crate::step::{Probe, Undone};
 
 /// Looks whether a hold that was taken is gone and can be taken again: giving it back would find nothing to do, and the cluster is as the
 /// plan expects. `Some`: what was seen. If it is gone and cannot be taken again, the steps inside will report what they lack.

@@ -3,7 +3,6 @@
 use futures_util::future::join_all;
 
 use super::{Driver, Halt};
-use crate::action::Undone;
 use crate::engine::event::EventKind;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::attempt;
@@ -11,6 +10,7 @@ use crate::engine::run::state::{State, doubtful_holds, doubtful_services};
 use crate::look::together::together;
 use crate::op::host::HostAnswer;
 use crate::op::{Look, Observation};
+use crate::step::Undone;
 use crate::transport::Transport;
 
 /// The steps that turn a backup into a data directory.

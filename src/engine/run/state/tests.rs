@@ -1,10 +1,10 @@
 use serde_json::{Value, json};
 
 use super::{CallState, State, doubtful_services};
-use crate::action::Risk;
 use crate::engine::event::{CallEnd, Outcome};
 use crate::engine::plan::sample;
 use crate::engine::plan::types::{Plan, PlannedStep};
+use crate::step::Risk;
 
 /// A copy of the data of a stopped etcd.
 fn cold_copy() -> Plan {

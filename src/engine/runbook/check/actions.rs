@@ -5,8 +5,6 @@ use serde_json::Value;
 use super::Checker;
 use super::seen::VisibleNames;
 use super::texts::Timing;
-use crate::action::Named;
-use crate::action::kind::ActionKind;
 use crate::base::nearest::nearest;
 use crate::engine::registry::{
     ACTIONS, CONDITIONS, action, action_kind, asks_steps_host, condition, condition_kind, is_literal,
@@ -14,6 +12,8 @@ use crate::engine::registry::{
 use crate::engine::runbook::place::child;
 use crate::engine::runbook::shape::misfits;
 use crate::engine::runbook::types::Keyed;
+use crate::step::Named;
+use crate::step::kind::ActionKind;
 
 /// Actions and conditions of which one of these parameters says what to do, and only one.
 const EITHER: [(&str, [&str; 2]); 2] = [("host.run", ["argv", "script"]), ("command", ["argv", "script"])];

@@ -18,9 +18,9 @@ use super::place::{CheckedFile, Document, child};
 use super::scope::{RESERVED, Type};
 use super::shape::Given;
 use super::types::{Runbook, Step};
-use crate::action::Risk;
 use crate::base::yaml::Diagnostic;
 use crate::engine::registry::{action_kind, is_literal};
+use crate::step::Risk;
 
 /// All mistakes, in the order of the file. A document without mistakes can be planned, as far as can be judged without a cluster.
 pub fn check(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {

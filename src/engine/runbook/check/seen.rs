@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::action::kind::ActionKind;
 use crate::base::expr::{Expr, Template};
 use crate::base::nearest::nearest;
 use crate::engine::runbook::place::CheckedFile;
 use crate::engine::runbook::scope::{Field, ROOTS, Type};
 use crate::engine::runbook::types::Runbook;
+use crate::step::kind::ActionKind;
 
 /// The output of an earlier step.
 #[derive(Clone, Copy)]

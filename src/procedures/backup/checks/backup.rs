@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::{Deferred, Site};
 use crate::base::clock::rfc3339;
 use crate::cluster::member::Id;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 use crate::snapshot::{Manifest, Shelf};
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::step::{Deferred, Site};
 
 /// A backup of the library: there, verified, of this cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -147,11 +147,11 @@ impl Condition for BackupIs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
     use crate::op::{LibraryAnswer, Observation};
     use crate::snapshot::manifest::tests::sample;
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
 
     #[test]
     fn a_backup_of_another_cluster_may_be_accepted_but_not_a_damaged_one() {

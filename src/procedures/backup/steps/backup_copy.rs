@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_take::name;
-use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::size::bytes;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
 use crate::host::service::cold_copy::copies_v2_data;
 use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 
 /// Copies the data directory of a stopped member, with its log, into an archive on its host; `backup.fetch` brings it into the library.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -72,15 +72,15 @@ fn copy(site: &Site<'_>, data_dir: String, wal_dir: Option<String>, v2: bool) ->
 #[cfg(test)]
 mod tests {
     use super::BackupCopy;
-    use crate::action::membership::tests::{WithAnswers, site_on};
-    use crate::action::service_stop::ServiceStop;
-    use crate::action::{Deferred, Undone};
     use crate::host::service::ServiceSeen;
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, StatSeen};
     use crate::op::library::LibraryAnswer;
     use crate::procedures::backup::steps::backup_fetch::BackupFetch;
     use crate::procedures::backup::steps::backup_salvage::BackupSalvage;
+    use crate::step::actions::service_stop::ServiceStop;
+    use crate::step::membership::tests::{WithAnswers, site_on};
+    use crate::step::{Deferred, Undone};
 
     #[test]
     fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
-use crate::action::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
 use crate::snapshot::{Agreement, BackupSource, Form};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 
 /// Fetches a cold copy from the host into the library, checks its digest and reads its database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

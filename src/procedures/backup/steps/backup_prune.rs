@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 use crate::base::id::RunId;
 use crate::cluster::host::Keep;
 use crate::op::{Call, LibraryOp, Observations, To};
 use crate::procedures::backup::retention;
 use crate::snapshot::Shelf;
 use crate::snapshot::shelf::Upcoming;
+use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 
 /// Removes live backups that the inventory's rules no longer keep; never the newest verified one, nor the newest that a recovery restores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

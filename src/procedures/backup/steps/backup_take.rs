@@ -3,9 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::majority::Majority;
-use crate::action::membership::is_healthy_voter;
-use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
@@ -13,6 +10,9 @@ use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::op::library::TakeSnapshot;
 use crate::op::{Call, CallError, Fault, LibraryOp, Observations, To};
 use crate::snapshot::{Agreement, Manifest, StoredBackup};
+use crate::step::majority::Majority;
+use crate::step::membership::is_healthy_voter;
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
 
 /// Takes a backup: a snapshot from a healthy member, verified before it gets its name. During a CORRUPT alarm the member is one of
 /// the majority by hash. If there is no majority, the backup is marked as suspect.
@@ -146,8 +146,8 @@ fn candidates(observed: &Observed) -> Vec<&MemberSeen> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::{answering, member, seen};
     use crate::op::Look;
+    use crate::step::membership::tests::{answering, member, seen};
 
     /// A wrong password was once tried ten times, for half a minute.
     #[test]

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup_take::{alarm_note, output};
-use crate::action::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
 use crate::base::duration::Span;
 use crate::op::{Call, LibraryOp, Observations, To};
 use crate::snapshot::Proof;
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
 
 /// Reads every page of a backup in the library again, starts a temporary etcd from it if requested, and records the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
 use crate::base::counted::counted;
 use crate::op::keys::{KeysRestored, RestoreKeys};
 use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observations, Reply, To};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
 
 /// Writes what `keys.compare` has found different, in transactions that are carried out only if no key has changed since.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

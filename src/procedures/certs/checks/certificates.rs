@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::base::clock::rfc3339;
 use crate::cluster::host::Host;
-use crate::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::op::host::{CertificateSeen, CertificatesSeen};
 use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 
 /// The certificates that etcd on hosts is set to use are valid by the host's own clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -78,11 +78,11 @@ impl Condition for CertificatesValid {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
 
     fn judged(now: &str, trouble: Option<&str>) -> Verdict {
         let peer = CertificateSeen {

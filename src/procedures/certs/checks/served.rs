@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::explain::how_it_ended;
-use crate::action::{Site, observation};
 use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::condition::progress::WaitProgress;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::host::service::ServiceSeen;
 use crate::op::Observations;
+use crate::step::condition::progress::WaitProgress;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::step::explain::how_it_ended;
+use crate::step::{Site, observation};
 
 /// etcd on hosts serves: a read through the quorum is answered, and each running member there is healthy. If too few members run for a quorum,
 /// this is reported and accepted.
@@ -126,11 +126,11 @@ impl Served {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
 
     /// Four hosts with data, of which some run; who answers as healthy; the first two were started.
     fn judged(running: [bool; 4], quorum: bool, healthy: [bool; 4]) -> String {

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
-use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
 use crate::cluster::certificate::{Certificate, all, chains_to, pem};
 use crate::op::host::CertificateSeen;
 use crate::op::{self, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
 
 /// Finds the certificate authorities that etcd on a host trusts, and the files to change so that it trusts another one, or none that is not
 /// used. A look: for `facts`.
@@ -181,11 +181,11 @@ impl Action for AuthoritiesInspect {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Undone;
-    use crate::action::membership::tests::{WithAnswers, site_of};
     use crate::cluster::host::Host;
     use crate::op::Observation;
     use crate::op::host::{CertificatesSeen, HostAnswer};
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, site_of};
 
     struct Authority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);
 

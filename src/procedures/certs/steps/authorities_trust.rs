@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::authorities_inspect::Bundle;
-use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 
 /// Writes the certificate authorities that etcd trusts from its next start on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -4,7 +4,6 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
@@ -12,6 +11,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::host::service::ServiceSeen;
 use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Renewed};
 use crate::op::{self, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
 
 /// Finds the certificates of etcd on a host that are to be renewed, and the key of their authority. A look: for `facts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 
 /// Makes a private key and a certificate for an etcd that has none, in `/etc/etcd/pki`. Let `etcd.configure` name them first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

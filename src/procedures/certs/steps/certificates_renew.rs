@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::{AuthorityKey, Issuer, Renewed, certificate_mismatch};
 use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 
 /// Renews certificates of etcd on the host, signed with the key of an authority or by a command, and proves them by new connections; otherwise
 /// the old ones are put back. Nothing is restarted.

@@ -1,12 +1,12 @@
 //! Members that answer, and advertise a client URL that does not answer. Clients take their endpoints from the member list.
 
 use super::groups::{ENDPOINT, Trouble};
-use crate::action::explain::HOST;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Route};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::observed::MemberSeen;
 use crate::look::problem::{Code, Severity};
+use crate::step::explain::HOST;
 
 pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<Trouble> {
     // Only an answer of the member itself shows how it can be reached.

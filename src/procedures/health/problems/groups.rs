@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 
 use super::member::is_stray;
 use super::names::{host_or_name, name, unique_name};
-use crate::action::explain::{HOST, MEMBER, SINGLE_HOST, for_member};
 use crate::base::hint::Hint;
 use crate::base::quote::quote;
 use crate::cluster::observed::MemberSeen;
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, Severity};
+use crate::step::explain::{HOST, MEMBER, SINGLE_HOST, for_member};
 
 /// The template variable for the endpoint of a member, in prose.
 pub(super) const ENDPOINT: &str = "{endpoint}";

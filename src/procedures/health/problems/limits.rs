@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use jiff::{Timestamp, ToSpan};
 
 use super::{host_or_name, name};
-use crate::action::explain::HOST;
 use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{MemberSeen, Symptom};
 use crate::look::problem::{Code, Problem, warning};
+use crate::step::explain::HOST;
 
 /// Certificates that end sooner than this are reported.
 const CERTIFICATE_DAYS: i64 = 30;

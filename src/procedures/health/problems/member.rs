@@ -5,13 +5,13 @@ use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
 use super::whole::has_no_names;
 use super::{GIVE_CREDENTIALS, lag, losses, moved, no_quorum, separate};
-use crate::action::explain::{Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, Severity, warning};
 use crate::op::{CallError, Fault};
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
+use crate::step::explain::{Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
 
 pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> {
     let entries = lag(evidence, seen)?;

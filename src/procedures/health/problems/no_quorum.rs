@@ -3,13 +3,13 @@
 use super::groups::TroubledMembers;
 use super::limits::has_expired;
 use super::{host_or_name, moved, name};
-use crate::action::explain::{explain, is_hindered};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role, Standing, Symptom};
 use crate::look::Evidence;
 use crate::look::problem::{Code, Problem, critical};
 use crate::procedures::health::verdict::{Quorum, voters};
+use crate::step::explain::{explain, is_hindered};
 
 /// `ill`: why members are unhealthy. A single reason is moved into this problem.
 pub(super) fn no_quorum(

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
-use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::host::settings::quota::{self, DEFAULT};
 use crate::op::Observations;
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 /// Every member's database is below its quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BelowQuota {
     /// Whether it matters here (default).
-    #[serde(default = "crate::action::yes")]
+    #[serde(default = "crate::step::yes")]
     pub needed: bool,
     /// The history of the keys was dropped and the databases were defragmented just before.
     #[serde(default)]
@@ -100,8 +100,8 @@ impl Condition for BelowQuota {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::{seen, site_of, three};
-    use crate::condition::tests::WithAnswers;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::{seen, site_of, three};
 
     #[test]
     fn no_quota_is_assumed_while_the_alarm_is_raised() {

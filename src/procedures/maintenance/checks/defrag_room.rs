@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
-use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 /// The disks of members have room for a second copy of the database, which each defragmentation writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -75,11 +75,11 @@ impl Condition for DefragRoom {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::{seen, site_of, three};
-    use crate::condition::tests::WithAnswers;
     use crate::host::service::{DiskSeen, ServiceSeen};
     use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault, Observation};
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::{seen, site_of, three};
 
     fn unit(free: Option<u64>) -> Observation {
         let data_disk = free.map(|free| DiskSeen { free, total: 1 << 40, device: None });

@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::below_quota::Quotas;
-use crate::action::Site;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::host::settings::quota::DEFAULT;
 use crate::op::Observations;
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// So many more bytes can be written before a database reaches its quota, according to the members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -71,14 +71,14 @@ impl Condition for Room {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::{member, seen, site_of};
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
     use crate::host::service::ServiceSeen;
     use crate::host::settings::quota::SETTING;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::{member, seen, site_of};
 
     #[test]
     fn writing_more_than_the_quota_takes_is_refused() {

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
-use crate::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::Setting;
 use crate::host::settings::tls::known_by_key;
 use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 
 /// Hosts have the programs that they need to turn debug logging off again without the bastion, such as curl.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -88,11 +88,11 @@ impl Condition for WayBack {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::tests::WithAnswers;
     use crate::host::settings::SettingFrom;
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
 
     #[test]
     fn the_process_must_be_readable_if_it_proves_the_log_level() {

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Probe, Risk, Site, membership, not_yet, observation};
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::{Call, EtcdAnswer, EtcdOp, Observations, Reply, To};
+use crate::step::{Action, ActionKind, Probe, Risk, Site, membership, not_yet, observation};
 
 /// Disarms an alarm, member by member, until no member shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -125,9 +125,9 @@ impl Action for AlarmDisarm {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Undone;
-    use crate::action::membership::tests::{WithAnswers, site_of};
     use crate::op::Observation;
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, site_of};
 
     fn no_members() -> Observation {
         Observation::Cluster(Box::default())

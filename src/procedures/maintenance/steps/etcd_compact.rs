@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_defragment::{largest, rewrite_timeout};
-use crate::action::{Action, ActionKind, Probe, Site, membership, not_yet, observation};
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
+use crate::step::{Action, ActionKind, Probe, Site, membership, not_yet, observation};
 
 /// Drops the history of all keys up to the present revision, and waits until its pages are free. Keys and values stay.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -73,9 +73,9 @@ fn revision(seen: &Observations) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::{WithAnswers, member, observed, site_of};
     use crate::cluster::observed::MemberSeen;
     use crate::op::Observation;
+    use crate::step::membership::tests::{WithAnswers, member, observed, site_of};
 
     fn at_revision_300(number: u64) -> MemberSeen {
         MemberSeen { revision: Some(300), ..member(number, &format!("etcd-{number}"), false) }

@@ -6,13 +6,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::host::service::ServiceSeen;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, membership, not_yet, observation};
 
 /// Rewrites the database of a member without its free pages. The member answers nothing meanwhile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -150,12 +150,12 @@ pub(super) fn rewrite_timeout(site: &Site<'_>, database: u64) -> Span {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Undone;
-    use crate::action::membership::tests::{WithAnswers, answering, site_of};
     use crate::cluster::member::{Id, Member};
     use crate::host::service::ServiceSeen;
     use crate::op::host::HostAnswer;
     use crate::op::{Fault, Look, Observation};
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, answering, site_of};
 
     /// Skips members that would gain less than this percentage.
     fn action(min_gain: u64) -> EtcdDefragment {

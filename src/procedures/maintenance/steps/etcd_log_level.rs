@@ -4,9 +4,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::log_level::{Level, current, level_in, log};
-use crate::action::service_override::arm_lease;
-use crate::action::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
@@ -17,6 +14,9 @@ use crate::host::service::log_level::{impossible, old_name, to_set};
 use crate::op::host::LogSeen;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, Call, Observations, To};
+use crate::step::actions::service_override::arm_lease;
+use crate::step::log_level::{Level, current, level_in, log};
+use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 
 /// The name of the host's timer, and of the override that newer versions need.
 const LEASE: &str = "debug-log";

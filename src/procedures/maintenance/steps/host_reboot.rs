@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::{BOOT_ID, DetachedState, Tag};
 use crate::op::{self, Answered, Call, CallError, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 
 /// Restarts the host and waits until it has booted again. A host that does not come back within the step's `within` fails the step; `resume`
 /// continues once it is back.
@@ -15,7 +15,7 @@ use crate::op::{self, Answered, Call, CallError, Observations};
 #[serde(deny_unknown_fields)]
 pub struct HostReboot {
     /// The boot starts etcd. If not, the member stays down until a `service.start`.
-    #[serde(default = "crate::action::yes")]
+    #[serde(default = "crate::step::yes")]
     pub starts_etcd: bool,
 }
 
@@ -121,10 +121,10 @@ impl Action for HostReboot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Undone;
-    use crate::action::membership::tests::{WithAnswers, site_of};
     use crate::op::host::{HostAnswer, RunOutput, StatSeen};
     use crate::op::{Fault, Observation};
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, site_of};
 
     fn seen(boot: &str) -> Observation {
         Observation::Host(HostAnswer::Stat(StatSeen { content: Some(format!("{boot}\n")), ..StatSeen::default() }))

@@ -3,14 +3,14 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::majority::Majority;
-use crate::action::membership::is_healthy_voter;
-use crate::action::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::op::{Call, EtcdOp, Observations, To};
+use crate::step::majority::Majority;
+use crate::step::membership::is_healthy_voter;
+use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 
 /// Moves leadership away from a member, if it leads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -124,9 +124,9 @@ fn successor<'o>(observed: &'o Observed, majority: Option<&Majority>) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Undone;
-    use crate::action::membership::tests::{WithAnswers, member, site_of};
     use crate::op::Observation;
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, member, site_of};
 
     fn seen(id: u64, role: Role) -> MemberSeen {
         MemberSeen { role: Some(role), ..member(id, &format!("etcd-{id}"), role == Role::Learner) }

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::action::explain::{is_to_join, missing_data_dir};
-use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
+use crate::step::explain::{is_to_join, missing_data_dir};
 
 /// etcd does not start without data on any of these hosts: each has its data, or is a new member that is set to join.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -65,14 +65,14 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::action::membership;
-    use crate::action::membership::tests::{member, site_of, three};
     use crate::cluster::observed::MemberSeen;
-    use crate::condition::tests::WithAnswers;
     use crate::host::service::ServiceSeen;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership;
+    use crate::step::membership::tests::{member, site_of, three};
 
     fn service(empty: bool, exists: bool, state: &str) -> ServiceSeen {
         let setting = Setting { value: state.to_owned(), from: SettingFrom::Flag };

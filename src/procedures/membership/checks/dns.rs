@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::cluster::host::Discovery;
 use crate::cluster::version::Version;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::{self, Observations};
 use crate::procedures::membership::steps::members_tell::{address, record};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The SRV records of a domain name the members of a new cluster, as its hosts see them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

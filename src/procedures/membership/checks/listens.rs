@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::cluster::host::Route;
-use crate::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse};
 use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse};
 
 /// etcd on a host is configured to listen at the addresses that its peers and clients use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -70,14 +70,14 @@ impl Condition for Listens {
 #[cfg(test)]
 mod tests {
     use super::Listens;
-    use crate::action::Site;
-    use crate::action::membership::tests::site_of;
     use crate::cluster::host::Route;
-    use crate::condition::tests::WithAnswers;
-    use crate::condition::{Unmet, Verdict};
     use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::step::Site;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::{Unmet, Verdict};
+    use crate::step::membership::tests::site_of;
 
     fn judged(set: Option<&str>, at: &str) -> Verdict {
         judge(("listen-peer-urls", set), (at, None), Route::Direct)

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::{Deferred, Site, membership};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, OwnList};
-use crate::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
 use crate::op::Observations;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
+use crate::step::{Deferred, Site, membership};
 
 /// The member list as a whole: counts, names, peer URLs, agreement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -163,10 +163,10 @@ impl Condition for Members {
 #[cfg(test)]
 mod tests {
     use super::Members;
-    use crate::action::membership::tests::{member, seen, site_of, three};
     use crate::cluster::observed::{MemberSeen, OwnList};
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::{member, seen, site_of, three};
 
     fn holds(text: &str, extra: Option<(u64, &str, bool)>) -> bool {
         let condition: Members = serde_json::from_str(text).unwrap();

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The members of a new cluster are configured to listen at the addresses that they will use for each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::cluster::inventory::address::parse_url;
-use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::op::host::{PeerProof, PeerSeen};
 use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 /// The members and a new host reach each other's peer ports, with the certificates that etcd will use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -237,12 +237,12 @@ impl PeerPath<'_> {
 #[cfg(test)]
 mod tests {
     use super::Peers;
-    use crate::action::Site;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::tests::WithAnswers;
-    use crate::condition::{Unmet, Verdict};
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, PeerProof, PeerSeen};
+    use crate::step::Site;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::{Unmet, Verdict};
+    use crate::step::membership::tests::site_of;
 
     fn seen(proof: PeerProof, trouble: Option<&str>) -> Observation {
         Observation::Host(HostAnswer::Peer(PeerSeen {

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// There are enough hosts without a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -64,9 +64,9 @@ impl Condition for Spares {
 #[cfg(test)]
 mod tests {
     use super::Spares;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
 
     #[test]
     fn a_learner_that_does_not_answer_is_refused_only_where_a_voter_is_missing() {

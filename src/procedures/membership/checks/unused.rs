@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// Hosts hold no data that clients have written, only what a package's etcd made when it was installed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

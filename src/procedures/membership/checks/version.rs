@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
-use crate::condition::service::no_unit;
-use crate::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::op::Observations;
+use crate::step::Site;
+use crate::step::checks::service::no_unit;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 
 /// The etcd on a host has a version that may join the cluster, or is new enough.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -102,10 +102,10 @@ impl Condition for VersionIs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::{seen, site_of, three};
-    use crate::condition::tests::WithAnswers;
     use crate::host::service::ServiceSeen;
     use crate::op::{HostAnswer, Observation};
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::{seen, site_of, three};
 
     /// The message about a joining member with this etcd among voters with these.
     fn judged(joiner: Option<&str>, voters: [&str; 3]) -> Verdict {

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::majority::{DataRisk, Majority};
-use crate::action::membership::{self, listed, named_urls};
-use crate::action::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::op::{Call, CallError, EtcdOp, Observations};
+use crate::step::majority::{DataRisk, Majority};
+use crate::step::membership::{self, listed, named_urls};
+use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 
 /// Adds a member, as a learner or as a voter. An existing one with the same peer URLs counts only if it is a learner and a learner is wanted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -206,8 +206,8 @@ mod tests {
     use serde_json::json;
 
     use super::MemberAdd;
-    use crate::action::membership::tests::{WithAnswers, member, seen, site_of, three};
-    use crate::action::{Action, Undone};
+    use crate::step::membership::tests::{WithAnswers, member, seen, site_of, three};
+    use crate::step::{Action, Undone};
 
     fn add(learner: bool) -> MemberAdd {
         MemberAdd {
@@ -223,7 +223,7 @@ mod tests {
         site_of(|site| {
             let mut with = three();
             with.push(member(5, "etcd-5", true));
-            let model = crate::action::membership::tests::observed(with).model();
+            let model = crate::step::membership::tests::observed(with).model();
             let refused = add(true).effect(site, &mut model.clone()).unwrap_err();
             assert!(refused.contains("etcd takes 1 at a time"), "{refused}");
             let two = MemberAdd { most_learners: Some(2), ..add(true) };
@@ -271,13 +271,13 @@ mod tests {
                     panic!("it is there");
                 };
                 assert_eq!(output["id"], "4");
-                let mut model = crate::action::membership::tests::observed(with.clone()).model();
+                let mut model = crate::step::membership::tests::observed(with.clone()).model();
                 assert_eq!(add(wanted).effect(site, &mut model), Ok(()));
                 assert_eq!(model.members.len(), 4);
             }
             let mut other = with.clone();
             other[3].member.as_mut().unwrap().peer_urls.push("http://more:2380".to_owned());
-            let mut model = crate::action::membership::tests::observed(other).model();
+            let mut model = crate::step::membership::tests::observed(other).model();
             let refused = add(false).effect(site, &mut model).unwrap_err();
             assert!(refused.contains("member 4, which has never started"), "{refused}");
             assert!(refused.contains("etcdops remove-member 4"), "{refused}");
@@ -287,7 +287,7 @@ mod tests {
     #[test]
     fn the_plan_is_refused_where_etcd_would_refuse() {
         site_of(|site| {
-            let mut model = crate::action::membership::tests::observed(three()).model();
+            let mut model = crate::step::membership::tests::observed(three()).model();
             assert_eq!(add(false).effect(site, &mut model.clone()), Ok(()));
             model.members[2].up = false;
             assert!(add(false).effect(site, &mut model.clone()).unwrap_err().contains("etcd refuses"));

@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::majority::Majority;
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, membership, observation};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::op::Observations;
+use crate::step::majority::Majority;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, membership, observation};
 
 /// Decides whether a replacement first adds or first removes a member, by simulating both. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -156,8 +156,8 @@ impl Action for MemberOrder {
 #[cfg(test)]
 mod tests {
     use super::MemberOrder;
-    use crate::action::membership::tests::{member, observed, site_of};
     use crate::cluster::version::Version;
+    use crate::step::membership::tests::{member, observed, site_of};
 
     /// `size` members of which the last is replaced; whether the new one joins first.
     fn joins_first(size: u64, alive: bool, version: Version, host: &str) -> (bool, String) {

@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::majority::{DataRisk, Majority};
-use crate::action::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
+use crate::step::majority::{DataRisk, Majority};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, membership, not_yet, observation};
 
 /// Makes a learner that has caught up a voter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -106,8 +106,8 @@ impl Action for MemberPromote {
 #[cfg(test)]
 mod tests {
     use super::MemberPromote;
-    use crate::action::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
-    use crate::action::{Action, Deferred, Undone};
+    use crate::step::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
+    use crate::step::{Action, Deferred, Undone};
 
     #[test]
     fn a_voter_is_done_a_learner_is_not_and_a_stranger_is_a_conflict() {

@@ -3,8 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::majority::{DataRisk, Majority};
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup::Ambiguous;
@@ -12,6 +10,8 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
+use crate::step::majority::{DataRisk, Majority};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, membership, not_yet, observation};
 
 /// Removes a member permanently. If it is already removed, the step is done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -127,8 +127,8 @@ mod tests {
     use serde_json::json;
 
     use super::MemberRemove;
-    use crate::action::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
-    use crate::action::{Action, Undone};
+    use crate::step::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
+    use crate::step::{Action, Undone};
 
     fn remove(word: &str) -> MemberRemove {
         MemberRemove { member: word.to_owned() }

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Site, Undone, conflict, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, membership, not_yet, observation};
 
 /// Changes the peer URLs of a member; its host must listen on the new ones already.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -110,8 +110,8 @@ impl Action for MemberUpdate {
 #[cfg(test)]
 mod tests {
     use super::MemberUpdate;
-    use crate::action::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
-    use crate::action::{Action, Undone};
+    use crate::step::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
+    use crate::step::{Action, Undone};
 
     fn update(word: &str) -> MemberUpdate {
         MemberUpdate { member: word.to_owned(), peer_url: "http://new:2380".to_owned() }

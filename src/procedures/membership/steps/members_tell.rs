@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, observation};
 use crate::cluster::host::{ClusterConfig, Discovery};
 use crate::cluster::member::Member;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Observations;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, observation};
 
 /// Shows what to update in clients, load balancers, firewalls and discovery records, with the exact new values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, Undone, unknown};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::called::{FOR_PEERS, hears, reaches};
 use crate::host::settings::next_start::{LISTENERS, excludes};
 use crate::op::Observations;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, unknown};
 
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse_without_hint};
 use crate::op::{Observations, StoreSeen};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse_without_hint};
 
 /// Members hold the same keys and values, by etcd's own hash at one revision; as many as a backup has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -114,10 +114,10 @@ impl Condition for Content {
 #[cfg(test)]
 mod tests {
     use super::Content;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::tests::WithAnswers;
-    use crate::condition::{Unmet, Verdict};
     use crate::op::{Observation, StoreSeen};
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::{Unmet, Verdict};
+    use crate::step::membership::tests::site_of;
 
     fn judged(content: &Content, stores: &[(u32, u64, u64)]) -> Verdict {
         let seen = content.equal_on.iter().zip(stores).map(|(host, (hash, keys, revision))| {

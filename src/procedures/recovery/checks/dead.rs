@@ -5,14 +5,14 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::host::Command;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, CallError, Fault, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// Seconds that one attempt from another host may take.
 const PATIENCE: &str = "4";

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use super::old_data;
 use super::old_data::HostPaths;
-use crate::action::Site;
 use crate::base::size;
 use crate::cluster::host::Host;
-use crate::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 use crate::host::service::DiskSeen;
 use crate::op::host::OldDataSeen;
 use crate::op::{self, Answered, CallError, LibraryOp, Look, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 
 const DEFAULT_PATH: &str = "/var/lib/etcd";
 const DEFAULT_PROGRAM_DIR: &str = "/usr/bin";

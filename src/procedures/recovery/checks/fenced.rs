@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 /// Old members are stopped and cannot start again. Those that cannot be fenced are named.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -68,12 +68,12 @@ impl Condition for Fenced {
 #[cfg(test)]
 mod tests {
     use super::Fenced;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::tests::WithAnswers;
-    use crate::condition::{Condition, Unmet};
     use crate::host::service::ServiceSeen;
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::{Condition, Unmet};
+    use crate::step::membership::tests::site_of;
 
     fn service(fenced: bool, active: &str) -> Observation {
         Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {

@@ -5,16 +5,16 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::cluster::member::Member;
 use crate::cluster::model;
-use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::op::Observations;
 use crate::op::copy::CopySeen;
 use crate::procedures::recovery::assess::text::{self, Explanation, MENU_HINT};
 use crate::procedures::recovery::assess::{
     Absent, Assessment, Copies, History, SurvivorObstacle, SurvivorRequest, Unfit, Unread,
 };
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 use super::dead::Dead;
 

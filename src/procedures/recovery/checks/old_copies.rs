@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::base::quote::quote;
 use crate::cluster::member::Id;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History, OldData};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// Data directories that were put aside on these hosts are intact, and make a quorum once they are back in their places.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::base::size::bytes;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::host::{OldDataSeen, StatSeen};
 use crate::op::{self, Answered, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The old data of hosts can be moved off, into a folder on another host.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -142,11 +142,11 @@ pub struct HostPaths {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
 
     fn stat(kind: &str) -> Observation {
         Observation::Host(HostAnswer::Stat(StatSeen {

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::base::size::bytes;
-use crate::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::quota::{SETTING, in_force};
 use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 
 /// A database of this size is below the hosts' quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -60,12 +60,12 @@ impl Condition for Quota {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
 
     fn service_with(set: Option<&str>) -> ServiceSeen {
         let setting = set.map(|value| Setting { value: value.to_owned(), from: SettingFrom::Flag });

@@ -2,15 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::action::restoring::tool;
 use crate::cluster::version::Version;
-use crate::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::host::service::ServiceSeen;
 use crate::op::library::LocalTool;
 use crate::op::{self, CallError, Observations};
 use crate::procedures::recovery::assess::text::UNIT_HINT;
 use crate::procedures::recovery::steps::etcd_restore::fitting;
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
+use crate::step::restoring::tool;
 
 /// Hosts have the tool that restores a backup, and an etcd that can run on its data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -160,11 +160,11 @@ impl Condition for Restorable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::site_of;
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
     use crate::op::host::HostAnswer;
     use crate::op::{LibraryAnswer, Observation};
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
 
     fn observation(tools: &[(&str, &str)], etcd: &str) -> Observation {
         let service = ServiceSeen {

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
 use crate::procedures::recovery::assess::text::Explanation;
 use crate::procedures::recovery::assess::{Assessment, History, StartedQuorum};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// Enough voters have intact data on these hosts to make a quorum by being started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -2,16 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 use crate::cluster::observed::Remembered;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault, Observations};
 use crate::procedures::recovery::assess::text::{GONE_HINT, UNIT_HINT};
 use crate::procedures::recovery::assess::{Assessment, Copies, History};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// No unmanaged voters could keep serving next to the restored cluster. Can be accepted only if just the backup knows them: they belong to
 /// another cluster.
@@ -195,8 +195,8 @@ impl Condition for Strangers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::membership::tests::site_of;
     use crate::cluster::member::Id;
+    use crate::step::membership::tests::site_of;
 
     /// The members of these numbers; the inventory has hosts for 1 to 4.
     fn members(numbers: &[u64]) -> Vec<Member> {

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 /// The hosts have no data of the v2 API that a backup lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -57,16 +57,16 @@ impl Condition for V2Data {
 #[cfg(test)]
 mod tests {
     use super::V2Data;
-    use crate::action::membership::tests::site_of;
     use crate::cluster::member::Id;
     use crate::cluster::version::Version;
-    use crate::condition::Unmet;
-    use crate::condition::tests::WithAnswers;
     use crate::op::copy::CopySeen;
     use crate::op::host::HostAnswer;
     use crate::op::{LibraryAnswer, Observation};
     use crate::snapshot::manifest::tests::sample;
     use crate::snapshot::{Forced, Form};
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
 
     #[test]
     fn a_snapshot_is_refused_if_v2_data_would_be_lost() {

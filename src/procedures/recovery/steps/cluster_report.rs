@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, observation};
 use crate::base::counted::counted;
 use crate::cluster::observed::Observed;
 use crate::op::{Observations, StoreSeen};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, observation};
 
 /// Lists the members, and the hash, revision and number of keys of their data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

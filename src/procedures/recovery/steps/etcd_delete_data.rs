@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_send_data::{folders, in_use};
-use crate::action::{Action, ActionKind, Deferred, Output, Probe, Risk, SAYS, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::cluster::model::Model;
 use crate::op::host::{HostOp, StatSeen};
 use crate::op::{self, Call, CallError, Observations};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, SAYS, Site, conflict, not_yet, observation};
 
 /// Deletes the contents of a stopped and fenced member's data directory, once `etcd.send_data` has copied them to another host: only if both
 /// are still byte for byte the same. The directory itself, and a mount, stay.
@@ -133,11 +133,11 @@ impl Action for EtcdDeleteData {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Undone;
-    use crate::action::membership::tests::{WithAnswers, site_of};
     use crate::host::service::ServiceSeen;
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, OldDataSeen};
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, site_of};
 
     fn seen(holds: bool, service: ServiceSeen, stat: StatSeen) -> Vec<Observation> {
         let left = OldDataSeen { holds, ..OldDataSeen::default() };

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::service_start::{ServiceStart, check_not_ended};
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, Undone, membership, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::host::service::ServiceSeen;
 use crate::op::{self, Call, CallError, EtcdOp, Observations};
+use crate::step::actions::service_start::{ServiceStart, check_not_ended};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, membership, not_yet, observation};
 
 /// The name of the setting, and of the override with it.
 const SETTING: &str = "force-new-cluster";

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Probe, Site, not_yet, unknown};
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observations, Reply, To};
+use crate::step::{Action, ActionKind, Probe, Site, not_yet, unknown};
 
 /// Writes and reads through the host's member: a transaction that goes through the log and changes no key, then a read through the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -3,10 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::restoring::{parse_initial_cluster, proof, tool};
-use crate::action::{
-    Action, ActionKind, Deferred, Output, Probe, SAYS, Site, Undone, conflict, not_yet, observation, service_inspect,
-};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::cluster::model::Model;
@@ -14,6 +10,9 @@ use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
 use crate::op::host::Restore;
 use crate::op::{Call, Observations};
+use crate::step::actions::service_inspect;
+use crate::step::restoring::{parse_initial_cluster, proof, tool};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, Undone, conflict, not_yet, observation};
 
 /// Makes a data directory from a backup, next to the old one, with a fresh cluster token; nothing has to be stopped for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -260,7 +259,7 @@ impl Action for EtcdRestore {
 
 #[cfg(test)]
 mod tests {
-    use crate::action::restoring::parse_initial_cluster;
+    use crate::step::restoring::parse_initial_cluster;
 
     #[test]
     fn an_initial_cluster_names_each_member_once() {

@@ -4,14 +4,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::etcd_restore::{bump_text, fitting, restore_call, restore_probe, token};
-use crate::action::restoring::parse_initial_cluster;
-use crate::action::{Action, ActionKind, Deferred, Output, Probe, Site, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::cluster::model::Model;
 use crate::host::service::ServiceSeen;
 use crate::op::host::Restore;
 use crate::op::{Call, Observations};
+use crate::step::restoring::parse_initial_cluster;
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, observation};
 
 /// Makes the data directory of another host, which lacks the tool, in an archive in the run's folder: carry it there with `file.carry`, and
 /// unpack it with `etcd.restore`.
@@ -120,10 +120,10 @@ impl Action for EtcdRestoreFor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Undone;
-    use crate::action::membership::tests::{WithAnswers, site_of, site_on};
     use crate::op::host::{HostAnswer, StatSeen};
     use crate::op::{HostOp, Observation, To};
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, site_of, site_on};
 
     fn for_two() -> EtcdRestoreFor {
         EtcdRestoreFor {

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
@@ -11,6 +10,7 @@ use crate::cluster::model::Model;
 use crate::host::service::ServiceSeen;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, CallError, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 
 /// Sends the data directory of a stopped and fenced member, with its log, into an archive on another host, through the bastion, which keeps
 /// nothing of it; the archive gets its name when it is whole. Nothing is deleted.
@@ -129,10 +129,10 @@ impl Action for EtcdSendData {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Undone;
-    use crate::action::membership::tests::{WithAnswers, site_on};
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, StatSeen};
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, site_on};
 
     fn seen(stat: StatSeen, service: ServiceSeen) -> Vec<Observation> {
         vec![Observation::Host(HostAnswer::Stat(stat)), Observation::Host(HostAnswer::Service(Box::new(service)))]

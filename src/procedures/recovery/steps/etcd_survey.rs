@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
 use crate::cluster::member::Id;
 use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::{self, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
 
 /// Reads the data directory of a host without changing it: its member, and how far its log and database go.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

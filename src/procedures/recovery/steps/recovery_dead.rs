@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Remembered;
 use crate::op::{self, CopySeen, Observations};
 use crate::snapshot::StoredBackup;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
 
 /// Finds the members of hosts that are declared dead, and whether they alone would have a quorum. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

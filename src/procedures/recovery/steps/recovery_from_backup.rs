@@ -7,15 +7,15 @@ use super::recovery_dead;
 use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
 use super::sentences::Sentences;
-use crate::action::restoring::tool;
-use crate::action::service_inspect::member::{advertised, as_member};
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Remembered;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
 use crate::snapshot::StoredBackup;
+use crate::step::actions::service_inspect::member::{advertised, as_member};
+use crate::step::restoring::tool;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
 /// Finds the part of each host in a restore, and says what the restore loses. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -6,11 +6,11 @@ use serde_json::{Map, Value, json};
 use super::recovery_dead;
 use super::remains::{HostRemains, Remains};
 use super::sentences::Sentences;
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::cluster::observed::Remembered;
 use crate::host::service::cold_copy;
 use crate::op::{CopySeen, Observations};
 use crate::procedures::recovery::assess::Assessment;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
 /// The room for what a run notes on a host, in bytes.
 const NOTES: u64 = 1 << 20;
@@ -23,7 +23,7 @@ pub struct RecoveryFromSurvivor {
     #[serde(default)]
     pub survivor: Option<String>,
     /// The other members join again.
-    #[serde(default = "crate::action::yes")]
+    #[serde(default = "crate::step::yes")]
     pub grow: bool,
     /// The command that continues afterwards, if this is the first part of a recovery.
     #[serde(default)]

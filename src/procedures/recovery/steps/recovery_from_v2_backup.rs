@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use super::recovery_dead;
 use super::remains::Remains;
 use super::sentences::Sentences;
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
 use crate::snapshot::{Form, StoredBackup};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
 /// Finds the part of each host when data of the v2 API comes back, and says what that loses. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::remains::history;
-use crate::action::{Action, ActionKind, Output, Probe, Risk, Site};
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::Assessment;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
 
 /// Finds the hosts on which etcd can be started without a loss. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -1,6 +1,5 @@
 //! What is left of a cluster: the units and copies on the hosts that are not declared dead, the members that answer, and the backups.
 
-use crate::action::{Site, Undone};
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
 use crate::cluster::observed::Remembered;
@@ -8,6 +7,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::{self, Answered, CopySeen, Observations};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::snapshot::{Shelf, StoredBackup};
+use crate::step::{Site, Undone};
 
 /// The last look at the cluster and its backups. `library`: `None` if it cannot be read.
 pub(super) fn history(site: &Site<'_>, known: &Remembered, library: Option<&Shelf>) -> History {

@@ -1,8 +1,8 @@
 //! The texts that the operator reads before and after a recovery, and the sentences that several recoveries share.
 
 use super::remains::{HostRemains, Remains};
-use crate::action::Site;
 use crate::snapshot::StoredBackup;
+use crate::step::Site;
 
 /// A text that is made sentence by sentence.
 #[derive(Default)]

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::action::Site;
 use crate::cluster::host::Host;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::op::Observations;
 use crate::op::http::HttpRequest;
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The version on which the members have agreed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Site;
-use crate::condition::{Condition, ConditionKind, Verdict, refuse_without_hint};
 use crate::op::{self, Observations};
 use crate::procedures::upgrade::steps::etcd_upgrade_path::gates::why_wrong;
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse_without_hint};
 
 /// The data on these hosts lists no present member as removed: etcd 3.6 would remove that member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

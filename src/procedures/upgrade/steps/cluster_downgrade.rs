@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Probe, Site, conflict, membership, not_yet, unknown};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations, To};
+use crate::step::{Action, ActionKind, Probe, Site, conflict, membership, not_yet, unknown};
 
 /// Makes etcd convert its data for the previous minor version, while all members run. Needs etcd 3.6 or newer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

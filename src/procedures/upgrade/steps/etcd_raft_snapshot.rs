@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 use crate::base::duration::Span;
 use crate::op::host::upgrade::OFTEN;
 use crate::op::{self, Call, EtcdOp, Observations, To};
+use crate::step::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 
 /// Makes the member on the host write a raft snapshot, so that a newer etcd need not read older entries of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -59,7 +59,7 @@ impl Action for RaftSnapshot {
     }
 
     fn is_under_way(&self, site: &Site<'_>, seen: &Observations) -> bool {
-        crate::action::service_restart::is_being_restarted(site, seen)
+        crate::step::actions::service_restart::is_being_restarted(site, seen)
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_upgrade_path::install;
-use crate::action::{Action, ActionKind, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
@@ -13,6 +12,7 @@ use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::HostOp;
 use crate::op::host::check_flags::EtcdBinary;
 use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 
 /// Sends the programs of one version of etcd from this machine to the host and tries them there. Nothing uses them yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 
 use super::etcd_send_programs::place;
 use super::etcd_upgrade_path::install;
-use crate::action::{Action, ActionKind, Output, Probe, Site, Undone, not_yet, observation};
 use crate::base::duration::Span;
 use crate::cluster::host::Install;
 use crate::cluster::upgrade::WantedVersion;
@@ -14,6 +13,7 @@ use crate::host::settings::renamed;
 use crate::host::settings::writer::{self, WantedSettings};
 use crate::op::host::upgrade::{OFTEN, SettingsEdit};
 use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, not_yet, observation};
 
 /// Installs another version of etcd on the host, adapts the settings to it and restarts etcd. If it does not start, the host restores both.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::action::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, Undone, membership, observation};
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberSeen, Observed};
@@ -19,6 +18,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, CopySeen, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, Undone, membership, observation};
 
 /// Finds the versions on the way to another one, and checks everything that would keep etcd from starting. A look: for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -250,9 +250,9 @@ impl Action for UpgradePath {
 #[cfg(test)]
 mod tests {
     use super::{has_v2_keys, member_versions, versions_of_apt};
-    use crate::action::membership::tests::{answering, member, observed};
     use crate::op::http::HttpAnswer;
     use crate::op::{Observation, Observations};
+    use crate::step::membership::tests::{answering, member, observed};
 
     #[test]
     fn keys_of_the_v2_api_are_those_that_a_member_serves() {

@@ -1,9 +1,9 @@
 use super::*;
-use crate::action::membership::tests::{WithAnswers, site_of};
 use crate::cluster::host::Host;
 use crate::host::settings::{Setting, SettingFrom};
 use crate::op::Observation;
 use crate::op::host::{HostAnswer, LogSeen};
+use crate::step::membership::tests::{WithAnswers, site_of};
 
 #[test]
 fn the_level_is_set_on_the_member_of_the_host_and_not_on_one_of_this_machine() {

@@ -1,10 +1,10 @@
 //! The free space, the needed space, and the data that leaves first.
 
 use super::*;
-use crate::action::membership::tests::site_of;
-use crate::condition::tests::WithAnswers;
 use crate::op::host::HostAnswer;
 use crate::op::{self, HostOp, LibraryAnswer, LibraryOp, Look, Observation};
+use crate::step::condition::tests::WithAnswers;
+use crate::step::membership::tests::site_of;
 
 fn has(free: u64, device: Option<&str>) -> Observation {
     Observation::Host(HostAnswer::Disk(DiskSeen { free, total: 1 << 40, device: device.map(str::to_owned) }))

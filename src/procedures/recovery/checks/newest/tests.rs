@@ -4,18 +4,18 @@ mod blank;
 mod dead;
 
 use super::Newest;
-use crate::action::Site;
-use crate::action::membership::tests::{observed, site_of, three};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::condition::tests::WithAnswers;
-use crate::condition::{Unmet, Verdict};
 use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::host::{HostAnswer, RunOutput};
 use crate::op::{CallError, Fault, HttpAnswer, Look, Observation};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::checks::dead::Dead;
 use crate::procedures::recovery::checks::startable::Startable;
+use crate::step::Site;
+use crate::step::condition::tests::WithAnswers;
+use crate::step::condition::{Unmet, Verdict};
+use crate::step::membership::tests::{observed, site_of, three};
 
 /// The copy of member `number` of five.
 fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> CopySeen {

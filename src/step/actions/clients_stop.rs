@@ -1,0 +1,121 @@
+//! The actions `clients.stop` and `clients.start`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::duration::Span;
+use crate::cluster::host::Clients;
+use crate::op::{Call, Observations, Reply, To};
+use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, Site, not_yet};
+
+/// Stops the clients with the inventory's command, on the bastion; does nothing if there is none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ClientsStop {}
+
+pub const CLIENTS_STOP: ActionKind = ActionKind::of::<ClientsStop>("clients.stop").held();
+
+/// Starts the clients with the inventory's command, on the bastion; does nothing if there is none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ClientsStart {}
+
+pub const CLIENTS_START: ActionKind = ActionKind::of::<ClientsStart>("clients.start");
+
+/// One of the two commands.
+#[derive(Clone, Copy)]
+enum ClientsGoal {
+    Stopped,
+    Started,
+}
+
+impl ClientsGoal {
+    fn command(self, clients: &Clients) -> &str {
+        match self {
+            Self::Stopped => &clients.stop,
+            Self::Started => &clients.start,
+        }
+    }
+
+    fn describe(self, site: &Site<'_>) -> String {
+        let verb = match self {
+            Self::Stopped => "stop",
+            Self::Started => "start",
+        };
+        match &site.cluster.clients {
+            // The command is not shown, because it may contain a password.
+            Some(_) => format!("{verb} the clients, on the bastion: with the inventory's `clients.{verb}`"),
+            None => format!("{verb} the clients: the inventory names no commands for that"),
+        }
+    }
+
+    fn probe(self, site: &Site<'_>, seen: &Observations) -> Probe {
+        let Some(clients) = &site.cluster.clients else {
+            return Ok(json!({}));
+        };
+        let Some(check) = &clients.check else {
+            return not_yet("the inventory names no command that checks whether the clients are stopped");
+        };
+        let stopped = seen.bastion(check.clone(), false)?.code == 0;
+        match (self, stopped) {
+            (Self::Stopped, true) | (Self::Started, false) => Ok(json!({})),
+            (Self::Stopped, false) => not_yet("the check says that clients are not stopped"),
+            (Self::Started, true) => not_yet("the check says that clients are stopped"),
+        }
+    }
+
+    fn call(self, site: &Site<'_>) -> Option<Call> {
+        let clients = site.cluster.clients.as_ref()?;
+        let to = To::Bastion { command: self.command(clients).to_owned(), change: true };
+        Some(Call { to, timeout: site.timeout.max(Span::seconds(300)) })
+    }
+}
+
+macro_rules! clients {
+    ($kind:ty, $wanted:expr, $release:expr) => {
+        impl Action for $kind {
+            fn describe(&self, site: &Site<'_>) -> String {
+                $wanted.describe(site)
+            }
+
+            fn nothing_to_do(&self, site: &Site<'_>) -> Option<&'static str> {
+                let none = site.cluster.clients.is_none();
+                none.then_some(
+                    "clients are neither stopped nor started: the inventory has no `clients` commands for it",
+                )
+            }
+
+            fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+                $wanted.probe(site, seen)
+            }
+
+            fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+                $wanted.call(site)
+            }
+
+            fn is_checked(&self, site: &Site<'_>) -> bool {
+                site.cluster.clients.as_ref().is_some_and(|clients| clients.check.is_some())
+            }
+
+            /// Without a check only the command itself can tell.
+            fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
+                matches!(reply, Reply::Ran(_)).then(|| json!({}))
+            }
+
+            fn repeatable(&self) -> bool {
+                true
+            }
+
+            fn release(&self) -> Option<(ReleaseWhen, Named)> {
+                $release
+            }
+        }
+    };
+}
+
+clients!(
+    ClientsStop,
+    ClientsGoal::Stopped,
+    Some((ReleaseWhen::OnSuccess, Named { name: "clients.start".to_owned(), with: json!({}) },))
+);
+clients!(ClientsStart, ClientsGoal::Started, None);

@@ -1,0 +1,163 @@
+//! The actions `config.freeze` and `config.thaw`. A freeze by another tool stays. A freeze never ends automatically: an agent that returns too
+//! early could start an etcd that is fenced or stopped.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::duration::Span;
+use crate::cluster::host::FreezeCommands;
+use crate::op::host::Command;
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, Site, not_yet, observation, unknown};
+
+/// The note of a plan for hosts without `freeze` commands.
+pub const NOT_CONFIGURED: &str =
+    "configuration management is left alone: the inventory has no `freeze` commands for it";
+
+/// Stops configuration management from touching the host, with the inventory's command.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ConfigFreeze {
+    /// The planned length of the freeze. It is given back once the steps inside have succeeded. If it is still there after this time, the
+    /// host reports this every hour, and thaws nothing.
+    pub at_most: Option<Span>,
+}
+
+pub const CONFIG_FREEZE: ActionKind = ActionKind::on_hosts::<ConfigFreeze>("config.freeze")
+    .held()
+    .gives(&[Output::bool("frozen", "The host is frozen now.")]);
+
+/// Lets configuration management touch the host again, unless it was frozen before.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ConfigThaw {}
+
+pub const CONFIG_THAW: ActionKind =
+    ActionKind::on_hosts::<ConfigThaw>("config.thaw").gives(&[Output::bool("frozen", "The host is still frozen.")]);
+
+/// The maximum time in seconds to wait for the end of an agent's run.
+const AGENT_RUN: u64 = 15 * 60;
+
+fn commands<'a>(site: &Site<'a>) -> Option<&'a FreezeCommands> {
+    site.host.and_then(|host| host.freeze.as_ref())
+}
+
+fn described(site: &Site<'_>, verb: &str, more: &str) -> String {
+    if commands(site).is_none() {
+        return format!("{verb} configuration management: the inventory names no commands for that");
+    }
+    format!("{verb} configuration management{more}")
+}
+
+/// The state of configuration management on the host.
+struct FreezeState {
+    /// `None`: no command reports it.
+    frozen: Option<bool>,
+    /// Our last call on this host has succeeded.
+    succeeded: bool,
+    /// A run of the agent is active.
+    busy: bool,
+    /// The error of a failed look.
+    error: Option<String>,
+}
+
+/// `waits`: whether a run of the agent matters.
+fn read(site: &Site<'_>, seen: &Observations, waits: bool) -> FreezeState {
+    let (host, freeze) = (site.host_name(), commands(site));
+    let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| seen.ask(host, op::FreezeCheck));
+    let busy = freeze.filter(|_| waits).and_then(FreezeCommands::busy_command);
+    let busy = busy.map(|busy| seen.ask(host, op::RunLook { command: Command::Script(busy), become_root: true }));
+    let last = freeze.and_then(|_| observation::last_call(site, seen));
+    let error = last.and_then(Result::err).or(busy.and_then(Result::err)).or(frozen.and_then(Result::err));
+    FreezeState {
+        frozen: frozen.and_then(Result::ok).copied(),
+        succeeded: last.is_some() && observation::last_call_succeeded(site, seen),
+        busy: matches!(busy, Some(Ok(ran)) if ran.code == 0),
+        error: error.map(ToString::to_string),
+    }
+}
+
+/// `wanted`: whether the host is to be frozen.
+fn probe(site: &Site<'_>, seen: &Observations, wanted: bool) -> Probe {
+    if commands(site).is_none() {
+        return Ok(json!({ "frozen": false }));
+    }
+    let found = read(site, seen, wanted);
+    let at_end = match (found.frozen, found.error) {
+        (Some(frozen), _) if frozen == wanted => Some(frozen),
+        // Another tool has frozen the host before this run: the freeze stays.
+        (Some(true), _) if found.succeeded => Some(true),
+        (None, None) if found.succeeded => Some(wanted),
+        (None, Some(why)) => return unknown(why),
+        _ => None,
+    };
+    match at_end {
+        None if wanted => not_yet("not frozen"),
+        None => not_yet("still frozen"),
+        Some(true) if wanted && found.busy => not_yet("frozen; a run of configuration management has not ended yet"),
+        Some(frozen) => Ok(json!({ "frozen": frozen })),
+    }
+}
+
+impl Action for ConfigFreeze {
+    fn describe(&self, site: &Site<'_>) -> String {
+        let limit = self.at_most.map(|span| format!(", for at most {span}")).unwrap_or_default();
+        let waits = commands(site).is_some_and(|freeze| freeze.busy_command().is_some());
+        let waits = if waits { "; wait for the end of a run of it" } else { "" };
+        described(site, "freeze", &format!("{limit}{waits}"))
+    }
+
+    fn nothing_to_do(&self, site: &Site<'_>) -> Option<&'static str> {
+        commands(site).is_none().then_some(NOT_CONFIGURED)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        probe(site, seen, true)
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        // If the host is frozen already, the step only waits for the end of the agent's run.
+        let now = read(site, seen, true);
+        let frozen = now.frozen.unwrap_or(now.succeeded);
+        (!frozen).then(|| observation::on_host(site, op::Freeze { at_most: self.at_most }))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        vec![observation::on_host(site, op::Freeze { at_most: self.at_most })]
+    }
+
+    fn release(&self) -> Option<(ReleaseWhen, Named)> {
+        let thaw = Named { name: "config.thaw".to_owned(), with: json!({}) };
+        Some((ReleaseWhen::OnSuccess, thaw))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    fn patience(&self) -> Span {
+        Span::seconds(AGENT_RUN)
+    }
+}
+
+impl Action for ConfigThaw {
+    fn nothing_to_do(&self, site: &Site<'_>) -> Option<&'static str> {
+        ConfigFreeze { at_most: None }.nothing_to_do(site)
+    }
+
+    fn describe(&self, site: &Site<'_>) -> String {
+        described(site, "thaw", ", unless it was frozen before")
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        probe(site, seen, false)
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        Some(observation::on_host(site, op::Thaw))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,221 @@
+//! The action `etcd.configure`. All other lines, the comments and their order stay as they are.
+
+mod wanted;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::etcd_swap;
+use crate::cluster::host::ServiceKind;
+use crate::cluster::model::Model;
+use crate::host::service::{self, NO_UNIT};
+use crate::host::settings::ConfigSeen;
+use crate::host::settings::next_start::SharedPort;
+use crate::host::settings::writer::{self, Edit, Refused};
+use crate::op::host::{Command, FileState};
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet, observation};
+
+pub(super) use wanted::only_loopback;
+
+/// Writes settings of etcd in the place where the host sets each of them, and keeps the old file. A joining member also gets its URLs if the
+/// host sets none. It restarts nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct EtcdConfigure {
+    /// The members with which etcd starts, as `name=peer-url,…`. Discovery settings become comments; if `settings` has `discovery-srv`, etcd gets
+    /// the members from DNS instead.
+    pub initial_cluster: Option<Deferred<String>>,
+    /// `existing` for a member that joins, `new` for a cluster that begins.
+    pub state: Option<ClusterState>,
+    /// The member's name (default with `initial_cluster`: the host's).
+    pub name: Option<String>,
+    /// The token of a new cluster.
+    pub token: Option<String>,
+    /// Settings that this version of etcd does not know get their present names, or go.
+    pub for_version: Option<String>,
+    /// For how many seconds kubelet waits until etcd is ready, before it kills it; has no meaning for a unit.
+    pub ready_within: Option<u64>,
+    /// With `initial_cluster`: the URLs to listen on and to advertise become those of the inventory, whatever the host has.
+    pub urls_of_inventory: bool,
+    /// More settings by name, such as `snapshot-count`.
+    pub settings: BTreeMap<String, String>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdConfigure>("etcd.configure").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("files", "The paths of the changed files."),
+    Output::text("diff", "The changed lines."),
+    Output::SAYS,
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ClusterState {
+    New,
+    Existing,
+}
+
+impl EtcdConfigure {
+    /// A summary of the planned edits. If they are impossible, the error has the lines to change by hand.
+    pub fn outlook(&self, site: &Site<'_>, seen: &ConfigSeen) -> Result<String, String> {
+        self.edits(site, seen).map(|edits| summary(&edits))
+    }
+
+    fn edits(&self, site: &Site<'_>, seen: &ConfigSeen) -> Result<Vec<Edit>, String> {
+        let wanted = wanted::of(self, site, seen)?;
+        let next = |key: &str| wanted.set.get(key).map(String::as_str).or_else(|| seen.value(key));
+        if wanted.set.keys().any(|key| key.starts_with("listen-"))
+            && let Some(shared) = SharedPort::find(next)
+        {
+            return Err(format!("{shared}: etcd would not start; nothing was written"));
+        }
+        let unit = site.host.map_or("etcd", |host| host.service.unit.as_str());
+        writer::edits(unit, seen, &wanted).map_err(|refused| refusal(site.host_name(), &refused))
+    }
+}
+
+fn summary(edits: &[Edit]) -> String {
+    if edits.is_empty() {
+        return "the settings are already as wanted".to_owned();
+    }
+    let says: Vec<String> = edits.iter().map(|edit| format!("{}: {}", edit.path, edit.says)).collect();
+    says.join("; ")
+}
+
+/// The message about refused edits, with the lines to change by hand.
+fn refusal(host: &str, refused: &Refused) -> String {
+    format!("{}; nothing was written. Change by hand on {host}: {}", refused.why, refused.lines.join("  "))
+}
+
+impl Action for EtcdConfigure {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        let mut parts = Vec::new();
+        if let Some(state) = self.state {
+            parts.push(match state {
+                ClusterState::New => "begin a cluster".to_owned(),
+                ClusterState::Existing => "join the cluster".to_owned(),
+            });
+        }
+        parts.extend(
+            self.initial_cluster
+                .iter()
+                .filter(|_| !self.settings.contains_key(wanted::BY_DNS))
+                .map(|members| format!("initial-cluster {members}")),
+        );
+        parts.extend(self.for_version.iter().map(|version| format!("as etcd {version} knows it")));
+        parts.extend(self.name.iter().map(|name| format!("name {name}")));
+        parts.extend(self.settings.iter().map(|(name, value)| format!("{name} {value}")));
+        parts.extend(self.ready_within.map(|seconds| format!("{seconds} s to be ready")));
+        format!("configure etcd: {}", parts.join(", "))
+    }
+
+    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+        let members = self.initial_cluster.as_ref().and_then(Deferred::known);
+        match members.filter(|_| self.state == Some(ClusterState::New)) {
+            Some(members) => etcd_swap::replace_cluster(site, model, members),
+            None => Ok(()),
+        }
+    }
+
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let config = seen.ask(site.host_name(), op::ReadConfig)?;
+        if !config.exists {
+            return conflict(NO_UNIT);
+        }
+        // The next start uses new settings only after systemd has read them.
+        if config.stale {
+            return not_yet("systemd has not read the files of the unit as they are now");
+        }
+        match self.edits(site, config) {
+            Err(why) => conflict(why),
+            Ok(edits) if edits.is_empty() => Ok(before
+                .cloned()
+                .filter(|before| !before.is_null())
+                .unwrap_or_else(|| json!({ "files": [], "diff": "", SAYS: summary(&[]) }))),
+            Ok(edits) => {
+                let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
+                not_yet(format!("{} to be changed", paths.join(", ")))
+            }
+        }
+    }
+
+    /// The output for the time when the edits are made: then they can no longer be seen.
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
+        let config = seen.ask(site.host_name(), op::ReadConfig).ok();
+        let edits = config.and_then(|config| self.edits(site, config).ok()).unwrap_or_default();
+        let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
+        let diff: Vec<String> = edits.iter().flat_map(Edit::diff).collect();
+        json!({ "files": paths, "diff": diff.join("\n"), SAYS: summary(&edits) })
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let config = seen.ask(site.host_name(), op::ReadConfig).ok()?;
+        if config.stale {
+            return Some(observation::on_host(site, op::Reload));
+        }
+        let edit = self.edits(site, config).ok()?.into_iter().next()?;
+        let later = config.later.as_ref();
+        let there = later.map_or_else(
+            || config.files.iter().any(|file| file.target == edit.path && file.there),
+            |later| later.there,
+        );
+        let op = op::WriteFile {
+            was: Some(FileState::of(there.then_some(edit.before.as_str()))),
+            path: later.map_or(edit.path, |later| later.path.clone()),
+            content: edit.after,
+            mode: later.map(|_| "600".to_owned()),
+            owner: None,
+        };
+        Some(observation::on_host(site, op))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        let named = site.host.and_then(|host| host.service.env_file.as_deref());
+        let (place, afterwards) =
+            site.host.map_or_else(|| service::of_kind(ServiceKind::Systemd), service::manager).settings_by_hand();
+        let place = named.unwrap_or(place);
+        let lines = self.lines_by_hand(site).into_iter().map(|line| format!("# in {place}: {line}"));
+        lines
+            .chain(afterwards.map(str::to_owned))
+            .map(|line| {
+                let op = op::Run { command: Command::Script(line), become_root: true };
+                observation::on_host(site, op)
+            })
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::settings::{Setting, SettingFrom};
+    use crate::step::membership::tests::site_on;
+
+    #[test]
+    fn settings_with_which_etcd_would_open_a_port_twice_are_not_written() {
+        let clients = Setting { value: "https://10.0.0.3:2379".to_owned(), from: SettingFrom::Flag };
+        let seen = ConfigSeen {
+            exists: true,
+            settings: [("listen-client-urls".to_owned(), clients)].into(),
+            ..ConfigSeen::default()
+        };
+        let outlook = |key: &str, value: &str| {
+            let settings = [(key.to_owned(), value.to_owned())].into();
+            let action = EtcdConfigure { settings, ..EtcdConfigure::default() };
+            let mut outlook = None;
+            site_on("etcd-3", |site| outlook = Some(action.outlook(site, &seen)));
+            outlook.unwrap().unwrap_err()
+        };
+        for (key, url) in
+            [("listen-peer-urls", "https://0.0.0.0:2379"), ("listen-metrics-urls", "http://10.0.0.3:2379")]
+        {
+            let why = outlook(key, url);
+            assert!(why.contains("both need port 2379: etcd would not start; nothing was written"), "{why}");
+            assert!(why.contains(key) && why.contains("listen-client-urls"), "{why}");
+        }
+    }
+}

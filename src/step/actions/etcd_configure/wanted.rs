@@ -1,0 +1,305 @@
+//! The settings for etcd's next start, from the step's parameters and the host's present settings.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use super::{ClusterState, EtcdConfigure};
+use crate::cluster::inventory::address::{Address, parse_url};
+use crate::cluster::upgrade;
+use crate::cluster::version::NoVersion;
+use crate::host::settings::called::AdvertisedUrl;
+use crate::host::settings::writer::WantedSettings;
+use crate::host::settings::{ConfigSeen, renamed, variable_of};
+use crate::step::Site;
+
+/// The setting with which etcd finds the members of a new cluster through DNS.
+pub(super) const BY_DNS: &str = "discovery-srv";
+
+pub(super) fn of(action: &EtcdConfigure, site: &Site<'_>, seen: &ConfigSeen) -> Result<WantedSettings, String> {
+    let mut wanted =
+        WantedSettings { set: action.own_settings(site), without: Vec::new(), ready_within: action.ready_within };
+    if let Some(version) = &action.for_version {
+        let version: upgrade::WantedVersion = version.parse().map_err(|error: NoVersion| error.to_string())?;
+        let own = renamed::for_version(seen, version.version())?;
+        wanted.set.extend(own.set);
+        wanted.without.extend(own.without);
+    }
+    let Some(members) = &action.initial_cluster else {
+        return Ok(wanted);
+    };
+    let members = members.known().ok_or("the members are not known yet")?;
+    let own = wanted.set.get("name").map_or("", String::as_str);
+    let members = &with_name(members, own);
+    // etcd refuses an initial cluster together with any kind of discovery.
+    let by_dns = wanted.set.contains_key(BY_DNS);
+    if !by_dns {
+        wanted.set.insert("initial-cluster".to_owned(), members.clone());
+    }
+    let conflicting = seen.settings.keys().filter(|key| {
+        let finds_members = key.split('-').next() == Some("discovery") || by_dns && *key == "initial-cluster";
+        finds_members && !wanted.set.contains_key(*key) && !wanted.without.contains(key)
+    });
+    let conflicting: Vec<String> = conflicting.cloned().collect();
+    wanted.without.extend(conflicting);
+    add_urls(action, &mut wanted.set, members, (site, seen))?;
+    Ok(wanted)
+}
+
+/// Adds the member's own URLs from the initial cluster and the inventory, where those that the host sets are missing or cannot serve.
+fn add_urls(
+    action: &EtcdConfigure,
+    set: &mut BTreeMap<String, String>,
+    members: &str,
+    (site, seen): (&Site<'_>, &ConfigSeen),
+) -> Result<(), String> {
+    let name = set.get("name").cloned().unwrap_or_default();
+    let own: Vec<&str> = members
+        .split(',')
+        .filter_map(|part| part.split_once('='))
+        .filter(|(member, _)| *member == name)
+        .map(|(_, url)| url)
+        .collect();
+    if own.is_empty() {
+        return Err(format!("the initial cluster {members} has no member {name}"));
+    }
+    let mut default_to = |key: &str, value: String| {
+        set.entry(key.to_owned()).or_insert(value);
+    };
+    // The ports inside a container may be other ones than those at which it is called.
+    let exact = action.urls_of_inventory && seen.container.is_none();
+    if !seen.value("initial-advertise-peer-urls").is_some_and(|urls| same(urls, &own)) {
+        default_to("initial-advertise-peer-urls", own.join(","));
+    }
+    let hears_peers = |urls: &str| own.iter().all(|at| AdvertisedUrl::by_peers(at).is_served_by(Some(urls)));
+    if seen.value("listen-peer-urls").is_none_or(|urls| lacks_tls(urls, own[0]) || exact && !hears_peers(urls)) {
+        default_to("listen-peer-urls", listen_urls(&own)?);
+    }
+    let client = site.host.and_then(|host| host.client_url.as_deref());
+    let Some(client) = client.map(|url| url.trim_end_matches('/')) else {
+        return Ok(());
+    };
+    let hears_clients = |urls: &str| AdvertisedUrl::by_clients(client, false).is_served_by(Some(urls));
+    let kept = seen.value("listen-client-urls");
+    let kept = kept.filter(|urls| !lacks_tls(urls, client) && (!exact || hears_clients(urls)));
+    let listens = kept.map_or_else(|| listen_urls(&[client]), |urls| Ok(urls.to_owned()))?;
+    if kept.is_none() {
+        default_to("listen-client-urls", listens.clone());
+    }
+    let is_useless = |urls: &str| {
+        // Others cannot use a loopback address, which the sample config of a package advertises.
+        only_loopback(urls) && !only_loopback(client)
+            || lost_clear_text(urls, &listens, client)
+            || action.urls_of_inventory && !urls.split(',').any(|url| url.trim().trim_end_matches('/') == client)
+    };
+    if seen.value("advertise-client-urls").is_none_or(is_useless) {
+        default_to("advertise-client-urls", client.to_owned());
+    }
+    Ok(())
+}
+
+impl EtcdConfigure {
+    /// The settings in the step's own parameters.
+    fn own_settings(&self, site: &Site<'_>) -> BTreeMap<String, String> {
+        let mut set = self.settings.clone();
+        let name = self.name.as_deref();
+        let name = name.or_else(|| self.initial_cluster.as_ref().map(|_| site.host_name()));
+        let state = self.state.map(|state| match state {
+            ClusterState::New => "new",
+            ClusterState::Existing => "existing",
+        });
+        for (key, value) in
+            [("name", name), ("initial-cluster-state", state), ("initial-cluster-token", self.token.as_deref())]
+        {
+            if let Some(value) = value {
+                set.insert(key.to_owned(), value.to_owned());
+            }
+        }
+        set
+    }
+
+    /// The settings as lines of an environment file, for a person to write.
+    pub(super) fn lines_by_hand(&self, site: &Site<'_>) -> Vec<String> {
+        let mut set = self.own_settings(site);
+        if let Some(members) = self.initial_cluster.as_ref().filter(|_| !set.contains_key(BY_DNS)) {
+            set.insert("initial-cluster".to_owned(), members.to_string());
+        }
+        let mut lines: Vec<String> =
+            set.iter().map(|(key, value)| format!("{}=\"{value}\"", variable_of(key))).collect();
+        if set.contains_key("initial-cluster") {
+            lines.push("no ETCD_DISCOVERY…".to_owned());
+        }
+        lines
+    }
+}
+
+/// Adds the member's own name where it is missing: records of earlier versions lack it if the inventory had no peer URL for the host.
+fn with_name(members: &str, own: &str) -> String {
+    let named = members.split(',').map(|member| match member.strip_prefix('=') {
+        Some(url) => format!("{own}={url}"),
+        None => member.to_owned(),
+    });
+    let mut named: Vec<String> = named.collect();
+    named.sort();
+    named.join(",")
+}
+
+/// The URL uses TLS, but etcd is set to listen without it.
+fn lacks_tls(listens: &str, url: &str) -> bool {
+    url.starts_with("https:") && !listens.contains("https:")
+}
+
+/// The host advertises a URL without TLS, but etcd will answer other machines with TLS only.
+fn lost_clear_text(advertised: &str, listens: &str, client: &str) -> bool {
+    let mut advertised = advertised.split(',').filter_map(parse_url);
+    let mut listeners = listens.split(',').filter_map(parse_url);
+    let is_open = |place: Address| !place.is_https && (!place.is_loopback() || only_loopback(client));
+    client.starts_with("https:") && advertised.any(|place| !place.is_https) && !listeners.any(is_open)
+}
+
+/// Whether all of these URLs lead each machine to itself.
+pub(in crate::step) fn only_loopback(urls: &str) -> bool {
+    urls.split(',').filter_map(parse_url).all(|place| place.is_loopback())
+}
+
+fn same(urls: &str, own: &[&str]) -> bool {
+    let mut there: Vec<&str> = urls.split(',').map(|url| url.trim().trim_end_matches('/')).collect();
+    let mut own: Vec<&str> = own.iter().map(|url| url.trim_end_matches('/')).collect();
+    there.sort_unstable();
+    own.sort_unstable();
+    there == own
+}
+
+/// The URLs to listen on. etcd needs addresses there: names are replaced by 0.0.0.0.
+fn listen_urls(urls: &[&str]) -> Result<String, String> {
+    let mut found = Vec::new();
+    for text in urls {
+        let mut place = parse_url(text).ok_or_else(|| format!("`{text}` is not a URL of etcd"))?;
+        if place.host.parse::<IpAddr>().is_err() {
+            "0.0.0.0".clone_into(&mut place.host);
+        }
+        let one = place.url();
+        if !found.contains(&one) {
+            found.push(one);
+        }
+    }
+    Ok(found.join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::cluster::host::Host;
+    use crate::host::settings::{Setting, SettingFrom};
+    use crate::step::Deferred;
+    use crate::step::membership::tests::{site_of, site_on};
+
+    /// The new URLs of a member that has this client URL in the inventory, and these settings.
+    fn urls(client_url: &str, set: &[(&str, &str)], urls_of_inventory: bool) -> BTreeMap<String, String> {
+        let setting = |value: &str| {
+            let from = SettingFrom::EnvFile("/etc/default/etcd".to_owned());
+            Setting { value: value.to_owned(), from }
+        };
+        let settings = set.iter().map(|(key, value)| ((*key).to_owned(), setting(value))).collect();
+        let seen = ConfigSeen { settings, ..ConfigSeen::default() };
+        let host = Host { client_url: Some(client_url.to_owned()), ..Host::named("etcd-4") };
+        let peer_url = client_url.replace("2379", "2380");
+        let configure = EtcdConfigure {
+            initial_cluster: Some(Deferred::Known(format!("etcd-4={peer_url}"))),
+            state: Some(ClusterState::Existing),
+            urls_of_inventory,
+            ..EtcdConfigure::default()
+        };
+        let mut found = None;
+        site_of(|site| {
+            let there = Site { host: Some(&host), ..*site };
+            found = Some(of(&configure, &there, &seen).unwrap());
+        });
+        let set = found.unwrap().set;
+        set.into_iter().filter(|(key, _)| key.ends_with("-urls")).collect()
+    }
+
+    #[test]
+    fn a_joining_member_also_loses_the_settings_that_its_version_does_not_know() {
+        let step = json!({ "initial_cluster": "etcd-4=http://etcd-4:2380", "for_version": "3.6" });
+        let configure: EtcdConfigure = serde_json::from_value(step).unwrap();
+        let setting = Setting { value: "true".to_owned(), from: SettingFrom::Flag };
+        let settings = ["enable-v2", "discovery"].map(|key| (key.to_owned(), setting.clone()));
+        let seen = ConfigSeen { settings: settings.into(), ..ConfigSeen::default() };
+        site_on("etcd-4", |site| {
+            assert_eq!(of(&configure, site, &seen).unwrap().without, ["enable-v2", "discovery"]);
+        });
+    }
+
+    /// The new advertised client URL of a joining member that has this client URL and setting.
+    fn advertised(client_url: &str, set: &str) -> Option<String> {
+        urls(client_url, &[("advertise-client-urls", set)], false).remove("advertise-client-urls")
+    }
+
+    #[test]
+    fn a_new_member_that_was_recorded_without_its_name_has_that_of_its_host() {
+        let recorded = "=http://etcd-3:2380,etcd-1=http://etcd-1:2380";
+        let whole = "etcd-1=http://etcd-1:2380,etcd-3=http://etcd-3:2380";
+        assert_eq!(with_name(recorded, "etcd-3"), whole);
+        assert_eq!(with_name(whole, "etcd-3"), whole);
+    }
+
+    #[test]
+    fn a_loopback_address_is_not_advertised_for_a_host_with_another_name() {
+        let url = "http://etcd-4:2379";
+        assert_eq!(advertised(url, "http://localhost:2379").as_deref(), Some(url));
+        assert_eq!(advertised(url, "http://10.0.0.4:2379"), None);
+        assert_eq!(advertised(url, "http://127.0.0.1:2379,http://10.0.0.4:2379"), None);
+        // All members of a playground are on this machine.
+        assert_eq!(advertised("http://127.0.0.1:2379", "http://127.0.0.1:2379"), None);
+    }
+
+    #[test]
+    fn a_url_without_tls_is_not_advertised_where_etcd_speaks_only_tls() {
+        let url = "https://etcd-4:2379";
+        // Also if the listen address changes in the same step, as it does for `http://0.0.0.0:2379`.
+        for listens in ["http://0.0.0.0:2379", "https://0.0.0.0:2379", "https://10.0.0.4:2379,http://127.0.0.1:2379"] {
+            for (there, new) in [
+                ("http://etcd-4:2379", Some(url)),
+                ("http://10.0.0.4:2379", Some(url)),
+                ("https://10.0.0.4:2379", None),
+                ("https://etcd-4:2379,http://etcd-4:2379", Some(url)),
+            ] {
+                let set = [("listen-client-urls", listens), ("advertise-client-urls", there)];
+                let found = urls(url, &set, false);
+                assert_eq!(found.get("advertise-client-urls").map(String::as_str), new, "{listens} {there}");
+            }
+        }
+        // Clients without TLS are served beside the others.
+        let both = [
+            ("listen-client-urls", "https://0.0.0.0:2379,http://0.0.0.0:4001"),
+            ("advertise-client-urls", "https://etcd-4:2379,http://etcd-4:4001"),
+        ];
+        assert!(!urls(url, &both, false).contains_key("advertise-client-urls"));
+    }
+
+    #[test]
+    fn a_new_cluster_has_the_urls_of_the_inventory_whatever_was_set() {
+        let keys = ["listen-client-urls", "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls"];
+        let changed = |client_url: &str, values: [&str; 4]| -> Vec<String> {
+            let set: Vec<(&str, &str)> = keys.into_iter().zip(values).collect();
+            let new = urls(client_url, &set, true);
+            keys.iter().map(|key| new.get(*key).cloned().unwrap_or_default()).collect()
+        };
+        let plain = ["http://0.0.0.0:2379", "http://etcd-4:2379", "http://0.0.0.0:2380", "http://etcd-4:2380"];
+        let secure = ["https://0.0.0.0:2379", "https://etcd-4:2379", "https://0.0.0.0:2380", "https://etcd-4:2380"];
+        let sample =
+            ["http://localhost:2379", "http://localhost:2379", "http://localhost:2380", "http://localhost:2380"];
+        let copied = ["http://0.0.0.0:4001", "http://etcd-1:2379", "http://0.0.0.0:7001", "http://etcd-1:2380"];
+        for other in [secure, sample, copied] {
+            assert_eq!(changed("http://etcd-4:2379", other), plain);
+        }
+        for other in [plain, sample, copied] {
+            assert_eq!(changed("https://etcd-4:2379", other), secure);
+        }
+        // More narrow addresses stay.
+        let own = ["http://10.0.0.4:2379,http://127.0.0.1:2379", plain[1], "http://10.0.0.4:2380", plain[3]];
+        assert_eq!(changed("http://etcd-4:2379", own), [""; 4]);
+    }
+}

@@ -1,0 +1,158 @@
+//! The action `etcd.swap`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::duration::Span;
+use crate::cluster::model::{Model, ModelMember};
+use crate::host::service::inside;
+use crate::op::host::HostOp;
+use crate::op::{self, Call, Observations};
+use crate::step::membership::unstarted;
+use crate::step::restoring::{parse_initial_cluster, proof};
+use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
+
+/// Puts a restored data directory in the place of the old one, which is renamed; for mount points, the contents. This starts a new cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdSwap {
+    /// The data directory.
+    pub data_dir: String,
+    /// The output of `etcd.restore`.
+    pub new: String,
+    /// The log's directory, if the unit has a separate one.
+    #[serde(default)]
+    pub wal_dir: Option<String>,
+    /// The restored log directory of `etcd.restore`.
+    #[serde(default)]
+    pub new_wal: Option<String>,
+    /// The members of the new cluster, as given to `etcd.restore`.
+    pub initial_cluster: String,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSwap>("etcd.swap").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("path", "The data directory."), Output::text("old", "The new path of the old data.")];
+
+/// One directory that takes the place of another.
+pub(super) struct DirectorySwap<'a> {
+    path: &'a str,
+    new: &'a str,
+    pub(super) old: String,
+}
+
+impl<'a> DirectorySwap<'a> {
+    pub(super) fn new(site: &Site<'_>, path: &'a str, new: &'a str) -> Self {
+        let old = format!("{}.etcdops-{}.old", path.trim_end_matches('/'), site.run);
+        Self { path, new, old }
+    }
+
+    /// Whether the new directory is in its place.
+    pub(super) fn is_swapped(&self, site: &Site<'_>, seen: &Observations) -> Result<bool, Undone> {
+        // The contents of a mount point wait under this name, which the swap's script uses.
+        let temporary = format!("{}.in", self.new);
+        let [new, temporary, path] = [self.new, &temporary, self.path].map(|path| seen.stat(site.host_name(), path));
+        let (new, temporary, path) = (new?, temporary?, path?);
+        if new.kind.is_some() || temporary.kind.is_some() {
+            return Ok(false);
+        }
+        match path.kind {
+            Some(_) => Ok(true),
+            None => Err(Undone::Conflict(format!("neither {} nor {} exists", self.new, self.path))),
+        }
+    }
+
+    pub(super) fn swap(&self) -> HostOp {
+        op::Swap { path: self.path.to_owned(), new: self.new.to_owned(), old: self.old.clone() }.into()
+    }
+}
+
+impl EtcdSwap {
+    /// The log comes first: the step is done when the data directory is in place.
+    fn places<'a>(&'a self, site: &Site<'_>) -> Vec<DirectorySwap<'a>> {
+        let wal = self.wal_dir.as_deref().zip(self.new_wal.as_deref());
+        // A log inside the data directory is moved with it.
+        let wal = wal.filter(|(path, _)| inside(path, self.data_dir.trim_end_matches('/')).is_none());
+        let data = (self.data_dir.as_str(), self.new.as_str());
+        wal.into_iter().chain([data]).map(|(path, new)| DirectorySwap::new(site, path, new)).collect()
+    }
+}
+
+/// The name of `other` if it is in the same folder as `path`, or else its whole path.
+fn relative_to<'a>(path: &str, other: &'a str) -> &'a str {
+    let folder = |path: &str| path.rfind('/');
+    match (folder(path), folder(other)) {
+        (Some(own), Some(its)) if path[..own] == other[..its] => &other[its + 1..],
+        _ => other,
+    }
+}
+
+/// Replaces the members in the model by those of a new cluster on these hosts.
+pub(super) fn replace_cluster(site: &Site<'_>, model: &mut Model, initial_cluster: &str) -> Result<(), String> {
+    let versions: Vec<_> = model.members.iter().map(|member| (member.host.clone(), member.version)).collect();
+    model.cluster_id = None;
+    model.members = parse_initial_cluster(initial_cluster)?
+        .into_iter()
+        .map(|(name, peer_urls)| {
+            let host = peer_urls.iter().find_map(|url| site.cluster.host_of_url(url));
+            let host = host.or_else(|| site.cluster.host(&name)).map(|host| host.name.clone());
+            let version = versions.iter().find(|(known, _)| *known == host).and_then(|(_, version)| *version);
+            ModelMember { name, host, peer_urls, version, ..unstarted(false) }
+        })
+        .collect();
+    Ok(())
+}
+
+impl Action for EtcdSwap {
+    fn describe(&self, site: &Site<'_>) -> String {
+        let words: Vec<String> = self
+            .places(site)
+            .iter()
+            .map(|place| {
+                let (old, new) = (relative_to(place.path, &place.old), relative_to(place.path, place.new));
+                format!("keep {} as {old}, put {new} in its place", place.path)
+            })
+            .collect();
+        format!("{} (of a mount point: its contents)", words.join("; "))
+    }
+
+    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+        replace_cluster(site, model, &self.initial_cluster)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let places = self.places(site);
+        let proof = seen.stat(site.host_name(), &proof(site, &self.new));
+        let swapped: Vec<_> = places.iter().map(|place| place.is_swapped(site, seen)).collect();
+        let proof = proof?;
+        if let Some(Err(unknown)) = swapped.iter().find(|one| matches!(one, Err(Undone::Unknown(_)))) {
+            return Err(unknown.clone());
+        }
+        let swapped: Result<Vec<bool>, Undone> = swapped.into_iter().collect();
+        // The swap starts only with the proof of a restore. The proof of version 1 no longer counts.
+        let begun = site.attempts > 0 && swapped.as_ref().is_ok_and(|all| all.iter().all(|done| *done));
+        if proof.kind.is_none() && !begun {
+            return conflict(format!("{} was not made by a whole restore", self.new));
+        }
+        if !swapped?.iter().all(|done| *done) {
+            return not_yet("the restored directory is not in its place yet");
+        }
+        Ok(json!({ "path": self.data_dir, "old": places.last().map(|place| &place.old) }))
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let places = self.places(site);
+        let open = places.iter().find(|place| place.is_swapped(site, seen) == Ok(false));
+        open.map(|place| observation::slow_on_host(site, place.swap(), Span::seconds(120)))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        let places = self.places(site);
+        places.iter().map(|place| observation::on_host(site, place.swap())).collect()
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,83 @@
+//! The action `file.carry`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::duration::Span;
+use crate::op::{self, Call, CallError, Observations};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+
+/// Copies a file from another host to this one through the bastion, which keeps no copy. The file gets its name only after its digest is
+/// verified.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FileCarry {
+    /// The host that has it.
+    #[schemars(extend("x-host" = true))]
+    pub from: String,
+    /// Its path there. Here it gets the same name, in `files` in the run's folder, with mode 600.
+    pub file: Deferred<String>,
+    /// Its digest, 64 hex digits.
+    pub sha256: Deferred<String>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileCarry>("file.carry").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("path", "The file's path on this host."), Output::text("sha256", "Its digest.")];
+
+impl FileCarry {
+    fn path(&self, site: &Site<'_>) -> Option<String> {
+        site.own_file(self.file.known()?.rsplit('/').next()?)
+    }
+}
+
+impl Action for FileCarry {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        let file = self.file.named("file");
+        format!("carry {file} over from {}, through this machine", self.from)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let Some(path) = self.path(site) else {
+            return unknown("the path is not known yet");
+        };
+        let there = seen.stat(site.host_name(), &path)?;
+        if there.kind.as_deref() == Some("dir") {
+            return conflict("there is a folder of that name");
+        }
+        if there.sha256.is_some() && there.sha256.as_ref() == self.sha256.known() {
+            return Ok(json!({ "path": path, "sha256": there.sha256 }));
+        }
+        not_yet("not there")
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        let op = op::Carry {
+            from: self.from.clone(),
+            file: self.file.known()?.clone(),
+            path: self.path(site)?,
+            sha256: self.sha256.known()?.clone(),
+        };
+        Some(observation::slow_on_host(site, op, Span::seconds(600)))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        let file = self.file.to_string();
+        let op = op::Carry {
+            from: self.from.clone(),
+            path: self.path(site).unwrap_or_else(|| file.clone()),
+            file,
+            sha256: self.sha256.to_string(),
+        };
+        vec![observation::on_host(site, op)]
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    fn is_temporary(&self, error: &CallError) -> bool {
+        error.is_connection_fault()
+    }
+}

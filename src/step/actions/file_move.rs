@@ -1,0 +1,44 @@
+//! The action `file.move`. It is a single rename(2), and is done when the destination exists and the source does not.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+
+/// Renames a file or folder, never over another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FileMove {
+    /// A file or folder on the host.
+    pub from: Deferred<String>,
+    /// Nothing may be there; on the same file system.
+    pub to: Deferred<String>,
+}
+
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<FileMove>("file.move").gives(&[Output::text("path", "The new path.")]);
+
+impl Action for FileMove {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        format!("rename {} to {}", self.from, self.to)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (Some(from), Some(to)) = (self.from.known(), self.to.known()) else {
+            return unknown("the paths are not known yet");
+        };
+        let [from, to] = [from, to].map(|path| seen.stat(site.host_name(), path));
+        match (from?.kind.is_some(), to?.kind.is_some()) {
+            (false, true) => Ok(json!({ "path": self.to.known() })),
+            (true, false) => not_yet("not renamed yet"),
+            (true, true) => conflict(format!("{} and {} are both there", self.from, self.to)),
+            (false, false) => conflict(format!("neither {} nor {} exists", self.from, self.to)),
+        }
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        let op = op::Rename { from: self.from.known()?.clone(), to: self.to.known()?.clone() };
+        Some(observation::on_host(site, op))
+    }
+}

@@ -1,0 +1,91 @@
+//! The action `file.move_aside`. If the folder belongs to etcd, or its owner could not create it again, an empty folder with the same owner and
+//! mode takes its place: etcd needs one to start.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+
+/// Moves a folder out of the way; nothing is deleted. Of a mount point the contents go into a folder inside it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FileMoveAside {
+    /// A file or folder on the host; of a mount point its contents are moved.
+    pub path: Deferred<String>,
+    /// Default: next to it, with the run in its name.
+    #[serde(default)]
+    pub to: Option<Deferred<String>>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileMoveAside>("file.move_aside")
+    .gives(&[Output::text("path", "The new path; none if there was nothing to move.")]);
+
+impl FileMoveAside {
+    fn to(&self, site: &Site<'_>) -> Option<String> {
+        match &self.to {
+            Some(to) => to.known().cloned(),
+            None => Some(format!("{}.etcdops-{}.old", self.path.known()?.trim_end_matches('/'), site.run)),
+        }
+    }
+
+    /// The temporary path of the empty folder that takes the place of the old one.
+    fn empty(&self) -> Option<String> {
+        Some(format!("{}.etcdops-empty", self.path.known()?.trim_end_matches('/')))
+    }
+
+    /// The destination if `path` is a mount point.
+    fn inside(&self, site: &Site<'_>) -> Option<String> {
+        let to = self.to(site)?;
+        let name = to.trim_end_matches('/').rsplit('/').next()?;
+        Some(format!("{}/{name}", self.path.known()?.trim_end_matches('/')))
+    }
+}
+
+impl Action for FileMoveAside {
+    fn describe(&self, site: &Site<'_>) -> String {
+        let to = self.to(site).map(|to| format!(" to {to}")).unwrap_or_default();
+        format!("move {} aside{to}", self.path)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let paths = [self.path.known().cloned(), self.to(site), self.inside(site), self.empty()];
+        let [Some(path), Some(to), Some(inside), Some(empty)] =
+            paths.map(|path| Some(seen.stat(site.host_name(), &path?)))
+        else {
+            return unknown("the paths are not known yet");
+        };
+        let has_succeeded = observation::last_call_succeeded(site, seen);
+        let (path, to, inside) = (path?, to?, inside?);
+        let done = |new_path: Option<String>| Ok(json!({ "path": new_path }));
+        if path.is_mount {
+            return match (inside.kind.is_some(), path.empty) {
+                (_, true) => done(None),
+                (true, _) if has_succeeded => done(self.inside(site)),
+                (true, _) => not_yet("moved in part, or by another run"),
+                (false, _) => not_yet("a mount point with contents"),
+            };
+        }
+        // The empty folder is created before the rename: the step is done only when it is in its place.
+        if empty.is_ok_and(|empty| empty.kind.is_some()) {
+            return not_yet("the empty folder is not at its place yet");
+        }
+        let emptied = path.kind.as_deref() == Some("dir") && path.empty;
+        match (path.kind.is_some() && !(emptied && to.kind.is_some()), to.kind.is_some()) {
+            (false, true) => done(self.to(site)),
+            // Nothing was there to be moved.
+            (false, false) => done(None),
+            (true, false) => not_yet("still there"),
+            (true, true) => conflict(format!("{} already exists", self.to(site).unwrap_or_default())),
+        }
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        let op = op::MoveAside { path: self.path.known()?.trim_end_matches('/').to_owned(), to: self.to(site)? };
+        Some(observation::on_host(site, op))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,59 @@
+//! The action `file.own`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::file_write::{same_mode, same_owner};
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+
+/// Sets owner and mode. The owner of a folder also applies to its content.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FileOwn {
+    /// Absolute path on the host.
+    pub path: Deferred<String>,
+    /// `user` or `user:group`; of a folder for everything below it too.
+    pub owner: Deferred<String>,
+    /// Octal, of the path itself.
+    #[serde(default)]
+    pub mode: Option<String>,
+}
+
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<FileOwn>("file.own").gives(&[Output::text("path", "The path of the file or folder.")]);
+
+impl Action for FileOwn {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        let mode = self.mode.as_ref().map(|mode| format!(", mode {mode}")).unwrap_or_default();
+        format!("give {} to {}{mode}", self.path, self.owner)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (Some(path), Some(owner)) = (self.path.known(), self.owner.known()) else {
+            return unknown("the path is not known yet");
+        };
+        let (there, has_succeeded) = (seen.stat(site.host_name(), path), observation::last_call_succeeded(site, seen));
+        let there = there?;
+        if there.kind.is_none() {
+            return conflict(format!("{path} does not exist"));
+        }
+        // No look shows the owners inside a folder: only the success of our own call proves them.
+        let content_is_owned = there.kind.as_deref() != Some("dir") || has_succeeded;
+        let mode = self.mode.as_ref().is_none_or(|mode| same_mode(mode, &there.mode));
+        if content_is_owned && mode && same_owner(owner, &there.owner) {
+            return Ok(json!({ "path": path }));
+        }
+        not_yet(format!("it belongs to {} with mode {}", there.owner, there.mode))
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        let op =
+            op::Own { path: self.path.known()?.clone(), owner: self.owner.known()?.clone(), mode: self.mode.clone() };
+        Some(observation::on_host(site, op))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,159 @@
+//! The action `file.put`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::file_write::{same_mode, same_owner};
+use crate::base::duration::Span;
+use crate::cluster::model::Model;
+use crate::op::host::HostOp;
+use crate::op::{self, Call, Observations};
+use crate::snapshot::{Manifest, StoredBackup};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, Undone, conflict, not_yet, observation, unknown};
+
+/// Sends a file to the host, where it gets its name only after its digest is verified.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct FilePut {
+    /// A backup of the library.
+    pub backup: Option<Deferred<String>>,
+    /// One of etcd's programs on this machine, such as `etcdutl`.
+    pub tool: Option<String>,
+    /// A file of the bastion, with `sha256`.
+    pub local: Option<String>,
+    /// The digest of the file, 64 hex digits.
+    pub sha256: Option<String>,
+    /// On the host; default: `files` in the run's folder there, under `/var/lib/etcdops`.
+    pub path: Option<Deferred<String>>,
+    /// Octal (default 644).
+    pub mode: Option<String>,
+    /// `user` or `user:group`.
+    pub owner: Option<String>,
+    /// Has no effect. It is accepted so that older runbooks and plans keep working.
+    pub like: Option<String>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<FilePut>("file.put").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::text("path", "The file's path on the host."), Output::text("sha256", "Its digest.")];
+
+impl FilePut {
+    fn path(&self, site: &Site<'_>) -> Option<String> {
+        match &self.path {
+            Some(path) => path.known().cloned(),
+            None => {
+                let name = match (&self.backup, &self.tool) {
+                    (Some(backup), _) => format!("{}.db", backup.known()?),
+                    (None, Some(tool)) => tool.clone(),
+                    (None, None) => self.local.as_deref()?.rsplit('/').next().unwrap_or_default().to_owned(),
+                };
+                site.own_file(&name)
+            }
+        }
+    }
+
+    fn put(&self, local: String, path: String, sha256: String) -> HostOp {
+        op::PutFile { local, path, sha256, mode: self.mode.clone(), owner: self.owner.clone() }.into()
+    }
+
+    /// The path and digest of the file on the bastion, from the parameters or the library.
+    fn source(&self, seen: &Observations) -> Result<(String, String), String> {
+        if let Some(tool) = &self.tool {
+            let found = seen.tool(tool)?.ok_or_else(|| format!("this machine has no {tool} any more"))?;
+            return Ok((found.path.clone(), found.sha256.clone()));
+        }
+        let Some(backup) = &self.backup else {
+            let given = self.local.clone().zip(self.sha256.clone());
+            return given.ok_or_else(|| "neither a backup nor a file with its digest is named".to_owned());
+        };
+        match seen.backup(backup.known_text())? {
+            None => Err(format!("there is no backup {backup} any more: etcdops backups list")),
+            Some(StoredBackup { manifest: Manifest { name, damage: Some(damage), .. }, .. }) => {
+                Err(format!("backup {name} is damaged: {damage}"))
+            }
+            Some(kept) => Ok((kept.path.clone(), kept.manifest.sha256.clone())),
+        }
+    }
+}
+
+impl Action for FilePut {
+    fn describe(&self, site: &Site<'_>) -> String {
+        let what = match (&self.backup, &self.local) {
+            (Some(backup), _) => format!("backup {backup}"),
+            (None, local) => local.clone().or_else(|| self.tool.clone()).unwrap_or_default(),
+        };
+        let path = self.path(site).map(|path| format!(" to {path}")).unwrap_or_default();
+        format!("send {what}{path}")
+    }
+
+    fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+        match (&self.backup, &self.tool, &self.local, &self.sha256) {
+            (Some(_), None, None, None) | (None, Some(_), None, None) | (None, None, Some(_), Some(_)) => Ok(()),
+            (Some(_), None, None, Some(_)) => Err("file.put of a backup takes its digest from the library".to_owned()),
+            (None, None, Some(local), None) => Err(format!("file.put needs `sha256`: type `sha256sum {local}`")),
+            _ => Err("file.put needs exactly one of `backup`, `tool` and `local`".to_owned()),
+        }
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let Some(path) = self.path(site) else {
+            return unknown("the path is not known yet");
+        };
+        let (there, source) = (seen.stat(site.host_name(), &path), self.source(seen));
+        let there = there?;
+        let (_, sha256) = source.map_err(Undone::Conflict)?;
+        if there.kind.as_deref() == Some("dir") {
+            return conflict("there is a folder of that name");
+        }
+        if there.sha256.as_ref() != Some(&sha256) {
+            return not_yet("not there");
+        }
+        let is_as_wanted = self.mode.as_ref().is_none_or(|mode| same_mode(mode, &there.mode))
+            && self.owner.as_ref().is_none_or(|owner| same_owner(owner, &there.owner));
+        if !is_as_wanted {
+            return not_yet(format!("it belongs to {} with mode {}", there.owner, there.mode));
+        }
+        Ok(json!({ "path": path, "sha256": there.sha256 }))
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let (local, sha256) = self.source(seen).ok()?;
+        let op = self.put(local, self.path(site)?, sha256);
+        Some(observation::slow_on_host(site, op, Span::seconds(600)))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        let local = match &self.backup {
+            Some(backup) => format!("LIBRARY/{backup}/snapshot.db"),
+            None => self.local.clone().or_else(|| self.tool.clone()).unwrap_or_default(),
+        };
+        let path = self.path(site).unwrap_or_default();
+        let op = self.put(local, path, self.sha256.clone().unwrap_or_default());
+        vec![observation::on_host(site, op)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::step::membership::tests::site_of;
+
+    #[test]
+    fn a_step_sends_exactly_one_file() {
+        let is_accepted = |with: Value| {
+            let put: FilePut = serde_json::from_value(with).unwrap();
+            let mut effect = None;
+            site_of(|site| effect = Some(put.effect(site, &mut Model::default())));
+            effect.unwrap().is_ok()
+        };
+        assert!(is_accepted(json!({ "backup": "b-1" })));
+        assert!(is_accepted(json!({ "backup": "b-1", "like": "/var/lib/etcd/member/snap/db" })));
+        assert!(is_accepted(json!({ "tool": "etcdutl" })));
+        assert!(is_accepted(json!({ "local": "/srv/a", "sha256": "0" })));
+        assert!(!is_accepted(json!({ "local": "/srv/a" })), "it has no digest");
+        assert!(!is_accepted(json!({ "backup": "b-1", "tool": "etcdutl" })));
+        let both = json!({ "tool": "etcdutl", "local": "/srv/a", "sha256": "0" });
+        assert!(!is_accepted(both), "the tool would be sent in the place of the file");
+    }
+}

@@ -1,0 +1,50 @@
+//! The action `file.swap`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::etcd_swap::DirectorySwap;
+use crate::base::duration::Span;
+use crate::op::{Call, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
+
+/// Puts a folder in the place of another one, which is renamed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FileSwap {
+    /// The path. The present content is kept next to it.
+    pub path: String,
+    /// The directory that comes there, on the same file system.
+    pub new: String,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileSwap>("file.swap")
+    .gives(&[Output::text("path", "The path at which the new folder is now.")]);
+
+impl FileSwap {
+    fn place(&self, site: &Site<'_>) -> DirectorySwap<'_> {
+        DirectorySwap::new(site, &self.path, &self.new)
+    }
+}
+
+impl Action for FileSwap {
+    fn describe(&self, site: &Site<'_>) -> String {
+        let old = self.place(site).old;
+        format!("keep {} as {old}, put {} in its place", self.path, self.new)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if self.place(site).is_swapped(site, seen)? {
+            return Ok(json!({ "path": self.path }));
+        }
+        not_yet(format!("{} is not in its place yet", self.new))
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        Some(observation::slow_on_host(site, self.place(site).swap(), Span::seconds(120)))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,97 @@
+//! The action `file.write`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::hash::sha256_hex;
+use crate::op::host::FileState;
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+
+/// Writes a whole file; the old one is kept under the run's folder on the host.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FileWrite {
+    /// Absolute path on the host.
+    pub path: Deferred<String>,
+    /// The whole content.
+    pub content: Deferred<String>,
+    /// Octal; default: as the file that is replaced, else 644.
+    #[serde(default)]
+    pub mode: Option<String>,
+    /// `user` or `user:group`; default: as the file that is replaced.
+    #[serde(default)]
+    pub owner: Option<String>,
+}
+
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<FileWrite>("file.write").gives(&[Output::text("path", "The file's path.")]);
+
+impl Action for FileWrite {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        format!("write {}", self.path)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (Some(path), Some(content)) = (self.path.known(), self.content.known()) else {
+            return unknown("the path or the content is not known yet");
+        };
+        let there = seen.stat(site.host_name(), path)?;
+        match there.kind.as_deref() {
+            Some("dir") => return conflict(format!("{path} is a folder")),
+            None => return not_yet("not there"),
+            _ => {}
+        }
+        if there.sha256.as_deref() != Some(sha256_hex(content.as_bytes()).as_str()) {
+            return not_yet("it has other content");
+        }
+        if self.mode.as_ref().is_some_and(|mode| !same_mode(mode, &there.mode)) {
+            return not_yet(format!("its mode is {}", there.mode));
+        }
+        if self.owner.as_ref().is_some_and(|owner| !same_owner(owner, &there.owner)) {
+            return not_yet(format!("it belongs to {}", there.owner));
+        }
+        Ok(json!({ "path": path }))
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let there = seen.stat(site.host_name(), self.path.known()?).ok()?;
+        let op = op::WriteFile {
+            was: match (&there.kind, &there.sha256) {
+                (None, _) => Some(FileState::Nothing),
+                (_, sha256) => sha256.clone().map(FileState::File),
+            },
+            path: self.path.known()?.clone(),
+            content: self.content.known()?.clone(),
+            mode: self.mode.clone(),
+            owner: self.owner.clone(),
+        };
+        Some(observation::on_host(site, op))
+    }
+}
+
+/// `0640` and `640` are the same.
+pub(super) fn same_mode(wanted: &str, found: &str) -> bool {
+    wanted.trim_start_matches('0') == found.trim_start_matches('0')
+}
+
+/// Compares the groups only if `wanted` names one.
+pub(super) fn same_owner(wanted: &str, found: &str) -> bool {
+    match wanted.split_once(':') {
+        Some((user, "")) => found.split(':').next() == Some(user),
+        Some(_) => wanted == found,
+        None => found.split(':').next() == Some(wanted),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn modes_and_owners_are_compared_as_meant() {
+        assert!(same_mode("0640", "640") && !same_mode("644", "640"));
+        assert!(same_owner("etcd", "etcd:adm") && same_owner("etcd:", "etcd:adm"));
+        assert!(!same_owner("etcd:etcd", "etcd:adm") && !same_owner("root", "etcd:etcd"));
+    }
+}

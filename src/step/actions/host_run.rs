@@ -1,0 +1,207 @@
+//! The action `host.run`. A tag on the host finds the command's status and output again.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::secret::{SecretSource, is_name};
+use crate::cluster::model::Model;
+use crate::op::host::{Command, DetachedState, RunOutput};
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict, not_yet, observation, unknown};
+
+/// Runs a command on the host. State its risk, whether it is repeatable, and what it does to the member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HostRun {
+    /// Program and arguments, each taken literally.
+    #[serde(default)]
+    pub argv: Vec<String>,
+    /// Shell text instead; write values as `${{ value | quote }}`.
+    #[serde(default)]
+    pub script: Option<String>,
+    /// Variables of the command with the values of parameters of the type `secret`: no plan, record or command line contains them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(with = "BTreeMap<String, SecretValue>")]
+    pub secrets: BTreeMap<String, String>,
+    /// As root (default), or as the user of ssh.
+    #[serde(default = "crate::step::yes", rename = "become")]
+    pub as_root: bool,
+    /// `look`: it changes nothing, and is asked again whenever its answer is needed.
+    #[serde(default = "change")]
+    pub risk: Risk,
+    /// Doing it twice does no harm.
+    #[serde(default)]
+    pub repeatable: bool,
+    /// The effect on this host's member.
+    #[serde(default)]
+    pub affects: Affects,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<HostRun>("host.run").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::number("code", "The exit status."),
+    Output::text("stdout", "The output, without white space at its end."),
+    Output::text("stderr", "The error output, likewise."),
+];
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Affects {
+    #[default]
+    None,
+    /// The member goes down while it runs.
+    MemberDown,
+}
+
+/// The schema's description of a secret: only a parameter of that type provides one.
+#[derive(schemars::JsonSchema)]
+#[schemars(transparent, extend("format" = "secret"))]
+#[expect(dead_code, reason = "only its schema is used")]
+pub struct SecretValue(String);
+
+/// The source of each secret variable, for people.
+pub fn with_secrets(secrets: &BTreeMap<String, String>) -> String {
+    if secrets.is_empty() {
+        return String::new();
+    }
+    let each = secrets.iter().map(|(name, source)| format!("${name} from {source}"));
+    format!(" (with {})", each.collect::<Vec<_>>().join(", "))
+}
+
+/// Checks the names of the variables, and the sources of their values.
+pub(super) fn check_secrets(secrets: &BTreeMap<String, String>) -> Result<(), String> {
+    match secrets.iter().find(|(name, from)| !is_name(name) || from.parse::<SecretSource>().is_err()) {
+        Some((name, _)) if !is_name(name) => {
+            Err(format!("`{name}` cannot name a variable: only letters, digits and _"))
+        }
+        Some((name, _)) => {
+            Err(format!("`{name}` gets no secret: write `${{{{ NAME }}}}` with a parameter of the type `secret`"))
+        }
+        None => Ok(()),
+    }
+}
+
+fn change() -> Risk {
+    Risk::Change
+}
+
+/// The command of an action or condition with these parameters.
+pub fn command(script: Option<&String>, argv: &[String], secrets: &BTreeMap<String, String>) -> Command {
+    let command = script.map_or_else(|| Command::Argv(argv.to_vec()), |script| Command::Script(script.clone()));
+    command.with(secrets)
+}
+
+impl HostRun {
+    fn command(&self) -> Command {
+        command(self.script.as_ref(), &self.argv, &self.secrets)
+    }
+}
+
+fn output(ran: &RunOutput) -> Value {
+    json!({ "code": ran.code, "stdout": ran.stdout.trim_end(), "stderr": ran.stderr.trim_end() })
+}
+
+impl Action for HostRun {
+    fn risk(&self) -> Risk {
+        self.risk
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        let text = match &self.script {
+            Some(script) => script.trim().to_owned(),
+            None => crate::base::quote::join(&self.argv),
+        };
+        format!("run: {text}{}", with_secrets(&self.secrets))
+    }
+
+    fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+        check_secrets(&self.secrets)?;
+        if self.script.is_some() == self.argv.is_empty() {
+            return Ok(());
+        }
+        Err("host.run needs exactly one of `argv` and `script`".to_owned())
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if self.risk == Risk::Look {
+            let ran = seen.ask(site.host_name(), op::RunLook { command: self.command(), become_root: self.as_root })?;
+            return if ran.code == 0 { Ok(output(ran)) } else { conflict(ran.failure()) };
+        }
+        match observation::last_call(site, seen) {
+            None => not_yet("not run yet"),
+            Some(state) => self.ended(state?),
+        }
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        (self.risk > Risk::Look)
+            .then(|| observation::on_host(site, op::Run { command: self.command(), become_root: self.as_root }))
+    }
+
+    fn repeatable(&self) -> bool {
+        self.repeatable
+    }
+
+    fn takes_member_down(&self) -> bool {
+        self.affects == Affects::MemberDown
+    }
+}
+
+impl HostRun {
+    fn ended(&self, state: &DetachedState) -> Probe {
+        match state {
+            DetachedState::Ended(ran) if ran.code == 0 => Ok(output(ran)),
+            DetachedState::Ended(ran) => not_yet(ran.failure()),
+            DetachedState::Absent => not_yet("it was never started"),
+            DetachedState::Running { seconds } => unknown(format!("it runs since {seconds} s")),
+            DetachedState::Vanished if self.repeatable => not_yet("it broke off"),
+            DetachedState::Vanished => unknown("it broke off, and may have done a part"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::op::{HostAnswer, Observation};
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, site_of};
+
+    fn parsed(with: Value) -> HostRun {
+        serde_json::from_value(with).unwrap()
+    }
+
+    #[test]
+    fn a_command_is_a_change_unless_its_author_says_otherwise() {
+        assert_eq!(parsed(json!({ "argv": ["true"] })).risk(), Risk::Change);
+        let look = parsed(json!({ "script": "cat /proc/uptime", "risk": "look" }));
+        site_of(|site| assert_eq!((look.asks(site).len(), look.called(site, &[])), (1, None)));
+        assert!(serde_json::from_value::<HostRun>(json!({ "argv": ["x"], "sudo": true })).is_err());
+    }
+
+    #[test]
+    fn the_reason_of_a_failure_is_reported_with_the_last_line() {
+        let stderr =
+            "tar: /backups/a.tar: Cannot open: No such file or directory\ntar: Error is not recoverable: exiting now\n";
+        let ran = RunOutput { code: 2, stdout: "begins\n".to_owned(), stderr: stderr.to_owned() };
+        crate::step::membership::tests::site_of(|site| {
+            let seen = [Observation::Host(HostAnswer::Ran(ran.clone()))];
+            let Err(Undone::Conflict(why)) = parsed(json!({ "argv": ["x"], "risk": "look" })).probed(site, None, &seen)
+            else {
+                panic!()
+            };
+            assert_eq!(why, format!("the command ended with status 2:\nbegins\n{}", stderr.trim_end()));
+        });
+    }
+
+    #[test]
+    fn doubt_stays_doubt_unless_repeatable() {
+        let once = parsed(json!({ "argv": ["x"] }));
+        assert!(matches!(once.ended(&DetachedState::Vanished), Err(Undone::Unknown(_))));
+        let again = parsed(json!({ "argv": ["x"], "repeatable": true }));
+        assert!(matches!(again.ended(&DetachedState::Vanished), Err(Undone::NotYet(_))));
+    }
+}

@@ -1,0 +1,105 @@
+//! The action `http.request`. The step is done after a good answer.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::duration::Span;
+use crate::op::http::HttpRequest;
+use crate::op::{Call, HttpAnswer, Observations, Reply, To};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, Site, not_yet};
+
+/// Sends one HTTP request from the bastion. Any method but GET must be safe to send twice.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HttpRequestAction {
+    /// The URL.
+    pub url: Deferred<String>,
+    /// Default GET. GET and HEAD are looks, all others changes.
+    #[serde(default = "get")]
+    pub method: String,
+    /// Sent with it.
+    #[serde(default)]
+    pub body: Option<String>,
+    /// Good answers (default: 200 to 299).
+    #[serde(default)]
+    pub status: Vec<u16>,
+    /// With the cluster's CA and client certificate (default).
+    #[serde(default = "crate::step::yes")]
+    pub cluster_tls: bool,
+}
+
+pub const KIND: ActionKind = ActionKind::of::<HttpRequestAction>("http.request").gives(OUTPUT);
+
+const OUTPUT: &[Output] =
+    &[Output::number("status", "The HTTP status."), Output::text("body", "The body of the response.")];
+
+fn get() -> String {
+    "GET".to_owned()
+}
+
+impl HttpRequestAction {
+    fn changes(&self) -> bool {
+        !["GET", "HEAD"].contains(&self.method.to_ascii_uppercase().as_str())
+    }
+
+    fn request(&self) -> Option<HttpRequest> {
+        Some(HttpRequest {
+            method: self.method.to_ascii_uppercase(),
+            url: self.url.known()?.clone(),
+            body: self.body.clone(),
+            cluster_tls: self.cluster_tls,
+            change: self.changes(),
+        })
+    }
+}
+
+/// Whether the status is one of the expected ones, or any 2xx if there are none.
+pub fn good(answer: &HttpAnswer, wanted: &[u16]) -> bool {
+    if wanted.is_empty() {
+        return (200..300).contains(&answer.status);
+    }
+    wanted.contains(&answer.status)
+}
+
+impl Action for HttpRequestAction {
+    fn risk(&self) -> Risk {
+        if self.changes() { Risk::Change } else { Risk::Look }
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        format!("{} {}", self.method.to_ascii_uppercase(), self.url)
+    }
+
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let Some(request) = self.request().filter(|request| !request.change) else {
+            return not_yet("no good answer yet");
+        };
+        let answer = seen.http(request)?;
+        if good(answer, &self.status) {
+            return Ok(json!({ "status": answer.status, "body": answer.body }));
+        }
+        not_yet(format!("it answers {}", answer.status))
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        let request = self.request().filter(|request| request.change)?;
+        Some(site.call(To::Http(request)))
+    }
+
+    fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
+        match reply {
+            Reply::Http(answer) if good(answer, &self.status) => {
+                Some(json!({ "status": answer.status, "body": answer.body }))
+            }
+            _ => None,
+        }
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    fn patience(&self) -> Span {
+        Span::seconds(10)
+    }
+}

@@ -1,0 +1,50 @@
+//! The action `members.compare`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::op::Observations;
+use crate::step::majority::Majority;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, observation};
+
+/// Compares the voters' hashes if a CORRUPT alarm is active. Read-only, for `facts`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MembersCompare {
+    /// The member (host, name or hex ID) that `agreement` describes.
+    #[serde(default)]
+    pub member: Option<String>,
+}
+
+pub const KIND: ActionKind = ActionKind::of::<MembersCompare>("members.compare").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::bool("alarm", "A CORRUPT alarm is active."),
+    Output::list("outsiders", "The IDs of the voters that diverged from the majority or were not compared."),
+    Output::text("agreement", "`majority`, `minority` or `unknown` for the member; none without an alarm."),
+    Output::SAYS,
+];
+
+impl Action for MembersCompare {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "compare the members' hashes if a CORRUPT alarm is active".to_owned()
+    }
+
+    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let observed = seen.cluster()?;
+        let Some(majority) = Majority::of(seen) else {
+            return Ok(
+                json!({ "alarm": false, "outsiders": [], "agreement": null, SAYS: "No CORRUPT alarm is active" }),
+            );
+        };
+        let row = self.member.as_ref().map(|word| observation::member(observed, word)).transpose()?.flatten();
+        let agreement = row.and_then(|row| row.member.as_ref()).map(|member| majority.agreement(member.id));
+        Ok(
+            json!({ "alarm": true, "outsiders": majority.outsiders(), "agreement": agreement, SAYS: majority.summary() }),
+        )
+    }
+}

@@ -1,0 +1,144 @@
+//! The actions `wait`, `confirm` and `note`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::op::Observations;
+use crate::step::{Action, ActionKind, Named, Probe, Risk, Site};
+
+/// Does nothing; the step's `expect` is waited for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Wait {}
+
+pub const WAIT: ActionKind = ActionKind::of::<Wait>("wait");
+
+/// A sentence of a longer text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Sentence {
+    /// The text.
+    pub say: String,
+    /// Left out if this is false, 0, empty or none.
+    #[serde(default = "always", rename = "if")]
+    pub only_if: Value,
+}
+
+fn always() -> Value {
+    Value::Bool(true)
+}
+
+/// The sentences that apply, with spaces between them.
+fn joined<'a>(sentences: impl IntoIterator<Item = &'a Sentence>) -> String {
+    let applies = |sentence: &&Sentence| match &sentence.only_if {
+        Value::Null | Value::Bool(false) => false,
+        Value::Bool(true) | Value::Object(_) => true,
+        Value::Number(number) => number.as_f64() != Some(0.0),
+        Value::String(text) => !text.is_empty(),
+        Value::Array(items) => !items.is_empty(),
+    };
+    let texts: Vec<&str> = sentences.into_iter().filter(applies).map(|one| one.say.trim()).collect();
+    texts.join(" ")
+}
+
+/// A question, asked before anything changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Confirm {
+    /// Sentences before the question.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub about: Vec<Sentence>,
+    /// The question; any answer but yes stops before the first change.
+    pub question: String,
+    /// This must be typed instead of yes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub typed: Option<String>,
+}
+
+pub const CONFIRM: ActionKind = ActionKind::of::<Confirm>("confirm");
+
+impl Confirm {
+    /// The whole question.
+    pub fn text(&self) -> String {
+        format!("{} {}", joined(&self.about), self.question).trim().to_owned()
+    }
+}
+
+/// Shows a text to the operator, and records it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Note {
+    /// The text.
+    pub text: String,
+    /// Sentences after it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub more: Vec<Sentence>,
+}
+
+pub const NOTE: ActionKind = ActionKind::of::<Note>("note");
+
+impl Note {
+    /// The whole text.
+    pub fn text(&self) -> String {
+        format!("{} {}", self.text, joined(&self.more)).trim().to_owned()
+    }
+}
+
+/// Replaces the sentences of a question or note by one text: plans and records contain what was shown, and no conditions.
+pub fn fold(named: &mut Named) {
+    let folded = match named.name.as_str() {
+        "confirm" => serde_json::from_value(named.with.clone()).and_then(|confirm: Confirm| {
+            serde_json::to_value(Confirm { question: confirm.text(), about: Vec::new(), typed: confirm.typed })
+        }),
+        "note" => serde_json::from_value(named.with.clone())
+            .and_then(|note: Note| serde_json::to_value(Note { text: note.text(), more: Vec::new() })),
+        _ => return,
+    };
+    // A mistake in the parameters is reported later, together with the mistakes of other actions.
+    if let Ok(with) = folded {
+        named.with = with;
+    }
+}
+
+macro_rules! only_words {
+    ($kind:ty, $describe:expr) => {
+        impl Action for $kind {
+            fn risk(&self) -> Risk {
+                Risk::Look
+            }
+
+            fn describe(&self, _site: &Site<'_>) -> String {
+                let words: fn(&$kind) -> String = $describe;
+                words(self)
+            }
+
+            fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
+                Ok(json!({}))
+            }
+        }
+    };
+}
+
+only_words!(Wait, |_| "wait".to_owned());
+only_words!(Confirm, |confirm| format!("asked before the start: {}", confirm.text()));
+only_words!(Note, Note::text);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sentence_is_left_out_if_its_condition_is_false_or_empty() {
+        let question = |value: Value| {
+            let about = json!([{ "say": "Always." }, { "say": "Sometimes.", "if": value }]);
+            let confirm = json!({ "about": about, "question": "Continue?" });
+            serde_json::from_value::<Confirm>(confirm).unwrap().text()
+        };
+        for no in [json!(false), json!(null), json!(0), json!(""), json!([])] {
+            assert_eq!(question(no), "Always. Continue?");
+        }
+        for yes in [json!(true), json!(3), json!("x"), json!(["x"])] {
+            assert_eq!(question(yes), "Always. Sometimes. Continue?");
+        }
+    }
+}

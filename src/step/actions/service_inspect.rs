@@ -1,0 +1,224 @@
+//! The action `service.inspect`.
+
+pub(crate) mod member;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::quote::quote;
+use crate::cluster::version::Version;
+use crate::host::service::{ServiceSeen, cold_copy, log_level};
+use crate::host::settings::manifest;
+use crate::op::host::LogSeen;
+use crate::op::{Answered, Observations};
+use crate::step::restoring::tool;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
+
+pub(crate) use member::name;
+use member::{advertised, as_member};
+
+/// Inspects the unit, its settings, its process and its data directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ServiceInspect {
+    /// Up to etcd 3.4 a level that was set while etcd ran is searched for in its log; otherwise the unit's level is reported.
+    pub log_level: bool,
+    /// It must be readable what the running process was started with, for what is decided by that.
+    pub process: bool,
+    /// The running etcd, and the listener on etcd's ports, must belong to the unit, which must not be masked: otherwise it would be neither
+    /// stopped nor fenced.
+    pub by_unit: bool,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceInspect>("service.inspect").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::bool("exists", "The host has the unit."),
+    Output::bool("active", "The unit is active."),
+    Output::bool("crashing", "etcd has crashed, and its service manager is about to restart it."),
+    Output::bool("enabled", "The unit starts at boot."),
+    Output::text("version", "The installed version of etcd."),
+    Output::text("data_dir", "The data directory."),
+    Output::bool("data_dir_empty", "The data directory is empty or missing."),
+    Output::bool("data_dir_is_mount", "The data directory is a mount point."),
+    Output::number("copy_size", "The bytes that `backup.copy` needs on the host."),
+    Output::text("wal_dir", "The log's directory, if one is set."),
+    Output::bool("wal_dir_is_mount", "The log's directory is a mount point."),
+    Output::text("wal_inside", "The log's path within the data directory, if that is not the default."),
+    Output::text("restore_into", "The path for a data directory that this run restores."),
+    Output::text("restore_wal_into", "The path for its log; none if the log is in the default place."),
+    Output::text("unit_file", "The path of the unit's file."),
+    Output::text("name", "The member's name."),
+    Output::text("as_member", "`NAME=PEER_URL`, for `initial-cluster`."),
+    Output::bool("configured", "The settings name a peer URL."),
+    Output::bool("fenced", "Nothing can start etcd until the fence is lifted."),
+    Output::list("overrides", "The names of the overrides that are in force."),
+    Output::list("leases", "The names of the changes that the host will revert."),
+    Output::object("lease_ends", "The time of each, by name."),
+    Output::object("leases_given_up", "For those that the host failed to revert: when it gave up."),
+    Output::number("max_learners", "How many learners the member accepts at a time."),
+    Output::text("log_level", "The level that etcd logs at."),
+    Output::bool("debug_until_restart", "The override is gone, but etcd logs at debug level until it restarts."),
+    Output::bool("can_restore", "The host has a tool that restores a snapshot."),
+    Output::bool("can_bump", "That tool can raise the revision."),
+    Output::text("kind", "How the host runs etcd, such as `systemd` or `static-pod`."),
+    Output::number("ready_within", "The seconds that kubelet gives a static pod to become ready."),
+    Output::SAYS,
+];
+
+impl Action for ServiceInspect {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "look at the service".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (service, log) =
+            (seen.service(site.host_name()), self.log_level.then(|| crate::step::log_level::log(site, seen)));
+        let service = service?;
+        if let Some(why) = service.process_unread.as_ref().filter(|_| self.process) {
+            return unknown(why.clone());
+        }
+        if self.by_unit {
+            if let Some(why) = service.why_masked().filter(|_| !service.proved_stopped()) {
+                return conflict(format!("{}: {why}", site.host_name()));
+            }
+            // A unit that is stopping still has its process.
+            if service.main_pid.is_none() && !service.is_active() && !service.ports_open.is_empty() {
+                return conflict(outside_the_unit(service, site));
+            }
+        }
+        let level = level(service, log);
+        Ok(json!({
+            "exists": service.exists,
+            "active": service.is_active(),
+            "crashing": service.is_restarting() && !service.start_timed_out(),
+            "enabled": service.enabled != Some(false),
+            "version": service.version,
+            "data_dir": service.data_dir,
+            "data_dir_empty": service.data_dir_empty || !service.data_dir_exists,
+            "data_dir_is_mount": service.data_dir_is_mount,
+            "copy_size": cold_copy::needed_space(service),
+            "wal_dir": service.wal_dir,
+            "wal_dir_is_mount": service.wal_dir_is_mount,
+            "wal_inside": service.log_inside(),
+            "restore_into": restore_into(service, site),
+            "restore_wal_into": restore_wal_into(service, site),
+            "name": name(service, site),
+            "as_member": as_member(service, site),
+            "configured": advertised(service, site).is_some(),
+            "unit_file": service.unit_file,
+            "fenced": service.fenced,
+            "overrides": service.overrides.keys().collect::<Vec<_>>(),
+            "leases": service.leases.keys().collect::<Vec<_>>(),
+            "lease_ends": service.leases,
+            "leases_given_up": service.leases_given_up,
+            "max_learners": max_learners(service),
+            "log_level": level,
+            "debug_until_restart": debug_until_restart(service),
+            "can_restore": tool(service, site.host_name()).is_ok(),
+            "can_bump": tool(service, site.host_name()).is_ok_and(|(_, version)| version.restore_can_bump()),
+            "kind": service.kind.name(),
+            "ready_within": service.config.manifest().and_then(|file| manifest::ready_within(file.text.as_deref()?)),
+            SAYS: summary(service, site.host_name(), &level),
+        }))
+    }
+}
+
+/// The path for a data directory that this run restores: next to the present one, or inside it if it is a mount point.
+fn restore_into(service: &ServiceSeen, site: &Site<'_>) -> Option<String> {
+    Some(new_place(service.data_dir.as_deref()?, service.data_dir_is_mount, site))
+}
+
+/// The path for a restored log directory; `None`: the log is in its default place.
+fn restore_wal_into(service: &ServiceSeen, site: &Site<'_>) -> Option<String> {
+    match service.log_inside() {
+        Some(inside) => Some(format!("{}/{inside}", restore_into(service, site)?)),
+        None => Some(new_place(service.wal_dir.as_deref()?, service.wal_dir_is_mount, site)),
+    }
+}
+
+fn new_place(path: &str, is_mount: bool, site: &Site<'_>) -> String {
+    let inside = if is_mount { "/restored" } else { "" };
+    format!("{path}{inside}.etcdops-{}.new", site.run)
+}
+
+/// The number of learners that the member accepts at a time: etcd 3.6 knows the setting by two names.
+fn max_learners(service: &ServiceSeen) -> u64 {
+    let set = service.setting("max-learners").or_else(|| service.setting("experimental-max-learners"));
+    set.and_then(|value| value.parse().ok()).unwrap_or(1)
+}
+
+/// The message about a process that listens on etcd's ports but does not belong to the unit.
+fn outside_the_unit(service: &ServiceSeen, site: &Site<'_>) -> String {
+    let ports: Vec<String> = service.ports_open.iter().map(u16::to_string).collect();
+    let unit = site.host.map_or("etcd", |host| host.service.unit.as_str());
+    let state = if service.exists {
+        format!("its unit `{unit}` is {}", service.active)
+    } else {
+        format!("there is no unit `{unit}`")
+    };
+    format!(
+        "something listens on port {} of {}, and {state}: if etcd runs in another unit there, the inventory must name it (service: \
+         {{unit: …}}); if not, stop it there first",
+        ports.join(" and "),
+        site.host_name()
+    )
+}
+
+/// The level that etcd runs with. `log`: its lines about changes of the level, if they were asked for.
+fn level(service: &ServiceSeen, log: Option<Answered<'_, LogSeen>>) -> String {
+    let configured = match service.process_unread {
+        Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
+        None => log_level::configured(service).to_lowercase(),
+    };
+    let set_at_start = service.version.is_none_or(Version::log_level_needs_restart);
+    let may_have_changed = !set_at_start && log_level::impossible(service).is_none() && service.is_active();
+    let Some(log) = log.filter(|_| may_have_changed) else { return configured };
+    match log.map(|log| crate::step::log_level::current(service, log)) {
+        Ok(crate::step::log_level::Level::Known(level)) => level.to_lowercase(),
+        _ if service.process_unread.is_some() => configured,
+        Ok(crate::step::log_level::Level::Doubtful(why)) => format!("not known ({why})"),
+        Err(_) => format!("{configured}, if none was set since its start (its log cannot be read)"),
+    }
+}
+
+/// Whether etcd keeps the debug level of an override that is already removed: the host's timer removes it long before it may restart etcd.
+fn debug_until_restart(service: &ServiceSeen) -> bool {
+    // The override's copy of a config file was removed with the settings in it.
+    let by_copy = service.setting("config-file").is_some_and(|path| path.starts_with("/run/etcdops/"));
+    let outdated = service.outdated("log-level") == Some(true);
+    service.main_pid.is_some() && outdated && (by_copy || service.setting("log-level") == Some("debug"))
+}
+
+/// The message about a lease that the host gave up, after trying to end it for six hours.
+pub fn gave_up(name: &str, due: &str, since: &str) -> String {
+    format!("the host should have reverted {name} at {due}, but gave up at {since}: it must be reverted by hand")
+}
+
+/// The state in one line, for people.
+fn summary(service: &ServiceSeen, host: &str, level: &str) -> String {
+    if !service.exists {
+        let masked = service.masked.as_ref().map(|unit| format!("{unit} is masked"));
+        return masked.unwrap_or_else(|| "no such unit".to_owned());
+    }
+    let version = service.version.map(|version| format!("etcd {version}, ")).unwrap_or_default();
+    let until = if debug_until_restart(service) { " until etcd restarts: debug logging has ended" } else { "" };
+    let mut text = format!("{version}{}, log level {level}{until}", service.active);
+    for (name, ends) in &service.leases {
+        text.push_str(&match service.leases_given_up.get(name) {
+            Some(since) => format!("; {} (etcdops debug-log off {})", gave_up(name, ends, since), quote(host)),
+            None => format!("; {name} taken back by the host at {ends}"),
+        });
+    }
+    if service.fenced {
+        text.push_str("; fenced");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests;

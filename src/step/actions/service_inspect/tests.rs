@@ -1,0 +1,181 @@
+use super::*;
+use crate::cluster::host::Host;
+use crate::host::settings::{self, Setting, SettingFrom};
+use crate::op::Observation;
+use crate::op::host::{HostAnswer, LogSeen};
+use crate::step::Undone;
+use crate::step::membership::tests::{WithAnswers, site_of};
+
+fn set((key, value): &(&str, &str)) -> (String, Setting) {
+    let setting = Setting { value: (*value).to_owned(), from: SettingFrom::Process };
+    ((*key).to_owned(), setting)
+}
+
+/// The output of `debug-log status` for a member that has run since noon.
+fn says(version: Version, settings: &[(&str, &str)], log: &[&str]) -> String {
+    let service = ServiceSeen {
+        exists: true,
+        active: "active".to_owned(),
+        version: Some(version),
+        started_at: Some(1_763_640_000),
+        settings: settings.iter().map(set).collect(),
+        ..ServiceSeen::default()
+    };
+    let log = LogSeen {
+        lines: log.iter().map(|line| (*line).to_owned()).collect(),
+        from: "2025-11-20T12:00:00Z".parse().ok(),
+        cut: false,
+        found: None,
+    };
+    summary(&service, "etcd-1", &level(&service, Some(Ok(&log))))
+}
+
+#[test]
+fn a_level_from_an_override_that_is_gone_lasts_until_the_restart() {
+    let copy = "/run/etcdops/etcd/debug-log.yaml";
+    for (runs_with, configured, left) in [
+        (&[("log-level", "debug")][..], &[][..], true),
+        (&[("log-level", "debug")], &[("log-level", "warn")], true),
+        (&[("log-level", "debug")], &[("log-level", "debug")], false),
+        (&[("log-level", "warn")], &[], false),
+        (&[], &[("log-level", "warn")], false),
+        (&[("config-file", copy)], &[("config-file", "/etc/etcd.yaml")], true),
+        (&[("config-file", "/old.yaml")], &[("config-file", "/etc/etcd.yaml")], false),
+    ] {
+        let configured = configured.iter().map(set).collect();
+        let mut service =
+            ServiceSeen { main_pid: Some(1), settings: runs_with.iter().map(set).collect(), ..ServiceSeen::default() };
+        service.at_next_start = settings::changes(&service.settings, &configured);
+        assert_eq!(debug_until_restart(&service), left, "{runs_with:?} {configured:?}");
+        service.exists = true;
+        assert_eq!(summary(&service, "etcd-1", "debug").contains("until etcd restarts"), left);
+    }
+}
+
+#[test]
+fn a_lease_that_the_host_gave_up_is_not_told_as_one_that_will_end() {
+    let mut service = ServiceSeen {
+        exists: true,
+        active: "active".to_owned(),
+        leases: [("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())].into(),
+        ..ServiceSeen::default()
+    };
+    let summary_of = |service: &ServiceSeen| summary(service, "etcd-1", "debug");
+    assert!(service.lease_is_armed("debug-log"));
+    assert_eq!(
+        summary_of(&service),
+        "active, log level debug; debug-log taken back by the host at 2026-11-20T13:30:00Z"
+    );
+    let since = "2026-11-20T19:30:30Z".to_owned();
+    service.leases_given_up.insert("debug-log".to_owned(), since);
+    assert!(!service.lease_is_armed("debug-log"));
+    assert_eq!(
+        summary_of(&service),
+        "active, log level debug; the host should have reverted debug-log at 2026-11-20T13:30:00Z, but gave up at 2026-11-20T19:30:30Z: \
+             it must be reverted by hand (etcdops debug-log off etcd-1)"
+    );
+}
+
+#[test]
+fn a_process_that_cannot_be_read_has_no_known_level_and_answers_no_question_about_it() {
+    let service = ServiceSeen {
+        active: "active".to_owned(),
+        main_pid: Some(41),
+        process_unread: Some("cannot be read".to_owned()),
+        ..ServiceSeen::default()
+    };
+    assert!(!debug_until_restart(&service));
+    let inspect = |process| ServiceInspect { log_level: true, process, by_unit: false };
+    assert!(level(&service, None).starts_with("not known"));
+    let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+    site_of(|site| {
+        let Err(Undone::Unknown(why)) = inspect(true).probed(site, None, &seen) else {
+            panic!("what is decided by it must wait");
+        };
+        assert_eq!(why, "cannot be read");
+        assert!(inspect(false).probed(site, None, &seen).is_ok());
+    });
+}
+
+#[test]
+fn what_runs_beside_its_unit_could_not_be_stopped() {
+    let judged = |exists, active: &str, ports: &[u16]| {
+        let service =
+            ServiceSeen { exists, active: active.to_owned(), ports_open: ports.to_vec(), ..ServiceSeen::default() };
+        let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
+        let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+        let mut found = None;
+        site_of(|site| found = Some(inspect.probed(site, None, &seen)));
+        found.unwrap()
+    };
+    for good in [judged(true, "active", &[2379, 2380]), judged(true, "inactive", &[]), judged(false, "inactive", &[])] {
+        assert!(good.is_ok(), "{good:?}");
+    }
+    let Err(Undone::Conflict(why)) = judged(false, "inactive", &[2379, 2380]) else {
+        panic!("it runs, and not by the unit");
+    };
+    assert!(why.contains("port 2379 and 2380") && why.contains("no unit `etcd`"), "{why}");
+    assert!(matches!(judged(true, "inactive", &[2380]), Err(Undone::Conflict(_))));
+}
+
+#[test]
+fn a_masked_unit_is_in_the_way_only_while_etcd_runs_in_it() {
+    let mut service = ServiceSeen {
+        active: "active".to_owned(),
+        main_pid: Some(41),
+        masked: Some("etcd.service".to_owned()),
+        ..ServiceSeen::default()
+    };
+    let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
+    site_of(|site| {
+        let probe = |service: &ServiceSeen| {
+            let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
+            inspect.probed(site, None, &seen)
+        };
+        let Err(Undone::Conflict(why)) = probe(&service) else {
+            panic!("it could be neither stopped nor fenced");
+        };
+        assert!(why.contains("systemctl unmask etcd.service"), "{why}");
+        (service.active, service.main_pid) = ("inactive".to_owned(), None);
+        assert!(probe(&service).is_ok());
+    });
+}
+
+#[test]
+fn the_level_is_the_one_that_was_set_last_by_whichever_way() {
+    let set = |level: &str| format!("2025-11-20T12:30:00Z etcd[1]: globalLogLevel set to \"{level}\"");
+    let (old, new) = (Version::new(3, 4, 23), Version::new(3, 5, 30));
+    for (version, settings, log, level) in [
+        (old, &[][..], vec![], "info"),
+        (old, &[], vec![set("DEBUG")], "debug"),
+        (old, &[], vec![set("DEBUG"), set("INFO")], "info"),
+        (old, &[("debug", "true")], vec![], "debug"),
+        (old, &[("debug", "true")], vec![set("INFO")], "info"),
+        // It answered, logged the change, and did nothing.
+        (old, &[("logger", "zap")], vec![set("DEBUG")], "info"),
+        (new, &[("log-level", "debug")], vec![], "debug"),
+        (new, &[], vec![set("DEBUG")], "info"),
+    ] {
+        let log: Vec<&str> = log.iter().map(String::as_str).collect();
+        let said = says(version, settings, &log);
+        let expected = format!("etcd {version}, active, log level {level}");
+        assert_eq!(said, expected, "{settings:?} {log:?}");
+    }
+}
+
+/// Such a URL is from the first start: a later `member update` does not change the settings.
+#[test]
+fn a_loopback_address_is_the_members_only_if_the_inventory_has_no_better_one() {
+    let unit = ServiceSeen {
+        settings: [set(&("initial-advertise-peer-urls", "http://127.0.0.1:2380"))].into(),
+        ..ServiceSeen::default()
+    };
+    for (peer_url, member) in [
+        (Some("http://10.0.0.1:2380"), "etcd-1=http://10.0.0.1:2380"),
+        (Some("http://127.0.0.1:2390"), "etcd-1=http://127.0.0.1:2380"),
+        (None, "etcd-1=http://127.0.0.1:2380"),
+    ] {
+        let host = Host { peer_url: peer_url.map(str::to_owned), ..Host::named("etcd-1") };
+        site_of(|site| assert_eq!(as_member(&unit, &Site { host: Some(&host), ..*site }), member));
+    }
+}

@@ -1,0 +1,114 @@
+//! The action `service.override`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::duration::Span;
+use crate::op::host::HostOp;
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, Site, conflict, not_yet, observation};
+
+/// Settings for etcd under /run, in force until they are removed; restarts nothing. With `lease` the host removes them automatically.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ServiceOverride {
+    /// Letters, digits and dashes.
+    pub name: String,
+    /// Settings by etcd's names, such as `log-level: debug`.
+    #[serde(default)]
+    pub settings: BTreeMap<String, String>,
+    /// After this time the host itself takes the override away and restarts etcd, when all voters are healthy.
+    #[serde(default)]
+    pub lease: Option<Span>,
+    /// Takes the override and its lease away instead.
+    #[serde(default)]
+    pub off: bool,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceOverride>("service.override")
+    .held()
+    .gives(&[Output::text("lease_ends", "When the host removes the override; none without a lease.")]);
+
+/// The length in seconds of a host's turn to restart etcd at the end of its lease. `lease.sh` uses the first two thirds.
+const TURN: u64 = 15;
+
+/// Arms the host's timer that reverts `name`. Hosts take turns in the order of the inventory.
+pub(crate) fn arm_lease(site: &Site<'_>, name: &str, after: Span) -> HostOp {
+    let hosts = &site.cluster.hosts;
+    let place = hosts.iter().position(|host| host.name == site.host_name());
+    op::ArmLease {
+        name: name.to_owned(),
+        after,
+        turn: Span::seconds(place.unwrap_or(0) as u64 * TURN),
+        round: Span::seconds(hosts.len().max(1) as u64 * TURN),
+    }
+    .into()
+}
+
+impl Action for ServiceOverride {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        if self.off {
+            return format!("take the override {} away", self.name);
+        }
+        let settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let lease = self.lease.map(|span| format!(", taken back by the host itself after {span}"));
+        format!("override {} under /run{}", settings.join(" "), lease.unwrap_or_default())
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = seen.service(site.host_name())?;
+        let lease = service.leases.get(&self.name);
+        if self.off {
+            return match (service.overrides.contains_key(&self.name), lease) {
+                (false, None) => Ok(json!({})),
+                (true, _) => not_yet("the override is in place"),
+                (false, Some(_)) => not_yet("the host's timer is armed"),
+            };
+        }
+        if let Some(why) = service.lacks_unit() {
+            return conflict(why);
+        }
+        // The lease of an earlier run is replaced: it may end too early.
+        let armed = service.lease_is_armed(&self.name);
+        if self.lease.is_some() && (!armed || site.attempts == 0) {
+            return not_yet("the host's timer is not armed");
+        }
+        if service.overrides.get(&self.name) != Some(&self.settings) {
+            return not_yet("the override is not in place");
+        }
+        Ok(json!({ "lease_ends": lease }))
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
+        let name = self.name.clone();
+        let armed = service.lease_is_armed(&self.name);
+        let op: HostOp = match (self.off, self.lease) {
+            (true, _) if service.leases.contains_key(&self.name) => op::DisarmLease { name }.into(),
+            (true, _) => op::DropOverride { name }.into(),
+            // The timer is armed before the override, so that the host reverts it in any case.
+            (false, Some(after)) if !armed || site.attempts == 0 => arm_lease(site, &name, after),
+            (false, _) => op::SetOverride { name, settings: self.settings.clone() }.into(),
+        };
+        Some(observation::on_host(site, op))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        let name = self.name.clone();
+        let settings = self.settings.clone();
+        let op: HostOp =
+            if self.off { op::DropOverride { name }.into() } else { op::SetOverride { name, settings }.into() };
+        vec![observation::on_host(site, op)]
+    }
+
+    fn release(&self) -> Option<(ReleaseWhen, Named)> {
+        let off = Named { name: "service.override".to_owned(), with: json!({ "name": self.name, "off": true }) };
+        Some((ReleaseWhen::Always, off))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+}

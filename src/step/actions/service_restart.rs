@@ -1,0 +1,126 @@
+//! The action `service.restart`. A changed InvocationID of systemd proves the restart (process kind: pid and start time).
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::service_start;
+use crate::host::service::ServiceSeen;
+use crate::op::host::upgrade::OFTEN;
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
+
+/// Restarts etcd on the host once.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ServiceRestart {}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceRestart>("service.restart")
+    .starts_member()
+    .gives(&[Output::text("invocation", "The ID of this start of the service.")]);
+
+/// The old process is exiting, or the new one is about to start.
+fn is_between_processes(service: &ServiceSeen) -> bool {
+    let is_starting = service.active == "activating" && !service.is_restarting() && service.main_pid.is_none();
+    service.active == "deactivating" || is_starting
+}
+
+/// Whether systemd is still working on a restart that this step has requested.
+pub(crate) fn is_being_restarted(site: &Site<'_>, seen: &Observations) -> bool {
+    site.attempts > 0 && seen.service(site.host_name()).is_ok_and(is_between_processes)
+}
+
+impl Action for ServiceRestart {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "restart etcd".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(site, seen)?;
+        if service.fenced {
+            return conflict("etcd is fenced here; a restart would leave it stopped");
+        }
+        let Some(first) = before.and_then(|before| before.get("invocation")) else {
+            return not_yet("not restarted yet");
+        };
+        // A reboot also changes the invocation, but does not put a prepared manifest in place.
+        let changes_wait = service.config.later.as_ref().is_some_and(|later| later.there);
+        let renewed = !changes_wait && service.invocation.is_some() && first.as_str() != service.invocation.as_deref();
+        if renewed && service.is_active() && service.main_pid.is_some() {
+            return Ok(json!({ "invocation": service.invocation }));
+        }
+        if !is_between_processes(service) {
+            service_start::check_not_ended(service, before, site.host_name())?;
+        }
+        not_yet(format!("unit is {} ({})", service.active, service.sub))
+    }
+
+    /// systemd restarts a unit after the call has returned. A second call would stop the new process.
+    fn is_under_way(&self, site: &Site<'_>, seen: &Observations) -> bool {
+        is_being_restarted(site, seen)
+    }
+
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
+        seen.service(site.host_name()).map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        // An upgrade that was given up may have left this override, and nothing else takes it away.
+        Some(observation::on_host(site, op::RestartWithout { name: OFTEN.to_owned() }))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        vec![observation::on_host(site, op::Restart)]
+    }
+
+    fn takes_member_down(&self) -> bool {
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::op::Observation;
+    use crate::op::host::HostAnswer;
+    use crate::step::Undone;
+    use crate::step::membership::tests::{WithAnswers, site_of};
+
+    fn unit(active: &str, sub: &str, invocation: &str) -> [Observation; 1] {
+        [Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+            exists: true,
+            active: active.to_owned(),
+            sub: sub.to_owned(),
+            invocation: Some(invocation.to_owned()),
+            ..ServiceSeen::default()
+        })))]
+    }
+
+    #[test]
+    fn a_restart_in_progress_is_not_requested_again() {
+        let restart = ServiceRestart {};
+        site_of(|site| {
+            for (attempts, active, sub, waits) in [
+                (1, "deactivating", "stop-sigterm", true),
+                (1, "activating", "start-pre", true),
+                (1, "activating", "auto-restart", false),
+                (1, "active", "running", false),
+                (1, "inactive", "dead", false),
+                (0, "deactivating", "stop-sigterm", false),
+            ] {
+                let site = Site { attempts, ..*site };
+                let seen: Observations = restart.asks(&site).into_iter().zip(unit(active, sub, "old")).collect();
+                assert_eq!(restart.is_under_way(&site, &seen), waits, "{active} ({sub}) after {attempts} calls");
+            }
+        });
+    }
+
+    #[test]
+    fn a_new_process_has_failed_only_once_its_unit_has_stopped() {
+        let before = json!({ "invocation": "old" });
+        site_of(|site| {
+            let probe = |active, sub| ServiceRestart {}.probed(site, Some(&before), &unit(active, sub, "new"));
+            assert!(matches!(probe("deactivating", "stop-sigterm"), Err(Undone::NotYet(_))));
+            assert!(matches!(probe("failed", "failed"), Err(Undone::Conflict(_))));
+        });
+    }
+}

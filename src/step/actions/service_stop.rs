@@ -1,0 +1,236 @@
+//! The action `service.stop`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::duration::Span;
+use crate::cluster::model::Model;
+use crate::host::service::ServiceSeen;
+use crate::op::host::HostOp;
+use crate::op::{self, Call, Observations};
+use crate::step::explain::killed;
+use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, SAYS, Site, not_yet, observation};
+
+/// Stops etcd on the host and proves it: unit inactive, nothing holds its directories, ports closed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ServiceStop {
+    /// Nothing may start it again until it is unfenced: not a boot, not an agent.
+    pub fence: bool,
+    /// Not started at boot.
+    pub disable: bool,
+    /// A timer on the host starts it again after this time if nothing else has: for a temporary stop inside a hold. The time that
+    /// `backup.copy` takes does not count.
+    pub start_again_after: Option<Span>,
+    /// With `fence`: it is stopped behind the other members. A leader that stops together with all that could take over waits for them, for up
+    /// to 7 s.
+    pub last: bool,
+    /// Neither the end of the hold nor `start_again_after` starts etcd again. Use it for an etcd that would fail to start.
+    pub keep_stopped: bool,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStop>("service.stop").held().gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("data_dir", "The data directory."),
+    Output::bool("fenced", "Nothing can start etcd until the fence is lifted."),
+    Output::SAYS,
+];
+
+impl ServiceStop {
+    /// The time after which the host starts etcd again.
+    fn timer(&self) -> Option<Span> {
+        self.start_again_after.filter(|_| !self.keep_stopped)
+    }
+
+    fn stop(&self) -> HostOp {
+        op::Stop { disable: self.disable, start_again: self.timer() }.into()
+    }
+
+    fn must_disable(&self, service: &ServiceSeen) -> bool {
+        self.disable && service.enabled == Some(true)
+    }
+
+    /// The timer of an earlier temporary stop would start etcd again, although this stop is to last. A fence blocks such a timer.
+    fn would_restart(&self, service: &ServiceSeen) -> bool {
+        service.starts_again && self.timer().is_none() && !self.fence
+    }
+
+    /// This step has not armed its own timer yet. The timer of an earlier stop could start etcd too early.
+    fn must_arm_timer(&self, site: &Site<'_>) -> bool {
+        self.timer().is_some() && !self.fence && site.attempts == 0
+    }
+
+    fn fence(&self) -> HostOp {
+        op::Fence { last: self.last }.into()
+    }
+}
+
+impl Action for ServiceStop {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        if let Some(after) = self.timer().filter(|_| !self.fence) {
+            return format!(
+                "stop etcd, prove it stopped; if this machine is lost, the host starts etcd again after {after}"
+            );
+        }
+        match (self.fence, self.disable) {
+            (true, true) => "stop etcd, prove it stopped, fence and disable it".to_owned(),
+            (true, false) => "stop etcd, prove it stopped, fence it".to_owned(),
+            (false, true) => "stop etcd, prove it stopped, disable it".to_owned(),
+            (false, false) if self.keep_stopped => "stop etcd and leave it stopped".to_owned(),
+            (false, false) => "stop etcd, prove it stopped".to_owned(),
+        }
+    }
+
+    fn loses(&self, site: &Site<'_>) -> Option<String> {
+        Some(format!("etcd on {} no longer serves", site.host_name()))
+    }
+
+    /// An etcd that was stopped before stays stopped: the end of this hold must not start it.
+    fn already_holds(&self, service: &ServiceSeen) -> Option<&'static str> {
+        let stays = if self.fence { service.fenced } else { !service.starts_again };
+        (service.exists && service.proved_stopped() && stays).then_some("etcd is stopped already, and stays so")
+    }
+
+    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+        if let Some(member) = model.on_host_mut(site.host_name()) {
+            member.up = false;
+        }
+        model.stopped.insert(site.host_name().to_owned());
+        Ok(())
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(site, seen)?;
+        if let Some(why) = service.why_not_stopped() {
+            return not_yet(why);
+        }
+        if self.fence && !service.fenced {
+            return not_yet("stopped, not fenced yet");
+        }
+        if self.must_disable(service) {
+            return not_yet("stopped, still started at boot");
+        }
+        if self.would_restart(service) {
+            return not_yet("stopped, but the host is about to restart it");
+        }
+        if self.must_arm_timer(site) {
+            return not_yet("stopped, but not yet for as long as this step needs");
+        }
+        let killed = killed(service).filter(|_| site.attempts > 0);
+        Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SAYS: killed }))
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(site.host_name()).ok()?;
+        // The fence is in place before the stop: otherwise a tool that ignores the freeze could start etcd in between.
+        if service.is_active() && (!self.fence || self.disable) {
+            return Some(observation::on_host(site, self.stop()));
+        }
+        if self.fence && (!service.fenced || service.is_active()) {
+            return Some(observation::on_host(site, self.fence()));
+        }
+        // etcd is stopped already: a removed member exits on its own, and an earlier step or another tool may have stopped it temporarily.
+        let must_stop = self.must_disable(service) || self.would_restart(service) || self.must_arm_timer(site);
+        must_stop.then(|| observation::on_host(site, self.stop()))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        let stop = observation::on_host(site, self.stop());
+        let fence = observation::on_host(site, self.fence());
+        if self.fence { vec![stop, fence] } else { vec![stop] }
+    }
+
+    fn release(&self) -> Option<(ReleaseWhen, Named)> {
+        let (name, with) = if self.keep_stopped {
+            ("note", json!({ "text": "etcd is left stopped, because it would fail to start" }))
+        } else {
+            ("service.start", json!({ "unfence": self.fence }))
+        };
+        // Lifting the fence after a failure would let a stale member return.
+        let when = if self.fence { ReleaseWhen::OnSuccess } else { ReleaseWhen::Always };
+        Some((when, Named { name: name.to_owned(), with }))
+    }
+
+    fn takes_member_down(&self) -> bool {
+        true
+    }
+
+    fn patience(&self) -> Span {
+        // A leader may wait for a transfer of leadership to members that are stopping as well.
+        Span::seconds(90)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ServiceStop;
+    use crate::base::duration::Span;
+    use crate::host::service::ServiceSeen;
+    use crate::op::host::{HostAnswer, HostOp, StatSeen};
+    use crate::op::library::LibraryAnswer;
+    use crate::op::{self, Observation, To};
+    use crate::step::membership::tests::{WithAnswers, site_of, site_on};
+    use crate::step::{Deferred, Site, Undone};
+
+    #[test]
+    fn what_stopped_by_itself_is_disabled_all_the_same() {
+        let stop = ServiceStop { fence: true, disable: true, ..ServiceStop::default() };
+        let seen = |enabled| {
+            [Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+                exists: true,
+                active: "inactive".to_owned(),
+                fenced: true,
+                enabled,
+                ..ServiceSeen::default()
+            })))]
+        };
+        site_of(|site| {
+            let enabled = seen(Some(true));
+            assert!(matches!(stop.probed(site, None, &enabled), Err(Undone::NotYet(_))));
+            let call = stop.called(site, &enabled).map(|call| call.to);
+            let disables = |to: &To| matches!(to, To::Host { op: HostOp::Stop(op::Stop { disable: true, .. }), .. });
+            assert!(call.as_ref().is_some_and(disables), "{call:?}");
+            // A unit that cannot be enabled is not asked for more.
+            for enabled in [Some(false), None] {
+                assert!(stop.probed(site, None, &seen(enabled)).is_ok());
+            }
+        });
+    }
+
+    #[test]
+    fn what_the_host_is_about_to_start_again_is_not_stopped_for_good() {
+        let seen = [Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+            exists: true,
+            active: "inactive".to_owned(),
+            starts_again: true,
+            ..ServiceSeen::default()
+        })))];
+        let lasting = ServiceStop::default();
+        site_of(|site| {
+            assert!(matches!(lasting.probed(site, None, &seen), Err(Undone::NotYet(_))));
+            assert!(lasting.called(site, &seen).is_some());
+        });
+    }
+
+    #[test]
+    fn a_temporary_stop_always_arms_its_own_timer() {
+        let stop = ServiceStop { start_again_after: Some(Span::seconds(60)), ..ServiceStop::default() };
+        for starts_again in [true, false] {
+            let seen = [Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+                exists: true,
+                active: "inactive".to_owned(),
+                starts_again,
+                ..ServiceSeen::default()
+            })))];
+            site_of(|site| {
+                assert!(matches!(stop.probed(site, None, &seen), Err(Undone::NotYet(_))));
+                let call = stop.called(site, &seen).map(|call| call.to);
+                let arms = |to: &To| matches!(to, To::Host { op, .. } if *op == stop.stop());
+                assert!(call.as_ref().is_some_and(arms), "{call:?}");
+                let called = Site { attempts: 1, ..*site };
+                assert!(stop.probed(&called, None, &seen).is_ok());
+            });
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! The condition `clock`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::duration::Span;
+use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
+
+/// A larger difference is reported, even if the condition holds.
+const WORTH_SAYING_MS: f64 = 1000.0;
+
+/// The clocks of hosts agree with the bastion's.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ClocksAgree {
+    /// The hosts; default: the step's.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub of: Vec<String>,
+    /// The most that a clock may be off (default 60s).
+    #[serde(default = "minute")]
+    pub within: Span,
+}
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<ClocksAgree>("clock").acceptable().asks_steps_host(HostParameter::List("of"));
+
+fn minute() -> Span {
+    Span::seconds(60)
+}
+
+impl Condition for ClocksAgree {
+    fn text(&self, site: &Site<'_>) -> String {
+        format!("the clock of {} is right within {}", hosts(&self.of, site).join(", "), self.within)
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let allowed = self.within.0.as_secs_f64() * 1000.0;
+        let mut said = Vec::new();
+        let mut worst = 0.0_f64;
+        for (host, clock) in seen.ask_each(hosts(&self.of, site), &op::Clock) {
+            let clock = clock?;
+            let (off, error) = (clock.offset_ms.abs(), clock.round_trip_ms / 2.0);
+            worst = worst.max(off);
+            let text = format!("{host} is {:.1} s off (± {:.1} s)", clock.offset_ms / 1000.0, error / 1000.0);
+            // A difference within the measurement error refuses nothing.
+            if off - error > allowed {
+                return refuse(text, "set the clock that is wrong, there or on this machine, for example with chrony");
+            }
+            if off > WORTH_SAYING_MS {
+                said.push(text);
+            }
+        }
+        if said.is_empty() {
+            said.push(format!("off by {:.2} s at most", worst / 1000.0));
+        }
+        Ok(said.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::op::Observation;
+    use crate::op::host::{ClockSeen, HostAnswer};
+    use crate::step::condition::Unmet;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
+
+    #[test]
+    fn a_clock_is_refused_only_beyond_the_measurement_error() {
+        site_of(|site| {
+            let clock = ClocksAgree { of: vec!["etcd-1".to_owned()], within: minute() };
+            let judge = |offset_ms, round_trip_ms| {
+                let seen = Observation::Host(HostAnswer::Clock(ClockSeen { round_trip_ms, offset_ms }));
+                clock.judged(site, &[seen])
+            };
+            assert!(judge(-5.0, 10.0).is_ok());
+            assert!(matches!(judge(5000.0, 10.0), Ok(saw) if saw.contains("5.0 s")));
+            assert!(matches!(judge(-61_000.0, 10.0), Err(Unmet::No { .. })));
+            assert!(judge(61_000.0, 4000.0).is_ok());
+        });
+    }
+}

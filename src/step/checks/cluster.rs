@@ -1,0 +1,72 @@
+//! The condition `cluster`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::model::Model;
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::op::Observations;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
+use crate::step::{Site, observation};
+
+/// The cluster as a whole: healthy, with quorum, with a leader.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ClusterIs {
+    /// Every voter is healthy and quorum is proved.
+    pub healthy: bool,
+    /// Quorum is proved by a linearizable read.
+    pub quorum: bool,
+    /// A leader is known.
+    pub leader: bool,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<ClusterIs>("cluster");
+
+impl Condition for ClusterIs {
+    fn text(&self, _site: &Site<'_>) -> String {
+        let parts = words_of(&[
+            (self.healthy, "every voter is healthy"),
+            (self.quorum, "quorum is proved by a read"),
+            (self.leader, "a leader is known"),
+        ]);
+        if parts.is_empty() { "the cluster answers".to_owned() } else { parts.join(", ") }
+    }
+
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let observed = seen.cluster()?;
+        let unhealthy: Vec<String> =
+            observed.members.iter().filter(|seen| is_unhealthy_voter(seen)).map(observation::name).collect();
+        if self.healthy && !unhealthy.is_empty() {
+            return refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health");
+        }
+        if (self.quorum || self.healthy) && !observed.quorum_proved {
+            return refuse("no linearizable read was answered", RECOVER);
+        }
+        if self.leader && observed.leader.is_none() {
+            return refuse("no member knows a leader", RECOVER);
+        }
+        Ok(summary(observed))
+    }
+
+    fn on_model(&self, _site: &Site<'_>, model: &Model) -> Option<Verdict> {
+        if model.has_quorum() {
+            return None;
+        }
+        Some(refuse(model.strip(), RECOVER))
+    }
+}
+
+/// The command to type after a lost quorum.
+const RECOVER: &str = "etcdops recover";
+
+fn is_unhealthy_voter(seen: &MemberSeen) -> bool {
+    let voter = seen.member.as_ref().is_some_and(|member| !member.learner);
+    voter && seen.standing != Standing::Healthy
+}
+
+fn summary(observed: &Observed) -> String {
+    // An endpoint of the inventory may no longer belong to a member.
+    let members = || observed.members.iter().filter(|seen| seen.member.is_some());
+    let healthy = members().filter(|seen| seen.standing == Standing::Healthy).count();
+    format!("{healthy} of {} members healthy", members().count())
+}

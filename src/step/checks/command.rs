@@ -1,0 +1,75 @@
+//! The condition `command`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::actions::host_run::{SecretValue, command, with_secrets};
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
+
+/// A command on a host ends with the expected status and output. It must change nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CommandSays {
+    /// The host; default: the step's.
+    #[serde(default)]
+    pub on: Option<String>,
+    /// Program and arguments, each taken literally.
+    #[serde(default)]
+    pub argv: Vec<String>,
+    /// Shell text instead.
+    #[serde(default)]
+    pub script: Option<String>,
+    /// Variables of the command with the values of parameters of the type `secret`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(with = "BTreeMap<String, SecretValue>")]
+    pub secrets: BTreeMap<String, String>,
+    /// As root (default), or as the user of ssh.
+    #[serde(default = "crate::step::yes", rename = "become")]
+    pub as_root: bool,
+    /// The exit status (default 0).
+    #[serde(default)]
+    pub code: i32,
+    /// Its output holds this text.
+    #[serde(default)]
+    pub contains: Option<String>,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<CommandSays>("command").asks_steps_host(HostParameter::One("on"));
+
+impl CommandSays {
+    fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
+        self.on.as_deref().unwrap_or_else(|| site.host_name())
+    }
+}
+
+impl Condition for CommandSays {
+    fn text(&self, site: &Site<'_>) -> String {
+        let command = self.script.clone().unwrap_or_else(|| crate::base::quote::join(&self.argv));
+        let with = self.contains.as_ref().map(|text| format!(" and says `{text}`")).unwrap_or_default();
+        format!(
+            "`{}`{} on {} ends with {}{with}",
+            command.trim(),
+            with_secrets(&self.secrets),
+            self.host(site),
+            self.code
+        )
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let command = command(self.script.as_ref(), &self.argv, &self.secrets);
+        let ran = seen.ask(self.host(site), op::RunLook { command, become_root: self.as_root })?;
+        let wanted = self.contains.as_ref();
+        let found = wanted.is_none_or(|text| ran.stdout.contains(text.as_str()));
+        let mut texts = [&ran.stdout, &ran.stderr].into_iter();
+        let last = texts.find_map(|text| text.trim().lines().last());
+        let last = last.map(|line| format!(": {line}")).unwrap_or_default();
+        let saw = format!("it ended with {}{last}", ran.code);
+        if ran.code == self.code && found {
+            return Ok(saw);
+        }
+        refuse_without_hint(saw)
+    }
+}

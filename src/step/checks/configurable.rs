@@ -1,0 +1,138 @@
+//! The condition `configurable`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::service::no_unit;
+use crate::cluster::member::Member;
+use crate::cluster::observed::Observed;
+use crate::host::settings::ConfigSeen;
+use crate::op::{self, Observations};
+use crate::step::actions::etcd_configure::{ClusterState, EtcdConfigure};
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
+use crate::step::membership::{listed, named_urls};
+use crate::step::{Deferred, Site};
+
+/// The settings for joining, founding or continuing a cluster can be written in their places; otherwise shows the lines to change by hand.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Configurable {
+    /// The hosts; default: the step's.
+    #[schemars(extend("x-host" = true))]
+    pub of: Option<Vec<String>>,
+    /// The peer URL with which one joins (default: the inventory's).
+    pub at: Option<String>,
+    /// The members with which they begin a new cluster, as `name=peer-url,…` (default: they join the cluster that there is).
+    pub begins: Option<String>,
+    /// The members that there are by then, as `name=peer-url` (default: those that there are now).
+    pub beside: Option<Vec<String>>,
+    /// With `begins`: the URLs to listen on and to advertise become those of the inventory.
+    pub urls_of_inventory: bool,
+    /// More settings that will be written there. Without `begins` they are the only ones: the hosts neither join nor begin.
+    pub settings: BTreeMap<String, String>,
+}
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<Configurable>("configurable").asks_steps_host(HostParameter::List("of"));
+
+impl Configurable {
+    fn hosts<'a>(&'a self, site: &'a Site<'_>) -> Vec<&'a str> {
+        let step = || vec![site.host_name()];
+        let named = self.of.as_ref();
+        named.map_or_else(step, |hosts| hosts.iter().map(String::as_str).collect())
+    }
+
+    /// The settings to be written there.
+    fn configure(
+        &self,
+        site: &Site<'_>,
+        observed: Option<&Observed>,
+        config: &ConfigSeen,
+        host: &str,
+    ) -> EtcdConfigure {
+        let only_settings = EtcdConfigure { settings: self.settings.clone(), ..EtcdConfigure::default() };
+        if !self.settings.is_empty() && self.begins.is_none() {
+            return only_settings;
+        }
+        let (members, state) = match &self.begins {
+            Some(members) => (members.clone(), ClusterState::New),
+            None => (self.members(site, observed, host), ClusterState::Existing),
+        };
+        let own = config.value("name").filter(|name| self.begins.is_some() && !name.is_empty());
+        EtcdConfigure {
+            initial_cluster: Some(Deferred::Known(members)),
+            state: Some(state),
+            name: own.map(str::to_owned),
+            urls_of_inventory: self.urls_of_inventory,
+            ..only_settings
+        }
+    }
+
+    /// The members with which the host would join, as far as they are known: `name=url,…`.
+    fn members(&self, site: &Site<'_>, observed: Option<&Observed>, own: &str) -> String {
+        let known = || site.cluster.host(own)?.peer_url.as_deref();
+        let url = self.at.as_deref().or_else(known).map(|url| url.trim_end_matches('/'));
+        let others = match &self.beside {
+            Some(others) => others.clone(),
+            None => {
+                let observed = observed.map_or(&[][..], |observed| &observed.members);
+                let members: Vec<&Member> = observed.iter().filter_map(|seen| seen.member.as_ref()).collect();
+                named_urls(site, &members, own)
+            }
+        };
+        // A member that has this URL or this name now will have been removed by then.
+        let gone = |part: &String| {
+            let (name, at) = part.split_once('=').unwrap_or_default();
+            name == own || Some(at.trim_end_matches('/')) == url
+        };
+        let others = others.into_iter().filter(|part| !gone(part));
+        listed(others.chain(url.map(|url| format!("{own}={url}"))))
+    }
+}
+
+impl Condition for Configurable {
+    fn text(&self, site: &Site<'_>) -> String {
+        format!("the settings of etcd on {} can be written", self.hosts(site).join(", "))
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let mut holds = Vec::new();
+        let (configs, observed) = (seen.ask_each(self.hosts(site), &op::ReadConfig), seen.cluster().ok());
+        for (host, config) in configs {
+            let config = config?;
+            if !config.exists {
+                return no_unit(site, host, config);
+            }
+            let there = Site { host: site.cluster.host(host), ..*site };
+            match self.configure(site, observed, config, host).outlook(&there, config) {
+                Err(why) => return refuse_without_hint(format!("{host}: {why}")),
+                Ok(changes) => holds.push(format!("{host}: {changes}")),
+            }
+        }
+        if holds.is_empty() {
+            return Ok("no host is to be configured".to_owned());
+        }
+        Ok(holds.join("; "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::step::membership::tests::site_of;
+
+    /// The member on the host is gone by then, and the inventory need not say how it was dialled.
+    #[test]
+    fn the_joining_member_is_listed_with_its_new_url() {
+        let condition = Configurable {
+            of: None,
+            at: Some("https://10.0.0.4:2380/".to_owned()),
+            begins: None,
+            beside: None,
+            urls_of_inventory: false,
+            settings: BTreeMap::new(),
+        };
+        site_of(|site| assert_eq!(condition.members(site, None, "etcd-4"), "etcd-4=https://10.0.0.4:2380"));
+    }
+}

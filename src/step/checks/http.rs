@@ -1,0 +1,57 @@
+//! The condition `http`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::op::Observations;
+use crate::op::http::HttpRequest;
+use crate::step::Site;
+use crate::step::actions::http_request::good;
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse_without_hint};
+
+/// A URL gives the expected response.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HttpAnswers {
+    /// The URL, requested with GET.
+    pub url: String,
+    /// Good answers (default: 200 to 299).
+    #[serde(default)]
+    pub status: Vec<u16>,
+    /// The body holds this text.
+    #[serde(default)]
+    pub contains: Option<String>,
+    /// With the cluster's CA and client certificate (default).
+    #[serde(default = "crate::step::yes")]
+    pub cluster_tls: bool,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<HttpAnswers>("http");
+
+impl Condition for HttpAnswers {
+    fn text(&self, _site: &Site<'_>) -> String {
+        let with = self.contains.as_ref().map(|text| format!(" with `{text}`")).unwrap_or_default();
+        format!("{} answers well{with}", self.url)
+    }
+
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let request = HttpRequest {
+            method: "GET".to_owned(),
+            url: self.url.clone(),
+            body: None,
+            cluster_tls: self.cluster_tls,
+            change: false,
+        };
+        match seen.http(request) {
+            Ok(answer) => {
+                let found = self.contains.as_ref().is_none_or(|text| answer.body.contains(text.as_str()));
+                let saw = format!("it answers {}", answer.status);
+                if good(answer, &self.status) && found {
+                    return Ok(saw);
+                }
+                refuse_without_hint(saw)
+            }
+            // Without an answer the condition does not hold: it is not unknown.
+            Err(error) => refuse_without_hint(error.to_string()),
+        }
+    }
+}

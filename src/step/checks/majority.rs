@@ -1,0 +1,45 @@
+//! The condition `majority`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::op::Observations;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
+use crate::step::majority::Majority;
+use crate::step::{Deferred, Site, observation};
+
+/// If a CORRUPT alarm is active, a member has the same hash as the majority of the voters.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct InMajority {
+    /// The voter: hex ID, name or host. Default: the leader, which sends its data to new members.
+    #[serde(default)]
+    pub includes: Option<Deferred<String>>,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<InMajority>("majority");
+
+impl Condition for InMajority {
+    fn text(&self, _site: &Site<'_>) -> String {
+        let member = self.includes.as_ref().map_or_else(|| "the leader".to_owned(), |member| member.named("member"));
+        format!("{member} holds the majority's data, if a CORRUPT alarm is active")
+    }
+
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let observed = seen.cluster()?;
+        let Some(majority) = Majority::of(seen) else {
+            return Ok("no CORRUPT alarm is active".to_owned());
+        };
+        let checked = match self.includes.as_ref().map(Deferred::known_text) {
+            None => majority.check_leader(observed.leader),
+            Some(word) => {
+                let member = observation::member_to_change(observed, word).map_err(|twice| twice.to_string())?;
+                let member = member.ok_or_else(|| Unmet::Unknown(format!("{word} is not in the member list")))?;
+                majority.check_member(member.id)
+            }
+        };
+        match checked {
+            Ok(()) => Ok(majority.summary()),
+            Err(risk) => refuse(risk.why, risk.hint),
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The condition `member`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::size::bytes;
+use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::upgrade::WantedVersion;
+use crate::op::Observations;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, WaitProgress, refuse, words_of};
+use crate::step::{Deferred, Site, observation};
+
+/// One member: started, healthy, a voter, caught up, gone.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MemberIs {
+    /// Host, name or hex ID.
+    pub is: Deferred<String>,
+    /// Its host, if the parameter above does not show it: during the wait etcd must run there, and growth on its disk is progress.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub on: Option<String>,
+    /// It answers as healthy.
+    #[serde(default)]
+    pub healthy: bool,
+    /// It has published its name.
+    #[serde(default)]
+    pub started: bool,
+    /// It votes.
+    #[serde(default)]
+    pub voter: bool,
+    /// Its applied index reached the leader's index of the look before, three times in a row.
+    #[serde(default)]
+    pub caught_up: bool,
+    /// It runs this version of etcd: `3.6.16`, or `3.6` for any of these.
+    #[serde(default)]
+    pub version: Option<String>,
+    /// It is not in the member list.
+    #[serde(default)]
+    pub gone: bool,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<MemberIs>("member");
+
+impl MemberIs {
+    /// The host on which etcd must run, if known before any look.
+    fn host<'a>(&'a self, site: &'a Site<'_>) -> Option<&'a str> {
+        let said = self.on.as_deref().and_then(|on| site.cluster.host(on));
+        let named = said.or_else(|| site.cluster.host(self.is.known_text())).or(site.host);
+        named.filter(|_| self.started || self.caught_up).map(|host| host.name.as_str())
+    }
+}
+
+impl Condition for MemberIs {
+    fn text(&self, site: &Site<'_>) -> String {
+        let mut parts = words_of(&[
+            (self.gone, "is no longer a member"),
+            (self.started, "has started"),
+            (self.healthy, "is healthy"),
+            (self.voter, "is a voter"),
+            (self.caught_up, "has caught up with the leader"),
+        ]);
+        let version = self.version.as_ref().map(|version| format!("runs etcd {version}"));
+        parts.extend(version.as_deref());
+        if parts.is_empty() {
+            parts.push("is a member");
+        }
+        let host = self.on.as_deref().or_else(|| site.host.map(|host| host.name.as_str()));
+        let who = match (self.is.known(), host) {
+            (Some(word), _) => word.clone(),
+            (None, Some(host)) => format!("the new member on {host}"),
+            (None, None) => self.is.named("member"),
+        };
+        format!("{who} {}", parts.join(" and "))
+    }
+
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict {
+        let observed = seen.cluster()?;
+        if !observed.member_list_known {
+            return Err(Unmet::Unknown("no member gave the member list".to_owned()));
+        }
+        let found = observation::member(observed, self.is.known_text()).map_err(|twice| twice.to_string())?;
+        let Some(found) = found else {
+            let saw = format!("{} is not in the member list", self.is.known_text());
+            return if self.gone { Ok(saw) } else { refuse(saw, "etcdops members") };
+        };
+        // A new member is looked up by its ID, but people know its host.
+        let who = found.host.as_deref().unwrap_or(self.is.known_text());
+        if self.gone {
+            return refuse(format!("{who} is still a member"), "etcdops members");
+        }
+        let leader_before = earlier.and_then(|earlier| leader_index(earlier.cluster().ok()?));
+        match self.missing(who, found, leader_before) {
+            Some(saw) => refuse(saw, "look at it (etcdops health), then try again"),
+            None => Ok(format!("{who} {}", describe(found))),
+        }
+    }
+
+    fn polls(&self) -> u32 {
+        if self.caught_up { 3 } else { 1 }
+    }
+
+    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
+        if !self.started && !self.caught_up {
+            return None;
+        }
+        let observed = seen.cluster().ok();
+        let found = observed.and_then(|observed| observation::member(observed, self.is.known_text()).ok()?);
+        let elsewhere = found.and_then(|found| found.host.as_deref()).is_some_and(|host| self.host(site) != Some(host));
+        let entries = found.and_then(|found| found.raft_applied_index.or(found.raft_index));
+        let numbers = [entries, found.and_then(|found| found.db_size)];
+        let unit = self.host(site).and_then(|host| watched.service(host).ok());
+        let Some(host) = self.host(site).filter(|_| !elsewhere) else {
+            return Some(WaitProgress::unwatched(numbers));
+        };
+        Some(WaitProgress::of_member(site, host, numbers, unit))
+    }
+}
+
+impl MemberIs {
+    fn missing(&self, who: &str, found: &MemberSeen, leader_before: Option<u64>) -> Option<String> {
+        if self.started && !found.member.as_ref().is_some_and(crate::cluster::member::Member::started) {
+            return Some(format!("{who} has not started"));
+        }
+        if self.voter && found.role == Some(Role::Learner) {
+            return Some(format!("{who} is a learner"));
+        }
+        if let Some(wanted) = self.version.as_ref().and_then(|version| version.parse::<WantedVersion>().ok())
+            && let Some(version) = found.version.filter(|version| !wanted.is(*version))
+        {
+            return Some(format!("{who} runs etcd {version}"));
+        }
+        if self.healthy && found.standing != Standing::Healthy {
+            return Some(format!("{who} {}", describe(found)));
+        }
+        if self.caught_up {
+            let Some(goal) = leader_before else {
+                return Some("the leader's index was just read".to_owned());
+            };
+            let applied = found.raft_applied_index.or(found.raft_index).unwrap_or(0);
+            if applied < goal {
+                let size = found.db_size.map(|size| format!(", its database has {}", bytes(size)));
+                return Some(format!("{who} has applied {applied} of {goal} entries{}", size.unwrap_or_default()));
+            }
+        }
+        None
+    }
+}
+
+fn leader_index(observed: &Observed) -> Option<u64> {
+    observed.by_id(observed.leader?)?.raft_index
+}
+
+fn describe(seen: &MemberSeen) -> String {
+    match (seen.standing, &seen.cause) {
+        (Standing::Healthy, _) => "is healthy".to_owned(),
+        (Standing::Unhealthy, Some(cause)) => format!("is unhealthy: {}", cause.message),
+        (Standing::Unreachable, Some(cause)) => format!("cannot be reached: {}", cause.message),
+        (Standing::Unhealthy, None) => "is unhealthy".to_owned(),
+        (Standing::Unreachable, None) => "cannot be reached".to_owned(),
+    }
+}

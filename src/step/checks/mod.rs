@@ -1,0 +1,12 @@
+//! The conditions that several procedures and users' runbooks share.
+
+pub mod clock;
+pub mod cluster;
+pub mod command;
+pub mod configurable;
+pub mod http;
+pub mod majority;
+pub mod member;
+pub mod next_start;
+pub mod quorum;
+pub mod service;

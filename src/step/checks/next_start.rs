@@ -1,0 +1,154 @@
+//! The condition `next_start`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::observed::{MemberSeen, Observed};
+use crate::host::service::ServiceSeen;
+use crate::host::settings::Place;
+use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
+use crate::op::{self, Observations};
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::step::{Named, Site};
+
+/// The name of the condition, and of the refusal that it gives.
+pub const NEXT_START: &str = "next_start";
+
+/// etcd on these hosts continues with its data when it is started next: no setting forces a new cluster, names another folder, or keeps it from
+/// starting. Every step that starts etcd requires this automatically.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NextStartContinues {
+    /// The hosts.
+    #[schemars(extend("x-host" = true))]
+    pub on: Vec<String>,
+    /// Settings and data are written before the start: only what would put other members out counts.
+    #[serde(default)]
+    pub prepared: bool,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<NextStartContinues>("next_start").acceptable();
+
+/// The known state of the cluster, as seen from the member on a host.
+pub fn around(observed: Option<&Observed>, host: &str) -> KnownCluster {
+    let Some(observed) = observed.filter(|observed| observed.member_list_known) else {
+        return KnownCluster::default();
+    };
+    let members = || observed.members.iter().filter(|seen| seen.member.is_some());
+    let others = members().filter(|seen| seen.host.as_deref() != Some(host));
+    let named = |seen: &MemberSeen| {
+        let name = seen.member.as_ref().filter(|member| member.started());
+        let name = seen.host.clone().or_else(|| Some(name?.name.clone()));
+        name.unwrap_or_else(|| seen.endpoint.clone())
+    };
+    let versions = members().map(|seen| seen.version);
+    KnownCluster {
+        others: others.map(named).collect(),
+        // Unknown if a member does not answer: it may run an older version.
+        lowest: versions.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min()),
+        downgrade_to: observed.downgrade_to,
+    }
+}
+
+/// Whether an action writes settings or data, or removes an override. How etcd will start is known only after such a step.
+pub fn prepares(action: &Named) -> bool {
+    let name = action.name.as_str();
+    matches!(name, "etcd.configure" | "etcd.swap" | "host.run" | "service.override") || name.starts_with("file.")
+}
+
+/// Why etcd on a host must not be started: the setting, and what to do about it. `prepared`: settings or data are written before the start.
+pub fn refused(service: &ServiceSeen, around: &KnownCluster, prepared: bool) -> Option<StartTrouble> {
+    let mut troubles = service.next_start(around).troubles.into_iter();
+    // Overrides of etcdops are removed before the start.
+    let ours = |trouble: &StartTrouble| {
+        let mut names = service.overrides.keys();
+        names.any(|name| is_by(name, trouble.place.as_ref()))
+    };
+    // Without data and without a running etcd, `bootstrap` decides: it may be a new member.
+    let counts = |trouble: &StartTrouble| match trouble.outcome {
+        StartOutcome::Forces => !prepared || !ours(trouble),
+        StartOutcome::Founds | StartOutcome::Joins => !prepared && service.main_pid.is_some(),
+        _ => !prepared,
+    };
+    troubles.find(counts)
+}
+
+/// Whether this place belongs to etcdops' override of that name. Flags of a process without a unit have no place.
+fn is_by(name: &str, place: Option<&Place>) -> bool {
+    let Some(place) = place else { return true };
+    let file = place.path.rsplit('/').next().unwrap_or_default();
+    let own = [format!("{name}.env"), format!("{name}.yaml"), format!("zz-etcdops-{name}.conf")];
+    own.iter().any(|own| own == file)
+}
+
+impl Condition for NextStartContinues {
+    fn text(&self, _site: &Site<'_>) -> String {
+        format!("etcd on {} continues with its data when it starts", self.on.join(", "))
+    }
+
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let observed = seen.cluster().ok();
+        for (host, service) in seen.ask_each(&self.on, &op::InspectService) {
+            let service = service?;
+            if let Some(trouble) = refused(service, &around(observed, host), self.prepared) {
+                return refuse(
+                    format!("{host}: {trouble}"),
+                    format!("on {host}: {}; then type the command again", trouble.remedy),
+                );
+            }
+        }
+        Ok("nothing in its settings says otherwise".to_owned())
+    }
+
+    /// A start that removes the other members by accident is never allowed.
+    fn may_accept(&self, _site: &Site<'_>, seen: &Observations) -> bool {
+        let services = self.on.iter().filter_map(|host| seen.service(host).ok());
+        let mut troubles = services.flat_map(|service| service.next_start(&KnownCluster::default()).troubles);
+        !troubles.any(|trouble| trouble.outcome == StartOutcome::Forces)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText, Setting, SettingFrom};
+
+    /// A unit whose next start is forced by a line in this file, in addition to our own override.
+    fn forced_by(path: &str) -> ServiceSeen {
+        let setting = Setting { value: "true".to_owned(), from: SettingFrom::EnvFile(path.to_owned()) };
+        let file = ConfigText {
+            path: path.to_owned(),
+            target: path.to_owned(),
+            kind: ConfigKind::EnvFile,
+            text: Some("ETCD_FORCE_NEW_CLUSTER=true\n".to_owned()),
+            there: true,
+        };
+        let config = ConfigSeen {
+            settings: BTreeMap::from([("force-new-cluster".to_owned(), setting)]),
+            files: vec![file],
+            ..ConfigSeen::default()
+        };
+        ServiceSeen {
+            config: Arc::new(config),
+            overrides: BTreeMap::from([("force-new-cluster".to_owned(), BTreeMap::new())]),
+            ..ServiceSeen::default()
+        }
+    }
+
+    #[test]
+    fn only_our_own_override_may_force_a_new_cluster() {
+        for (path, refuses) in [
+            ("/run/etcdops/etcd/force-new-cluster.env", false),
+            ("/srv/playground/hosts/etcd-1/state/force-new-cluster.env", false),
+            ("/etc/default/etcd", true),
+        ] {
+            let service = forced_by(path);
+            let prepared = refused(&service, &KnownCluster::default(), true);
+            assert_eq!(prepared.is_some(), refuses, "{path}");
+            let plain = refused(&service, &KnownCluster::default(), false);
+            assert!(plain.is_some(), "a plain start: {path}");
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The condition `quorum`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::model::{Model, ModelMember};
+use crate::op::Observations;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse};
+use crate::step::{Deferred, Site, membership};
+
+/// The cluster keeps its quorum through a change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct QuorumSurvives {
+    /// The change.
+    pub survives: Change,
+    /// The member that goes (host, name or hex ID); of an add: not needed. Default: the step's host.
+    #[serde(default)]
+    pub of: Option<Deferred<String>>,
+    /// The member is added as a learner, which does not vote.
+    #[serde(default)]
+    pub learner: bool,
+}
+
+pub const KIND: ConditionKind =
+    ConditionKind::of::<QuorumSurvives>("quorum").acceptable().asks_steps_host(HostParameter::One("of"));
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Change {
+    Stop,
+    Restart,
+    Add,
+    Remove,
+    Promote,
+}
+
+/// Advice if etcd's ports cannot be reached from here.
+pub const ELSEWHERE: &str =
+    "etcdops config check; if only the hosts can reach etcd's ports: `api: ssh` in the inventory";
+
+impl QuorumSurvives {
+    fn word<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
+        self.of.as_ref().and_then(Deferred::known).map_or_else(|| site.host_name(), String::as_str)
+    }
+
+    /// Applies the change and reports whether there is a quorum before and after.
+    fn on(&self, site: &Site<'_>, model: &Model) -> Verdict {
+        if model.is_out_of_sight() {
+            return refuse(
+                format!("a read proves a quorum, whose members do not all answer here: {}", model.strip()),
+                ELSEWHERE,
+            );
+        }
+        if !model.has_quorum() {
+            let saw = format!("quorum is lost already: {}", model.strip());
+            return refuse(saw, "etcdops recover");
+        }
+        let mut after = model.clone();
+        let word = if self.survives == Change::Add { "" } else { self.word(site) };
+        let meant = match model.find_at(word) {
+            Ok(meant) => meant,
+            Err(twice) => return refuse(twice.to_string(), twice.hint()),
+        };
+        let is = |member: &ModelMember| meant == Some(member);
+        match self.survives {
+            Change::Stop | Change::Restart => {
+                for member in after.members.iter_mut().filter(|member| is(member)) {
+                    member.up = false;
+                }
+            }
+            Change::Remove => after.members.retain(|member| !is(member)),
+            Change::Promote => {
+                for member in after.members.iter_mut().filter(|member| is(member)) {
+                    member.learner = false;
+                }
+            }
+            Change::Add => after.members.push(membership::unstarted(self.learner)),
+        }
+        if self.survives == Change::Add && !self.learner && model.voter_count() == 1 {
+            // This outage is inevitable: etcd allows it, and the plan asks the operator about it.
+            return Ok("a single voter: no quorum until the new one has started".to_owned());
+        }
+        if after.has_quorum() {
+            return Ok(format!("after it: {}", after.strip()));
+        }
+        let saw = format!("now: {}; after it: {}", model.strip(), after.strip());
+        refuse(saw, "etcdops health")
+    }
+}
+
+impl Condition for QuorumSurvives {
+    fn text(&self, site: &Site<'_>) -> String {
+        let change = match self.survives {
+            Change::Stop => "the stop",
+            Change::Restart => "the restart",
+            Change::Add => "one more member",
+            Change::Remove => "the removal",
+            Change::Promote => "the promotion",
+        };
+        let of = if self.survives == Change::Add { String::new() } else { format!(" of {}", self.word(site)) };
+        format!("quorum survives {change}{of}")
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        self.on(site, &seen.cluster()?.model())
+    }
+
+    fn on_model(&self, site: &Site<'_>, model: &Model) -> Option<Verdict> {
+        Some(self.on(site, model))
+    }
+}

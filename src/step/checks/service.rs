@@ -1,0 +1,288 @@
+//! The condition `service`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::model::Model;
+use crate::host::service::{ServiceSeen, override_conflict};
+use crate::host::settings::ConfigSeen;
+use crate::op::Observations;
+use crate::step::Site;
+use crate::step::condition::progress::WaitProgress;
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
+
+/// The unit on a host: there, running, proved stopped, fenced, without data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ServiceIs {
+    /// The host; default: the step's.
+    #[schemars(extend("x-host" = true))]
+    pub on: Option<String>,
+    /// The unit is there (`false`: is not).
+    pub exists: Option<bool>,
+    /// It runs (`false`: it is proved stopped: inactive, nothing holds its directories, its ports are closed).
+    pub running: Option<bool>,
+    /// The data directory is absent or empty.
+    pub data_dir_empty: Option<bool>,
+    /// etcd's user may create what it needs in the places of its data and its log.
+    pub may_begin: bool,
+    /// Our fence is in place.
+    pub fenced: Option<bool>,
+    /// Settings that are in force in the running process, such as `log-level: debug`.
+    pub runs_with: BTreeMap<String, String>,
+    /// Settings that the running process does not have, such as `force-new-cluster`.
+    pub runs_without: Vec<String>,
+    /// Settings of the running process that equal those of the unit, also if the unit does not set them, such as `log-level`.
+    pub runs_as_configured: Vec<String>,
+    /// Our override of this name is in place.
+    #[serde(rename = "override")]
+    pub with_override: Option<String>,
+    /// Our override of this name is not in place.
+    pub no_override: Option<String>,
+    /// An override of this name would count: none that is in place is read after it.
+    pub may_override: Option<String>,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<ServiceIs>("service").asks_steps_host(HostParameter::One("on"));
+
+impl ServiceIs {
+    fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
+        self.on.as_deref().unwrap_or_else(|| site.host_name())
+    }
+}
+
+impl Condition for ServiceIs {
+    fn text(&self, site: &Site<'_>) -> String {
+        let mut parts = Vec::new();
+        for (wanted, yes, no) in [
+            (self.exists, "has the unit", "has no such unit"),
+            (self.running, "runs etcd", "is proved stopped"),
+            (self.data_dir_empty, "has an empty data directory", "has data"),
+            (self.fenced, "is fenced", "is not fenced"),
+        ] {
+            parts.extend(wanted.map(|wanted| if wanted { yes } else { no }.to_owned()));
+        }
+        if self.may_begin {
+            parts.push("lets etcd create its data and its log in their places".to_owned());
+        }
+        parts.extend(self.runs_with.iter().map(|(name, value)| format!("runs with {name} {value}")));
+        parts.extend(self.runs_without.iter().map(|name| format!("runs without {name}")));
+        let as_configured = self.runs_as_configured.iter();
+        parts.extend(as_configured.map(|name| format!("runs with {name} as its unit configures it")));
+        parts.extend(self.with_override.iter().map(|name| format!("has the override {name}")));
+        parts.extend(self.no_override.iter().map(|name| format!("has no override {name}")));
+        parts.extend(self.may_override.iter().map(|name| format!("would heed the override {name}")));
+        format!("{} {}", self.host(site), parts.join(", "))
+    }
+
+    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let service = seen.service(self.host(site))?;
+        let host = self.host(site);
+        let not = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
+        if let Some(why) = service.why_masked().filter(|_| self.exists == Some(true) || self.may_begin) {
+            return not(why);
+        }
+        match self.exists {
+            Some(true) if !service.exists => {
+                return with_kubeadm(no_unit(site, host, &service.config), host, &service.config);
+            }
+            Some(false) if service.exists => return not("the unit is there".to_owned()),
+            _ if self.may_begin && !service.exists => return no_unit(site, host, &service.config),
+            _ => {}
+        }
+        match (self.running, service.why_not_stopped()) {
+            (Some(true), _) if !service.is_active() => return not(format!("unit is {}", service.active)),
+            (Some(false), Some(why)) => return not(format!("not proved stopped: {why}")),
+            _ => {}
+        }
+        let empty = service.data_dir_empty || !service.data_dir_exists;
+        if self.data_dir_empty.is_some_and(|wanted| wanted != empty) {
+            let directory = service.data_dir.clone().unwrap_or_default();
+            return not(format!("{directory} is {}", if empty { "empty" } else { "not empty" }));
+        }
+        let known = service.data_dir.as_deref().is_some_and(|path| path.starts_with('/'));
+        if self.may_begin && !known {
+            return refuse(
+                match &service.data_dir {
+                    None => format!("{host}: etcd's data directory is unknown"),
+                    Some(path) => {
+                        format!("{host}: its data directory is {path}, and from where that counts is not known")
+                    }
+                },
+                format!(
+                    "give etcd on {host} an absolute data-dir (ETCD_DATA_DIR=/var/lib/etcd/default), or the inventory its `data_dir:`"
+                ),
+            );
+        }
+        if let Some(why) = service.cannot_begin.as_ref().filter(|_| self.may_begin) {
+            return refuse(
+                format!("{host}: {why}"),
+                "give etcd's user a folder of its own there, and let the setting name a folder inside it",
+            );
+        }
+        if self.fenced.is_some_and(|wanted| wanted != service.fenced) {
+            return not(if service.fenced { "it is fenced".to_owned() } else { "it is not fenced".to_owned() });
+        }
+        if let Some(saw) = self.wrong_settings(service) {
+            return not(saw);
+        }
+        let why = |name: &String| override_conflict(&service.overrides, name);
+        if let Some(why) = self.may_override.as_ref().and_then(why) {
+            return refuse(
+                format!("{host}: {why}"),
+                "`etcdops runs list` names the run that set it: resume it, or give it up",
+            );
+        }
+        if let Some(why) = service.process_unread.as_ref().filter(|_| self.is_about_process()) {
+            return Err(Unmet::Unknown(format!("{host}: {why}")));
+        }
+        Ok(format!("{host}: unit is {}", service.active))
+    }
+
+    /// If the unit has ended and systemd does not start it again, the wait ends early.
+    fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
+        let unit = seen.service(self.host(site)).ok().filter(|_| self.running == Some(true))?;
+        Some(WaitProgress::of_member(site, self.host(site), [None, None], Some(unit)))
+    }
+
+    fn on_model(&self, site: &Site<'_>, model: &Model) -> Option<Verdict> {
+        let host = self.host(site);
+        let only_whether_it_runs =
+            Self { on: self.on.clone(), exists: self.exists, running: self.running, ..Self::default() };
+        let stopped_by_then = model.stopped.contains(host) && self.exists != Some(false) && self.running == Some(false);
+        (stopped_by_then && *self == only_whether_it_runs)
+            .then(|| Ok(format!("{host}: this plan has stopped it by then")))
+    }
+}
+
+/// What kubeadm does on a host that joins a control plane, without the API server. The manifest is only written: etcdops starts etcd.
+const KUBEADM: &str = "while the API server works, `kubeadm join … --control-plane` adds the host, its etcd included; otherwise copy ca.crt \
+    and ca.key from /etc/kubernetes/pki/etcd of a member to the same folder there, and type on HOST: kubeadm init phase certs etcd-server && \
+    kubeadm init phase certs etcd-peer && kubeadm init phase certs etcd-healthcheck-client && \
+    KUBEADM_INIT_DRYRUN_DIR=FOLDER.etcdops kubeadm init phase etcd local --dry-run";
+
+/// Adds the kubeadm commands to a refusal. Only `exists` does this, because other conditions refuse the same host as well.
+fn with_kubeadm(verdict: Verdict, host: &str, config: &ConfigSeen) -> Verdict {
+    match (verdict, config.lacks.first().and_then(|manifest| manifest.rsplit_once('/'))) {
+        (Err(Unmet::No { saw, .. }), Some((folder, _))) => {
+            refuse(saw, KUBEADM.replace("HOST", host).replace("FOLDER", folder))
+        }
+        (verdict, _) => verdict,
+    }
+}
+
+/// Refuses a host without the unit. Nothing else is checked then, because etcd may be there under another name.
+pub(crate) fn no_unit(site: &Site<'_>, host: &str, config: &ConfigSeen) -> Verdict {
+    if let Some(manifest) = config.lacks.first() {
+        let saw = format!("{host}: kubelet has no manifest of etcd ({manifest})");
+        return refuse_without_hint(saw);
+    }
+    let unit = site.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
+    refuse(
+        format!("{host}: there is no unit `{unit}`"),
+        format!("install etcd on {host}, or name the unit that it has there in the inventory: service: {{unit: …}}"),
+    )
+}
+
+impl ServiceIs {
+    fn is_about_process(&self) -> bool {
+        !(self.runs_with.is_empty() && self.runs_without.is_empty() && self.runs_as_configured.is_empty())
+    }
+
+    fn wrong_settings(&self, service: &ServiceSeen) -> Option<String> {
+        if let Some(name) = self.with_override.as_ref().filter(|name| !service.overrides.contains_key(*name)) {
+            return Some(format!("the override {name} is not in place"));
+        }
+        if let Some(name) = self.no_override.as_ref().filter(|name| service.overrides.contains_key(*name)) {
+            return Some(format!("the override {name} is still in place"));
+        }
+        if self.is_about_process() && service.main_pid.is_none() {
+            return Some("etcd does not run".to_owned());
+        }
+        if service.process_unread.is_some() {
+            return None;
+        }
+        let set = |name: &&String| service.setting(name).is_some_and(|value| value != "false");
+        if let Some(name) = self.runs_without.iter().find(set) {
+            return Some(format!("it still runs with {name}"));
+        }
+        let found = |name: &String| match service.setting(name) {
+            Some(value) => format!("it runs with {name} {value}"),
+            None => format!("it runs without {name}"),
+        };
+        let outdated = |name: &&String| service.outdated(name) == Some(true);
+        if let Some(name) = self.runs_as_configured.iter().find(outdated) {
+            return Some(format!("{}, and its unit configures it otherwise", found(name)));
+        }
+        let differs = |(name, wanted): &(&String, &String)| service.setting(name) != Some(wanted.as_str());
+        self.runs_with.iter().find(differs).map(|(name, _)| found(name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::settings::{Setting, SettingFrom};
+    use crate::op::Observation;
+    use crate::op::host::HostAnswer;
+    use crate::step::condition::tests::WithAnswers;
+    use crate::step::membership::tests::site_of;
+
+    fn judged(condition: &ServiceIs, service: &ServiceSeen) -> Verdict {
+        let condition = ServiceIs { on: Some("etcd-1".to_owned()), ..condition.clone() };
+        let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
+        let mut verdict = None;
+        site_of(|site| verdict = Some(condition.judged(site, &seen)));
+        verdict.unwrap()
+    }
+
+    #[test]
+    fn an_override_that_would_have_no_effect_is_refused() {
+        let forces = ServiceIs {
+            exists: Some(true),
+            may_override: Some("force-new-cluster".to_owned()),
+            ..ServiceIs::default()
+        };
+        let beside = |name: &str| ServiceSeen {
+            exists: true,
+            overrides: BTreeMap::from([(name.to_owned(), BTreeMap::new())]),
+            ..ServiceSeen::default()
+        };
+        assert!(judged(&forces, &beside("debug-log")).is_ok());
+        let Err(Unmet::No { saw, hint }) = judged(&forces, &beside("tuning")) else {
+            panic!("it is read after ours");
+        };
+        assert!(saw.contains("`tuning` is in place") && hint.is_some(), "{saw}");
+    }
+
+    #[test]
+    fn an_unreadable_process_proves_no_settings() {
+        let set = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
+        let level = || BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
+        let conditions = [
+            ServiceIs { runs_with: level(), ..ServiceIs::default() },
+            ServiceIs { runs_without: vec!["force-new-cluster".to_owned()], ..ServiceIs::default() },
+            ServiceIs { runs_as_configured: vec!["log-level".to_owned()], ..ServiceIs::default() },
+        ];
+        let mut service = ServiceSeen {
+            active: "active".to_owned(),
+            main_pid: Some(41),
+            settings: BTreeMap::from([("log-level".to_owned(), set("debug"))]),
+            ..ServiceSeen::default()
+        };
+        for condition in &conditions {
+            assert!(judged(condition, &service).is_ok(), "{condition:?}");
+        }
+        service.process_unread = Some("it cannot be read: become: sudo".to_owned());
+        for condition in &conditions {
+            let verdict = judged(condition, &service);
+            let Err(Unmet::Unknown(why)) = &verdict else {
+                panic!("{condition:?}: {verdict:?}");
+            };
+            assert_eq!(why, "etcd-1: it cannot be read: become: sudo");
+        }
+        let runs = ServiceIs { running: Some(true), ..ServiceIs::default() };
+        assert!(judged(&runs, &service).is_ok(), "systemd reports it");
+    }
+}

@@ -1,0 +1,64 @@
+//! How a condition is declared: its name and parameters.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use schemars::{JsonSchema, Schema, schema_for};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::Condition;
+use crate::step::Named;
+use crate::step::kind::{build, description};
+
+/// A kind of condition, as authors see it.
+pub struct ConditionKind {
+    pub name: &'static str,
+    pub schema: fn() -> Schema,
+    pub(crate) acceptable: bool,
+    pub(crate) host_parameter: Option<HostParameter>,
+    pub(crate) build: fn(&Value) -> Result<Box<dyn Condition>, String>,
+}
+
+/// The parameter that names the hosts that a condition asks.
+#[derive(Clone, Copy)]
+pub enum HostParameter {
+    One(&'static str),
+    List(&'static str),
+}
+
+impl HostParameter {
+    pub(crate) fn name(self) -> &'static str {
+        let (Self::One(name) | Self::List(name)) = self;
+        name
+    }
+}
+
+impl ConditionKind {
+    pub const fn of<T: Condition + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
+        Self {
+            name,
+            schema: || schema_for!(T),
+            acceptable: false,
+            host_parameter: None,
+            build: |with| build::<T>(with).map(|condition| Box::new(condition) as Box<dyn Condition>),
+        }
+    }
+
+    /// Lets `--accept` override it, unless [`Condition::may_accept`] forbids that.
+    #[must_use]
+    pub const fn acceptable(self) -> Self {
+        Self { acceptable: true, ..self }
+    }
+
+    /// It asks the host of its step if this parameter names none.
+    #[must_use]
+    pub const fn asks_steps_host(self, parameter: HostParameter) -> Self {
+        Self { host_parameter: Some(parameter), ..self }
+    }
+
+    /// What must hold.
+    pub fn doc(&self) -> String {
+        description(&(self.schema)())
+    }
+}

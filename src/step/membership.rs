@@ -1,0 +1,305 @@
+//! Shared parts of the actions that change members: the member list, the endpoint for calls, checks and temporary errors.
+
+use std::collections::BTreeSet;
+
+use super::Site;
+use crate::base::duration::Span;
+use crate::base::quote::quote;
+use crate::cluster::inventory::address::address;
+use crate::cluster::member::{Id, Member};
+use crate::cluster::model::{Model, ModelMember};
+use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::op::{Call, CallError, EtcdOp, Observations, To};
+
+/// Longer than etcd's own timeout for a proposal, which is 5 s plus two elections of 1 s. Until then, a change whose answer was lost may
+/// still take effect.
+pub(crate) const PROPOSAL_TIMEOUT: Span = Span::seconds(8);
+
+/// After a permanent loss of quorum, no member will ever report the list again.
+const NO_LIST: &str = "no member gives the member list; if none will again: etcdops recover";
+
+/// The cluster, if a member has reported the member list.
+pub fn list(seen: &Observations) -> Result<&Observed, String> {
+    let observed = seen.cluster()?;
+    observed.member_list_known.then_some(observed).ok_or_else(|| NO_LIST.to_owned())
+}
+
+pub(crate) fn is_healthy_voter(seen: &MemberSeen) -> bool {
+    seen.standing == Standing::Healthy && matches!(seen.role, Some(Role::Leader | Role::Follower))
+}
+
+/// A call to the leader, or to any healthy voter if no leader is known.
+pub(crate) fn through_leader(site: &Site<'_>, seen: &Observations, op: EtcdOp) -> Option<Call> {
+    let observed = seen.cluster().ok()?;
+    let leader = observed.leader.and_then(|leader| observed.by_id(leader));
+    let healthy = |seen: &&MemberSeen| is_healthy_voter(seen);
+    let through = leader.filter(healthy).or_else(|| observed.members.iter().find(healthy))?;
+    Some(site.call(To::Etcd { endpoint: through.endpoint.clone(), op }))
+}
+
+/// The same call for a person to make: with all endpoints, because the first one may be down.
+pub(crate) fn by_hand(site: &Site<'_>, op: EtcdOp) -> Vec<Call> {
+    let endpoint = match site.cluster.endpoints.as_slice() {
+        [] => "ENDPOINTS".to_owned(),
+        some => some.join(","),
+    };
+    vec![site.call(To::Etcd { endpoint, op })]
+}
+
+/// What is known of a member that was added and has never started, and what to type about it.
+pub fn never_started(id: Id, host: Option<&str>) -> (String, String) {
+    let out = format!("or take it out: etcdops remove-member {id}");
+    match host {
+        Some(host) => (
+            format!("{id} on {host} is a member that has never started"),
+            format!("etcdops add-member {} carries on with it; {out}", quote(host)),
+        ),
+        None => (format!("{id} is a member that has never started"), format!("start etcd on its host; {out}")),
+    }
+}
+
+/// A member that was added and has not started. It counts as down, as in etcd.
+pub fn unstarted(learner: bool) -> ModelMember {
+    ModelMember {
+        id: None,
+        name: String::new(),
+        host: None,
+        peer_urls: Vec::new(),
+        client_urls: Vec::new(),
+        learner,
+        up: false,
+        version: None,
+    }
+}
+
+pub(crate) fn same_urls(one: &[String], other: &[String]) -> bool {
+    let set =
+        |urls: &[String]| -> BTreeSet<String> { urls.iter().map(|url| url.trim_end_matches('/').to_owned()).collect() };
+    set(one) == set(other)
+}
+
+/// The peer URLs in a comma-separated list.
+pub(crate) fn urls(text: &str) -> Vec<String> {
+    text.split(',').map(|url| url.trim().trim_end_matches('/').to_owned()).filter(|url| !url.is_empty()).collect()
+}
+
+/// Checks whether etcd can parse these peer URLs. etcd accepts an update of a member without this check, but each of the other members
+/// exits when it receives a URL that it cannot parse, and again at every start (seen with 3.5.35: the whole cluster was lost).
+pub(crate) fn check_readable(urls: &[String]) -> Result<(), String> {
+    let is_valid = |url: &&String| url.contains("://") && address(url, false).is_ok();
+    match urls.iter().find(|url| !is_valid(url)) {
+        Some(url) => Err(format!(
+            "etcd cannot read the peer URL `{url}`: it takes scheme, host and port and nothing else, such as https://etcd-1:2380; members \
+             that receive another one exit, and exit again at every start"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Checks whether the member `own` can have these peer URLs; `None`: a new member.
+pub(crate) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Model) -> Result<(), String> {
+    if urls.is_empty() {
+        return Err("no peer URL is given, and the inventory knows none for the host".to_owned());
+    }
+    check_readable(urls)?;
+    let has =
+        |member: &&ModelMember, url: &String| member.peer_urls.iter().any(|known| known.trim_end_matches('/') == url);
+    for url in urls {
+        if let Some(other) = model.members.iter().find(|member| Some(*member) != own && has(member, url)) {
+            let id = other.id.map(|id| id.to_string()).unwrap_or_default();
+            if other.name.is_empty() {
+                return Err(format!(
+                    "member {id}, which has never started, has the peer URL {url} already; if it is left over from an earlier try, \
+                     take it out first: etcdops remove-member {id}"
+                ));
+            }
+            return Err(format!("member {id} ({}) has the peer URL {url} already", other.name));
+        }
+    }
+    Ok(())
+}
+
+/// Checks whether etcd accepts a new member, learner or not, with these voters up. Until 3.5.30 and 3.6.11, all voters must be up.
+pub(crate) fn check_can_add(model: &Model) -> Result<(), String> {
+    let voters = model.voter_count();
+    let enough = match model.lowest_version() {
+        Some(version) if version.add_needs_only_quorum() => crate::cluster::model::needed(voters + 1),
+        _ => voters,
+    };
+    if voters < 2 || model.healthy_voters() >= enough {
+        return Ok(());
+    }
+    Err(format!(
+        "etcd refuses to add a member while {} of {voters} voters are healthy (it wants {enough}); start, replace or remove the one that is down first",
+        model.healthy_voters()
+    ))
+}
+
+/// Whether an error is temporary: a member was (re)started less than five seconds ago, or an election is under way.
+pub(crate) fn is_temporary(error: &CallError) -> bool {
+    const TEMPORARY: [&str; 6] =
+        ["unhealthy cluster", "no leader", "leader changed", "not leader", "too many requests", "request timed out"];
+    TEMPORARY.iter().any(|text| error.message.contains(text))
+}
+
+/// etcd refuses changes until the member that receives them has been connected to enough voters for 5 s.
+pub(crate) fn ends_after_start(error: &CallError) -> Option<Span> {
+    error.message.contains("unhealthy cluster").then_some(Span::seconds(5))
+}
+
+/// `name=url` for the peer URLs of these members, in the initial cluster of a new member with the name `own`. etcd compares only the URLs,
+/// but requires unique names: members that share a name, or have none yet, get the names of their hosts.
+pub fn named_urls(site: &Site<'_>, members: &[&Member], own: &str) -> Vec<String> {
+    let with_name = |name: &str| members.iter().filter(|member| member.name == name).count();
+    let unique_name = |member: &Member| {
+        if member.started() && member.name != own && with_name(&member.name) == 1 {
+            return member.name.clone();
+        }
+        let host = member.peer_urls.iter().find_map(|url| site.cluster.host_of_url(url));
+        let host = host.filter(|host| host.name != own && with_name(&host.name) == 0);
+        host.map_or_else(|| member.id.to_string(), |host| host.name.clone())
+    };
+    let urls = members.iter().flat_map(|member| {
+        let name = unique_name(member);
+        member.peer_urls.iter().map(move |url| format!("{name}={url}"))
+    });
+    urls.collect()
+}
+
+/// The entries of an initial cluster, sorted so that the text does not depend on the order of the member list.
+pub fn listed(named_urls: impl Iterator<Item = String>) -> String {
+    let mut parts: Vec<String> = named_urls.collect();
+    parts.sort();
+    parts.join(",")
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use serde_json::Value;
+
+    use super::{check_readable, same_urls};
+    use crate::base::duration::Span;
+    use crate::base::id::RunId;
+    use crate::cluster::host::{ClusterConfig, Host};
+    use crate::cluster::member::{Id, Member};
+    use crate::cluster::observed::{MemberSeen, Observed, OwnList, Role, Standing};
+    use crate::cluster::version::Version;
+    use crate::op::{Call, Look, Observation, Observations};
+    use crate::step::{Action, Probe, Site};
+
+    fn host(number: u64) -> Host {
+        Host { peer_url: Some(format!("http://etcd-{number}:2380")), ..Host::named(&format!("etcd-{number}")) }
+    }
+
+    pub(crate) fn site_of(test: impl FnOnce(&Site<'_>)) {
+        let cluster = ClusterConfig {
+            hosts: (1..=4).map(host).collect(),
+            ..crate::cluster::inventory::ClusterEntry::empty("c").config
+        };
+        let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1);
+        test(&Site {
+            cluster: &cluster,
+            host: None,
+            run: &run,
+            step: "step",
+            dead: &[],
+            timeout: Span::seconds(5),
+            attempts: 0,
+            last_attempt: 0,
+        });
+    }
+
+    /// Observations that give these answers to these looks, one by one.
+    pub(crate) fn answering(looks: Vec<Look>, answers: &[Observation]) -> Observations {
+        looks.into_iter().zip(answers.iter().cloned()).collect()
+    }
+
+    /// An action with a list of answers, in the order in which its probe asks.
+    pub(crate) trait WithAnswers: Action {
+        fn asks(&self, site: &Site<'_>) -> Vec<Look> {
+            Observations::wanted(|seen| self.probe(site, None, seen))
+        }
+
+        fn probed(&self, site: &Site<'_>, before: Option<&Value>, answers: &[Observation]) -> Probe {
+            self.probe(site, before, &answering(self.asks(site), answers))
+        }
+
+        fn called(&self, site: &Site<'_>, answers: &[Observation]) -> Option<Call> {
+            self.call(site, &answering(self.asks(site), answers))
+        }
+    }
+
+    impl<A: Action> WithAnswers for A {}
+
+    pub(crate) fn site_on(host: &str, test: impl FnOnce(&Site<'_>)) {
+        let host = Host::named(host);
+        site_of(|site| {
+            test(&Site { host: Some(&host), ..*site });
+        });
+    }
+
+    /// A healthy member `number` on host `etcd-NUMBER`; without a name it has not started.
+    pub(crate) fn member(number: u64, name: &str, learner: bool) -> MemberSeen {
+        let started = !name.is_empty();
+        MemberSeen {
+            member: Some(Member {
+                id: Id(number),
+                name: name.to_owned(),
+                peer_urls: vec![format!("http://etcd-{number}:2380")],
+                client_urls: Vec::new(),
+                learner,
+            }),
+            host: Some(format!("etcd-{number}")),
+            standing: if started { Standing::Healthy } else { Standing::Unreachable },
+            role: Some(match (started, learner, number) {
+                (false, ..) => Role::Unstarted,
+                (_, true, _) => Role::Learner,
+                (_, _, 1) => Role::Leader,
+                _ => Role::Follower,
+            }),
+            version: Some(Version::new(3, 5, 16)),
+            leader: Some(Id(1)),
+            raft_term: started.then_some(2),
+            own_list: if started { OwnList::Same } else { OwnList::Unknown },
+            ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
+        }
+    }
+
+    pub(crate) fn three() -> Vec<MemberSeen> {
+        (1..=3).map(|number| member(number, &format!("etcd-{number}"), false)).collect()
+    }
+
+    pub(crate) fn observed(members: Vec<MemberSeen>) -> Observed {
+        Observed { leader: Some(Id(1)), quorum_proved: true, member_list_known: true, members, ..Observed::default() }
+    }
+
+    pub(crate) fn seen(members: Vec<MemberSeen>) -> Vec<Observation> {
+        vec![Observation::Cluster(Box::new(observed(members)))]
+    }
+
+    #[test]
+    fn only_what_etcd_can_read_is_a_peer_url() {
+        let read = |url: &str| check_readable(&[url.to_owned()]).is_ok();
+        for url in ["https://etcd-1:2380", "http://10.0.0.1:2380", "http://[fd00::1]:2380"] {
+            assert!(read(url), "{url}");
+        }
+        for url in [
+            "https://etcd-1",
+            "https://etcd-1:2380/etcd",
+            "https://etcd-1:2380?a=b",
+            "https://me@etcd-1:2380",
+            "http://fd00::1:2380",
+            "etcd-1:2380",
+            "",
+        ] {
+            assert!(!read(url), "{url}");
+        }
+    }
+
+    #[test]
+    fn urls_are_compared_as_sets() {
+        let urls = |list: &[&str]| list.iter().map(|url| (*url).to_owned()).collect::<Vec<_>>();
+        assert!(same_urls(&urls(&["http://a:1/", "http://b:1"]), &urls(&["http://b:1", "http://a:1"])));
+        assert!(!same_urls(&urls(&["http://a:1"]), &urls(&["http://a:1", "http://b:1"])));
+    }
+}
