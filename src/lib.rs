@@ -11,7 +11,7 @@ pub mod commands;
 pub mod connect;
 pub mod engine;
 pub mod host;
-pub mod look;
+pub mod observe;
 pub mod op;
 pub mod playground;
 pub mod procedures;

@@ -20,7 +20,7 @@ use etcdops::base::duration::Span;
 use etcdops::cluster::host::{ClusterConfig, TlsFiles};
 use etcdops::cluster::observed::{CauseKind, MemberSeen, Observed, Role, Standing};
 use etcdops::connect::RealTransport;
-use etcdops::look::{Depth, Evidence, observe_with_evidence};
+use etcdops::observe::{Depth, Evidence, observe_with_evidence};
 use etcdops::op::{Call, EtcdAnswer, EtcdOp, Reply, To, Unwatched};
 use etcdops::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use etcdops::transport::Transport;

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::backups;
 use crate::base::duration::Span;
 use crate::connect::RealTransport;
-use crate::look::{Depth, observe_with_evidence};
+use crate::observe::{Depth, observe_with_evidence};
 use crate::session::act::{act_on, given};
 use crate::session::act_options::ActOptions;
 use crate::session::remembered::remember;

@@ -13,7 +13,7 @@ use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::certificate::{Authority, Certificate, all};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
-use crate::look::see;
+use crate::observe::see;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
 use crate::op::{self, Look};
 use crate::procedures::certs::listing::{HERE, Overview};

@@ -14,7 +14,7 @@ use crate::base::size::bytes;
 use crate::cluster::host::Host;
 use crate::connect::RealTransport;
 use crate::engine::run::consent::{Question, QuestionKind};
-use crate::look::{Depth, observe};
+use crate::observe::{Depth, observe};
 use crate::op::{self, Unwatched};
 use crate::procedures::maintenance::old_copies::{CopyDecision, ask, decide, find_put_back};
 use crate::session::calls::{on_host, shelf};

@@ -7,7 +7,7 @@ use crate::base::counted::counted;
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
-use crate::look::{Depth, observe};
+use crate::observe::{Depth, observe};
 use crate::session::act::{act_on, given};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;

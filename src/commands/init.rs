@@ -15,7 +15,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{CauseKind, Observed};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::connect::RealTransport;
-use crate::look::{Depth, observe};
+use crate::observe::{Depth, observe};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::connect::Secrets;
 use crate::session::settings::GlobalOptions;

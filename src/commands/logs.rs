@@ -13,7 +13,7 @@ use crate::base::nearest::nearest;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::Observed;
 use crate::host::service;
-use crate::look::{self, Depth};
+use crate::observe::{self, Depth};
 use crate::op::host::LogSeen;
 use crate::op::{self, CallError};
 use crate::session::remembered::last_record;
@@ -100,7 +100,7 @@ async fn warn_if_misplaced(context: &Context, settings: &Settings, transport: &d
 
 /// Asks all members, and never returns.
 async fn observe_endlessly(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) {
-    look::observe(cluster, transport, bound, Depth::Brief).await;
+    observe::observe(cluster, transport, bound, Depth::Brief).await;
     std::future::pending::<()>().await;
 }
 

@@ -1,6 +1,6 @@
 //! `etcdops members`: the member list, even without a quorum.
 
-use crate::look::{Depth, observe};
+use crate::observe::{Depth, observe};
 use crate::session::remembered::remember;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::{Format, health_view};

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::connect::RealTransport;
-use crate::look;
+use crate::observe;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look, Observation};
 use crate::session::act::{act_on, given};
@@ -191,7 +191,7 @@ impl<'a> ConnectedCluster<'a> {
 
     async fn is_unreachable(&self, host: &str) -> bool {
         let look = Look::service(host);
-        let service = look::see(&look, &self.settings.cluster, &self.transport, HOST_LOOK_BOUND).await;
+        let service = observe::see(&look, &self.settings.cluster, &self.transport, HOST_LOOK_BOUND).await;
         let is_away = |error: &CallError| matches!(error.fault, Fault::Name | Fault::Connect | Fault::Timeout);
         matches!(&service, Observation::Blind(error) if is_away(error))
     }

@@ -8,7 +8,7 @@ use super::state::{PlayHost, PlaygroundState};
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::connect::RealTransport;
-use crate::look::{Depth, observe};
+use crate::observe::{Depth, observe};
 use crate::transport::Transport;
 
 /// The time limit of one look. Loopback answers in milliseconds; a member without quorum never does.

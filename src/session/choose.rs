@@ -7,7 +7,7 @@ use super::{Context, Exit, Failure};
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::look::{Depth, observe};
+use crate::observe::{Depth, observe};
 use crate::transport::Transport;
 use crate::ui::prompt::Prompt;
 use crate::ui::runbook_view::short;

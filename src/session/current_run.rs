@@ -13,7 +13,7 @@ use crate::engine::registry;
 use crate::engine::run::copies::{self, Relation};
 use crate::engine::run::left::{self, Left};
 use crate::engine::run::store::{Store, Stored};
-use crate::look;
+use crate::observe;
 use crate::op::Observations;
 use crate::session::{Context, adopt, folders, visited_hosts};
 use crate::step::Undone;
@@ -94,7 +94,7 @@ async fn is_left(stored: &Stored, left: &Left<'_>, cluster: &ClusterConfig, tran
     };
     let site = stored.plan.site(left.step, left.proof);
     let looks = Observations::wanted(|seen| action.probe(&site, None, seen));
-    let seen = join_all(looks.iter().map(|look| look::see(look, cluster, transport, BRIEF))).await;
+    let seen = join_all(looks.iter().map(|look| observe::see(look, cluster, transport, BRIEF))).await;
     match action.probe(&site, None, &looks.into_iter().zip(seen).collect()) {
         Ok(_) => !left.proof_is_end,
         Err(Undone::NotYet(_) | Undone::Conflict(_)) => left.proof_is_end,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::host::ClusterConfig;
-use crate::look::see;
+use crate::observe::see;
 use crate::op::host::{Command, RunOutput};
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{self, Look};

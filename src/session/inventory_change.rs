@@ -12,7 +12,7 @@ use crate::cluster::inventory::edit;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::engine::plan::types::Plan;
-use crate::look::{Depth, observe, see};
+use crate::observe::{Depth, observe, see};
 use crate::op::{Look, Observation};
 use crate::transport::Transport;
 

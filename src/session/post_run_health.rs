@@ -4,7 +4,7 @@ use super::Context;
 use crate::base::duration::Span;
 use crate::cluster::observed::{Observed, Standing};
 use crate::engine::plan::types::Plan;
-use crate::look::{Depth, observe};
+use crate::observe::{Depth, observe};
 use crate::transport::Transport;
 
 /// The longest delay for a warning.

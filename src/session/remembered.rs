@@ -6,8 +6,8 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
 use crate::engine::run::store::Stored;
-use crate::look::losses::{LookResult, Lost};
-use crate::look::record::LastKnown;
+use crate::observe::losses::{LookResult, Lost};
+use crate::observe::record::LastKnown;
 
 /// Actions that bring a cluster back with other data, or with fewer members.
 const REPLACES_DATA: [&str; 3] = ["etcd.restore", "etcd.swap", "etcd.force_new_cluster"];

@@ -12,7 +12,7 @@ use super::text;
 use crate::base::clock;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
-use crate::look::problem::{Problem, Severity};
+use crate::observe::problem::{Problem, Severity};
 use crate::procedures::health::problems::name;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 

@@ -24,7 +24,7 @@ use crate::engine::event::Renderer;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::engine::runbook::catalogue::{Catalogue, RunbookOrigin};
 use crate::engine::runbook::parse::parse;
-use crate::look::problem::{Code, Problem, Severity};
+use crate::observe::problem::{Code, Problem, Severity};
 use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault};
 use crate::procedures::backup::retention::BackupDecision;

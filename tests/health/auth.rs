@@ -5,7 +5,7 @@ use std::time::Instant;
 use etcdops::base::duration::Span;
 use etcdops::base::secret::Secret;
 use etcdops::cluster::observed::CauseKind;
-use etcdops::look::{Depth, Evidence, observe_with_evidence};
+use etcdops::observe::{Depth, Evidence, observe_with_evidence};
 use etcdops::op::{Call, EtcdOp, To, Unwatched};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 use etcdops::transport::Transport;

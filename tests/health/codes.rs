@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use etcdops::look::problem::Code;
+use etcdops::observe::problem::Code;
 use serde_json::{Value, json};
 
 use crate::support::cli::Cli;

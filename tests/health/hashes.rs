@@ -1,7 +1,7 @@
 //! The members' content is compared at one revision, also while clients write.
 
 use etcdops::base::duration::Span;
-use etcdops::look::see;
+use etcdops::observe::see;
 use etcdops::op::{Look, Observation, StoreSeen};
 
 use super::{all_healthy, cluster_of, transport, until};

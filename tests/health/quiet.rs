@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
-use etcdops::look::{Depth, observe_with_evidence, see};
+use etcdops::observe::{Depth, observe_with_evidence, see};
 use etcdops::op::{Call, EtcdAnswer, EtcdOp, HttpRequest, Look, Observation, Reply, To, Unwatched};
 use etcdops::transport::Transport;
 

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use etcdops::cluster::observed::Standing;
-use etcdops::look::{self, Depth};
+use etcdops::observe::{self, Depth};
 use etcdops::op::{Look, Observation, Watch};
 use etcdops::transport::FutureReply;
 
@@ -73,7 +73,7 @@ fn a_spare_host_that_serves_a_cluster_of_its_own_and_answers_first_is_not_taken_
     assert_ne!(own.cluster_id, ours.cluster_id);
     for depth in [Depth::Brief, Depth::Thorough] {
         let transport = Odd { world: &world, endpoint: "etcd-4", silent: None };
-        let look = look::observe(&cluster, &transport, Span::seconds(10), depth);
+        let look = observe::observe(&cluster, &transport, Span::seconds(10), depth);
         let seen = world.drive(look).expect("nobody kills this test");
         assert_eq!(seen.cluster_id.map(|id| id.0), Some(ours.cluster_id), "{depth:?}: {seen:#?}");
         let members = seen.members.iter().filter(|seen| seen.member.is_some());
@@ -88,7 +88,7 @@ fn a_brief_look_waits_a_second_for_who_says_nothing_and_hardly_at_all_for_who_sa
     for (silent, took_at_all) in [(Duration::ZERO, 1000..1020), (Duration::from_secs(5), 20..80)] {
         let transport = Odd { world: &world, endpoint: "etcd-3", silent: Some(silent) };
         let before = world.now();
-        let look = look::observe(&cluster, &transport, Span::seconds(10), Depth::Brief);
+        let look = observe::observe(&cluster, &transport, Span::seconds(10), Depth::Brief);
         let seen = world.drive(look).expect("nobody kills this test");
         let took = world.now().duration_since(before).as_millis();
         assert!(took_at_all.contains(&took), "{took} ms, silent for {silent:?} before it");
@@ -137,7 +137,7 @@ fn without_any_answer_in_time_all_are_asked_once_more() {
     for depth in [Depth::Brief, Depth::Thorough] {
         let (world, cluster) = World::of(V3535, 3).build();
         let slow = Slow { world: &world, asked: std::sync::Mutex::default() };
-        let look = look::observe(&cluster, &slow, Span::seconds(10), depth);
+        let look = observe::observe(&cluster, &slow, Span::seconds(10), depth);
         let seen = world.drive(look).unwrap();
         assert!(seen.member_list_known && seen.quorum_proved, "{depth:?}: {seen:#?}");
         let well = seen.members.iter().filter(|seen| seen.standing == Standing::Healthy);
@@ -176,7 +176,7 @@ impl Transport for Large<'_> {
 fn a_large_database_is_given_the_time_that_its_hash_takes() {
     let (world, cluster) = World::of(V3535, 3).build();
     let (large, wanted) = (Large(&world), Look::Hashes { revision: 0 });
-    let look = look::see(&wanted, &cluster, &large, Span::seconds(5));
+    let look = observe::see(&wanted, &cluster, &large, Span::seconds(5));
     let Some(Observation::Hashes(stores)) = world.drive(look) else {
         panic!("no member was asked");
     };

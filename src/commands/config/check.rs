@@ -18,7 +18,7 @@ use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::cluster::tls;
 use crate::host::misplaced::{self, Homes, Misplaced};
 use crate::host::service::ServiceSeen;
-use crate::look::{self, Depth};
+use crate::observe::{self, Depth};
 use crate::op::{CallError, Look};
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure, find_unit};
@@ -112,10 +112,10 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
         if !transport.reaches_hosts() {
             return Err(finding(&host.name, "shell", CheckVerdict::Warning, "not checked because of --no-ssh"));
         }
-        let seen = look::see(&Look::service(&host.name), cluster, transport, bound).await;
+        let seen = observe::see(&Look::service(&host.name), cluster, transport, bound).await;
         seen.read::<ServiceSeen>().cloned().map(Box::new).map_err(|error| no_shell(host, error))
     }));
-    let (hosts, observed) = tokio::join!(hosts, look::observe(cluster, transport, bound, Depth::Brief));
+    let (hosts, observed) = tokio::join!(hosts, observe::observe(cluster, transport, bound, Depth::Brief));
     let (mut found, mut services) = (Vec::new(), Vec::new());
     for (host, seen) in cluster.hosts.iter().zip(hosts) {
         match &seen {

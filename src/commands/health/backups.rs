@@ -7,7 +7,7 @@ use tokio::task::JoinHandle;
 use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
-use crate::look::problem::{Code, Problem, warning};
+use crate::observe::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::procedures::backup::{off_site_problems, problems, store};
 use crate::session::Context;

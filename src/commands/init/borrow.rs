@@ -10,7 +10,7 @@ use crate::cluster::certificate::{all, chains_to};
 use crate::cluster::host::TlsFiles;
 use crate::host::settings::Setting;
 use crate::host::settings::tls::tls_file;
-use crate::look::see;
+use crate::observe::see;
 use crate::op::host::FilePart;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{self, Look};

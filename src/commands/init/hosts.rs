@@ -15,7 +15,7 @@ use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::misplaced::{ports_in, runs_another};
 use crate::host::service::ServiceSeen;
-use crate::look::see;
+use crate::observe::see;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look};
 use crate::session::{Failure, find_unit};

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::recent_failures::recent_failures;
 use super::{ADDING, RecoverArgs, from_backup, from_copy, off_site, parameter, salvage, shelf_of};
 use crate::cluster::host::Host;
-use crate::look::problem::Severity;
+use crate::observe::problem::Severity;
 use crate::procedures::health::leftovers;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use crate::procedures::recovery::menu::{self, BackupFound, Choice, Choices, Findings, Way};

@@ -7,7 +7,7 @@ use crate::cluster::observed::{Observed, Standing};
 use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::left;
 use crate::engine::run::store::Stored;
-use crate::look::{Depth, observe};
+use crate::observe::{Depth, observe};
 use crate::procedures::health::problems::name;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure, misplaced};

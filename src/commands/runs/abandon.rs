@@ -20,7 +20,7 @@ use crate::engine::run::consent::{Question, QuestionKind};
 use crate::engine::run::journal::{FileJournal, Journal, Record};
 use crate::engine::run::store::Stored;
 use crate::engine::run::{left, lock, operator};
-use crate::look::{Depth, observe};
+use crate::observe::{Depth, observe};
 use crate::op::{self, Unwatched};
 use crate::procedures::health::leftovers;
 use crate::session::adopt::{self, AdoptedRun};

@@ -13,9 +13,9 @@ use crate::engine::plan::build::{Built, build, looks_ahead};
 use crate::engine::plan::drift;
 use crate::engine::plan::request::{Refusal, Request};
 use crate::engine::plan::types::{Baseline, Plan};
-use crate::look::peer_ports::listeners_again;
-use crate::look::together::together;
-use crate::look::{self, Depth};
+use crate::observe::peer_ports::listeners_again;
+use crate::observe::together::together;
+use crate::observe::{self, Depth};
 use crate::op::host::HostOp;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look, Observation, Observations};
@@ -159,7 +159,7 @@ impl<'a> Gathering<'a> {
             self.has_begun_guess = true;
             let (cluster, transport) = (self.request.cluster, self.transport);
             self.pending.push(Box::pin(async move {
-                Gathered::Guess(Box::new(look::observe(cluster, transport, GUESS, Depth::Brief).await))
+                Gathered::Guess(Box::new(observe::observe(cluster, transport, GUESS, Depth::Brief).await))
             }));
         }
     }
@@ -216,7 +216,7 @@ fn is_proof(look: &Look) -> bool {
 async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Transport, time_limit: Span) -> Observation {
     let until = transport.now().checked_add(LONGEST_ELECTION);
     loop {
-        let observation = look::see(look, cluster, transport, time_limit_of(look, time_limit)).await;
+        let observation = observe::see(look, cluster, transport, time_limit_of(look, time_limit)).await;
         let unsettled =
             matches!(&observation, Observation::Cluster(observed) if is_electing(observed) || is_behind(observed));
         if !unsettled || until.as_ref().is_ok_and(|until| transport.now() >= *until) {

@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use super::interrupt::Interrupt;
 use super::recorder::Recorder;
 use crate::engine::event::EventKind;
-use crate::look;
+use crate::observe;
 use crate::op::host::BOOT_ID;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{Look, Observation};
@@ -31,7 +31,7 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
             continue;
         };
         while transport.now() < until && !interrupt.stop_after_this() {
-            let seen = look::see(&Look::stat(host, BOOT_ID), &plan.cluster, transport, HOST_LOOK_BOUND).await;
+            let seen = observe::see(&Look::stat(host, BOOT_ID), &plan.cluster, transport, HOST_LOOK_BOUND).await;
             let Observation::Blind(error) = seen else { break };
             recorder.show(EventKind::Waiting {
                 step: step.path.clone(),

@@ -6,7 +6,7 @@ use super::problems::too_old;
 use crate::base::counted::length;
 use crate::base::hint::etcdops;
 use crate::cluster::host::OffSite;
-use crate::look::problem::{Code, Problem, warning};
+use crate::observe::problem::{Code, Problem, warning};
 use crate::snapshot::off_site::Sent;
 
 /// Reports places whose last copy failed, is missing or is old.

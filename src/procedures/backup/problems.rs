@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Id;
-use crate::look::problem::{Code, Problem, warning};
+use crate::observe::problem::{Code, Problem, warning};
 use crate::snapshot::{Manifest, Shelf};
 
 /// From this age on, in hours, the newest verified backup counts as old: one that is taken each day is never that old.
@@ -47,8 +47,8 @@ pub(super) fn too_old(hours: i64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::look::problem::Severity;
-    use crate::look::sample::assert_contains;
+    use crate::observe::problem::Severity;
+    use crate::observe::sample::assert_contains;
     use crate::snapshot::manifest::tests::sample;
 
     #[test]

@@ -4,8 +4,8 @@ use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
-use crate::look::ask_hosts;
-use crate::look::problem::{Code, Problem, warning};
+use crate::observe::ask_hosts;
+use crate::observe::problem::{Code, Problem, warning};
 use crate::op::host::upgrade::OFTEN;
 use crate::op::host::{LeftoversSeen, Marker};
 use crate::op::{self, CallError};
@@ -143,7 +143,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::look::sample::assert_contains;
+    use crate::observe::sample::assert_contains;
     use crate::op::Fault;
 
     fn texts(left: LeftoversSeen) -> Vec<String> {

@@ -11,8 +11,8 @@ use crate::cluster::version::Version;
 use crate::host::misplaced::{Homes, Misplaced};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
-use crate::look::ask_hosts;
-use crate::look::problem::{Code, Problem, notice, warning};
+use crate::observe::ask_hosts;
+use crate::observe::problem::{Code, Problem, notice, warning};
 use crate::op::{self, CallError};
 use crate::step::checks::next_start::around;
 use crate::transport::Transport;
@@ -143,7 +143,7 @@ mod tests {
     use crate::cluster::member::Member;
     use crate::cluster::observed::MemberSeen;
     use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
-    use crate::look::sample;
+    use crate::observe::sample;
 
     fn running(config: ConfigSeen) -> ServiceSeen {
         ServiceSeen { main_pid: Some(7), config: config.into(), ..ServiceSeen::default() }

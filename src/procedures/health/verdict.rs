@@ -9,9 +9,9 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
 use crate::host::service::ServiceSeen;
-use crate::look::Evidence;
-use crate::look::compare::Comparison;
-use crate::look::problem::Problem;
+use crate::observe::Evidence;
+use crate::observe::compare::Comparison;
+use crate::observe::problem::Problem;
 use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::snapshot::Shelf;
 

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::problems::space;
 use super::verdict::ClusterVerdict;
-use crate::look::Evidence;
+use crate::observe::Evidence;
 
 /// Whether the cluster would accept a write now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

@@ -10,7 +10,7 @@ use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::left;
 use crate::engine::run::store::Stored;
 use crate::host::service::ServiceSeen;
-use crate::look;
+use crate::observe;
 use crate::op::Look;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::session::act::{self, given};
@@ -59,7 +59,7 @@ impl Restarts {
             if failure.is_none() && !state.abandoned {
                 return Some((host, Restart::First));
             }
-            let seen = look::see(&Look::service(&host), &plan.cluster, transport, HOST_LOOK_BOUND).await;
+            let seen = observe::see(&Look::service(&host), &plan.cluster, transport, HOST_LOOK_BOUND).await;
             Some((host, Restart::after(failure, seen.read().ok())?))
         });
         Self(join_all(decisions).await.into_iter().flatten().collect())

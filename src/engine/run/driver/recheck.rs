@@ -7,7 +7,7 @@ use crate::engine::event::EventKind;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::attempt;
 use crate::engine::run::state::{State, doubtful_holds, doubtful_services};
-use crate::look::together::together;
+use crate::observe::together::together;
 use crate::op::host::HostAnswer;
 use crate::op::{Look, Observation};
 use crate::step::Undone;

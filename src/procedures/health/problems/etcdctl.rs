@@ -7,7 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Standing};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
-use crate::look::Evidence;
+use crate::observe::Evidence;
 
 /// The lowest rate at which a database is rewritten, in bytes per second.
 const REWRITTEN_A_SECOND: u64 = 4 << 20;

@@ -7,8 +7,8 @@ use super::names::{host_or_name, name, unique_name};
 use crate::base::hint::Hint;
 use crate::base::quote::quote;
 use crate::cluster::observed::MemberSeen;
-use crate::look::Evidence;
-use crate::look::problem::{Code, Problem, Severity};
+use crate::observe::Evidence;
+use crate::observe::problem::{Code, Problem, Severity};
 use crate::step::explain::{HOST, MEMBER, SINGLE_HOST, for_member};
 
 /// The template variable for the endpoint of a member, in prose.

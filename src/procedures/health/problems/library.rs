@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::{all_are_damaged, from_backup};
 use crate::base::hint::{Hint, etcdops};
-use crate::look::Evidence;
+use crate::observe::Evidence;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::snapshot::Shelf;
 

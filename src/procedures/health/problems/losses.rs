@@ -5,10 +5,10 @@ use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Standing};
-use crate::look::compare::Comparison;
-use crate::look::losses::{Lost, UnexplainedLoss};
-use crate::look::problem::{Code, Problem, critical, warning};
-use crate::look::record::LastKnown;
+use crate::observe::compare::Comparison;
+use crate::observe::losses::{Lost, UnexplainedLoss};
+use crate::observe::problem::{Code, Problem, critical, warning};
+use crate::observe::record::LastKnown;
 
 fn accept_state() -> Command {
     etcdops("health").arg("--accept-state")

@@ -5,9 +5,9 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Role, Standing};
-use crate::look::Evidence;
-use crate::look::problem::{Code, Problem, notice, warning};
-use crate::look::views::label;
+use crate::observe::Evidence;
+use crate::observe::problem::{Code, Problem, notice, warning};
+use crate::observe::views::label;
 use crate::procedures::health::verdict::Quorum;
 
 /// Members on hosts that are not in the inventory.

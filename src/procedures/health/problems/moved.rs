@@ -6,8 +6,8 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Symptom};
 use crate::host::service::ServiceSeen;
-use crate::look::Evidence;
-use crate::look::problem::{Code, Problem, critical};
+use crate::observe::Evidence;
+use crate::observe::problem::{Code, Problem, critical};
 use crate::procedures::health::verdict::{Quorum, answers_without_leader, voters};
 
 /// `None`: enough members are at the expected addresses, or too few run to decide.

@@ -1,8 +1,8 @@
 //! The names of members, in texts and in commands.
 
 use crate::cluster::observed::MemberSeen;
-use crate::look::Evidence;
-use crate::look::views::label;
+use crate::observe::Evidence;
+use crate::observe::views::label;
 
 /// The name of a member in texts.
 pub fn name(seen: &MemberSeen) -> String {

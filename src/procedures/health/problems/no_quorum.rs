@@ -6,8 +6,8 @@ use super::{host_or_name, moved, name};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role, Standing, Symptom};
-use crate::look::Evidence;
-use crate::look::problem::{Code, Problem, critical};
+use crate::observe::Evidence;
+use crate::observe::problem::{Code, Problem, critical};
 use crate::procedures::health::verdict::{Quorum, voters};
 use crate::step::explain::{explain, is_hindered};
 

@@ -5,8 +5,8 @@ use crate::base::counted::counted;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberSeen;
-use crate::look::problem::{Code, Problem, critical, warning};
-use crate::look::separate::SeparateCluster;
+use crate::observe::problem::{Code, Problem, critical, warning};
+use crate::observe::separate::SeparateCluster;
 
 /// Whether a problem of this module is about this row.
 pub(super) fn is_reported(evidence: &Evidence, seen: &MemberSeen) -> bool {

@@ -5,8 +5,8 @@ use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::host::settings::quota::{self, DEFAULT};
-use crate::look::Evidence;
-use crate::look::problem::{Code, Problem, critical, warning};
+use crate::observe::Evidence;
+use crate::observe::problem::{Code, Problem, critical, warning};
 
 /// From this part of the quota on, in percent, a database is nearly full.
 const NEARLY: u64 = 80;

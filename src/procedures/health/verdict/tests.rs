@@ -3,8 +3,8 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, Observed, OwnList, Symptom};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::{Setting, SettingFrom};
-use crate::look::problem::{Code, Severity};
-use crate::look::sample::assert_contains;
+use crate::observe::problem::{Code, Severity};
+use crate::observe::sample::assert_contains;
 use crate::op::{CallError, Fault};
 
 mod causes;

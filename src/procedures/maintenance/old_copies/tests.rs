@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use super::*;
 use crate::cluster::member::Id;
 use crate::cluster::observed::MemberSeen;
-use crate::look::sample::member;
+use crate::observe::sample::member;
 use crate::snapshot::manifest::tests::sample;
 use crate::snapshot::wal::Position;
 use crate::snapshot::{BackupContent, BackupSource, Extracted, Form, StoredBackup};

@@ -5,7 +5,7 @@ use super::{BackupFound, Choice, Choices, Findings};
 use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Standing;
-use crate::look::record::LastKnown;
+use crate::observe::record::LastKnown;
 use crate::op::copy::CopySeen;
 use crate::procedures::recovery::assess::History;
 use crate::procedures::recovery::assess::text::list;

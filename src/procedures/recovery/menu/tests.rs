@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::*;
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, Member};
-use crate::look::sample::{assert_contains, member};
+use crate::observe::sample::{assert_contains, member};
 use crate::op::Fault;
 use crate::op::copy::MemberRole;
 use crate::procedures::recovery::assess::{BackupRevision, BackupStanding};

@@ -1,8 +1,8 @@
 //! One cause is one line with one hint.
 
 use super::*;
-use crate::look::losses::{Lost, UnexplainedLoss};
-use crate::look::record::LastKnown;
+use crate::observe::losses::{Lost, UnexplainedLoss};
+use crate::observe::record::LastKnown;
 use crate::snapshot::manifest::tests::sample;
 use crate::snapshot::{Shelf, StoredBackup};
 

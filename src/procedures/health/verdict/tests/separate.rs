@@ -2,11 +2,10 @@
 
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::look::answers::EndpointAnswers;
-use crate::look::answers::{Answers, Counted};
-use crate::look::problem::Severity;
-use crate::look::rows::evidence;
-use crate::look::sample::{self, assert_contains};
+use crate::observe::answers::{Answers, Counted, EndpointAnswers};
+use crate::observe::problem::Severity;
+use crate::observe::rows::evidence;
+use crate::observe::sample::{self, assert_contains};
 use crate::op::etcd::StatusAnswer;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 

@@ -1,7 +1,7 @@
 //! Whether a write would be accepted, from alarms and sizes.
 
 use super::*;
-use crate::look::alarms::Alarm;
+use crate::observe::alarms::Alarm;
 
 const QUOTA: u64 = 32 << 20;
 

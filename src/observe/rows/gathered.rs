@@ -4,10 +4,9 @@ use super::{Reports, belongs, is_mute, is_not_ready, leader};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
-use crate::look::Evidence;
-use crate::look::answers::{Answers, EndpointAnswers};
-use crate::look::separate;
-use crate::look::views::{MemberListVersion, label, views};
+use crate::observe::answers::{Answers, EndpointAnswers};
+use crate::observe::views::{MemberListVersion, label, views};
+use crate::observe::{Evidence, separate};
 use crate::op::{EtcdAnswer, Fault, HttpAnswer};
 
 pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {

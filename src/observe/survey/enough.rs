@@ -3,8 +3,8 @@
 use super::Survey;
 use crate::cluster::member::Id;
 use crate::cluster::version::Version;
-use crate::look::answers::{EndpointAnswers, EndpointQuestion};
-use crate::look::{Depth, rows};
+use crate::observe::answers::{EndpointAnswers, EndpointQuestion};
+use crate::observe::{Depth, rows};
 use crate::op::Fault;
 
 impl Survey<'_> {

@@ -3,7 +3,7 @@
 use super::Survey;
 use crate::cluster::host::Host;
 use crate::cluster::member::Member;
-use crate::look::answers::EndpointQuestion;
+use crate::observe::answers::EndpointQuestion;
 use crate::op::{self, EtcdOp, HttpRequest, To};
 
 impl<'a> Survey<'a> {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::look::losses::Lost;
-use crate::look::{Depth, Evidence, observe, observe_with_evidence, stores};
+use crate::observe::losses::Lost;
+use crate::observe::{Depth, Evidence, observe, observe_with_evidence, stores};
 use crate::op::StoreSeen;
 use crate::op::comparison::{CORRUPT, place_of, votes};
 use crate::transport::Transport;
@@ -98,8 +98,8 @@ fn counts_differ(evidence: &Evidence) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::look::answers::Counted;
-    use crate::look::sample;
+    use crate::observe::answers::Counted;
+    use crate::observe::sample;
 
     fn store(hash: u32, keys: u64, compacted: u64) -> StoreSeen {
         StoreSeen { hash, keys, revision: 10, compacted }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Standing, Symptom};
 use crate::cluster::version::Version;
-use crate::look::alarms::Alarm;
-use crate::look::answers::EndpointAnswers;
+use crate::observe::alarms::Alarm;
+use crate::observe::answers::EndpointAnswers;
 use crate::op::etcd::StatusAnswer;
 use crate::op::{Fault, HttpAnswer};
 

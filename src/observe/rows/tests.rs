@@ -1,7 +1,7 @@
 use super::*;
 use crate::cluster::observed::Symptom;
-use crate::look::answers::Answers;
-use crate::look::sample::assert_contains;
+use crate::observe::answers::Answers;
+use crate::observe::sample::assert_contains;
 use crate::op::{CallError, EtcdAnswer};
 
 /// A member that reports its status and follows a leader, with this answer to a read.

@@ -161,7 +161,7 @@ mod tests {
     use super::compare_lists;
     use crate::cluster::member::Member;
     use crate::cluster::observed::OwnList;
-    use crate::look::sample::member;
+    use crate::observe::sample::member;
 
     fn list(ids: &[u64]) -> Vec<Member> {
         ids.iter().map(|id| member(*id)).collect()

@@ -7,9 +7,9 @@ use crate::cluster::model::needed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::host::settings::quota::DEFAULT;
-use crate::look::Depth;
-use crate::look::answers::{EndpointAnswers, EndpointQuestion};
-use crate::look::separate::have_same_ids;
+use crate::observe::Depth;
+use crate::observe::answers::{EndpointAnswers, EndpointQuestion};
+use crate::observe::separate::have_same_ids;
 use crate::op::etcd::StatusAnswer;
 use crate::op::{CallError, Fault};
 

@@ -1,6 +1,6 @@
 use super::*;
 use crate::cluster::host::Host;
-use crate::look::sample::member;
+use crate::observe::sample::member;
 
 fn cluster() -> ClusterConfig {
     let mut cluster = crate::cluster::inventory::ClusterEntry::empty("c").config;
