@@ -8,15 +8,15 @@ use std::process::Command;
 
 /// What the reader is made of.
 const READER: &[&str] = &[
-    "src/snapshot/reader",
-    "src/snapshot/bolt",
-    "src/snapshot/wal",
-    "src/snapshot/crc.rs",
-    "src/snapshot/damage.rs",
-    "src/snapshot/judge.rs",
-    "src/snapshot/proto.rs",
-    "src/snapshot/source.rs",
-    "src/snapshot/summary.rs",
+    "src/etcd_files/reader",
+    "src/etcd_files/bolt",
+    "src/etcd_files/wal",
+    "src/etcd_files/crc.rs",
+    "src/etcd_files/damage.rs",
+    "src/etcd_files/judge.rs",
+    "src/etcd_files/proto.rs",
+    "src/etcd_files/source.rs",
+    "src/etcd_files/summary.rs",
 ];
 
 fn main() {
@@ -62,7 +62,7 @@ fn build_reader() -> Result<(), String> {
     if let Ok(linker) = var("RUSTC_LINKER") {
         rustc.arg(format!("-Clinker={linker}"));
     }
-    rustc.arg("src/snapshot/reader/main.rs").arg("-o").arg(&reader);
+    rustc.arg("src/etcd_files/reader/main.rs").arg("-o").arg(&reader);
     let output = rustc.output().map_err(|error| error.to_string())?;
     if output.status.success() {
         return Ok(());

@@ -147,5 +147,5 @@ fn an_archive_with_a_link_never_enters_the_backup_store() {
     write_private(&cli.work().join("c.tar"), &with_link("var/lib/etcd/")).unwrap();
     let _ = cli.run(["backups", "add", "c.tar"]).code(0);
     let stored = fs::read(cli.work().join("library/c/c/data.tar")).unwrap();
-    assert_eq!(etcdops::snapshot::archive::check_safe(stored.as_slice()), Ok(()));
+    assert_eq!(etcdops::etcd_files::archive::check_safe(stored.as_slice()), Ok(()));
 }

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use etcdops::base::clock::now;
-use etcdops::snapshot::bolt::Writer;
-use etcdops::snapshot::key_value::{KeyValue, Revision};
-use etcdops::snapshot::{BackupContent, BackupSource, Form, How, Manifest, READER, Verified, blake3_of, manifest};
+use etcdops::etcd_files::bolt::Writer;
+use etcdops::etcd_files::key_value::{KeyValue, Revision};
+use etcdops::etcd_files::{BackupContent, BackupSource, Form, How, Manifest, READER, Verified, blake3_of, manifest};
 
 use crate::backups_boot::serving;
 use crate::backups_memory::most;

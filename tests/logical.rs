@@ -4,8 +4,8 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use etcd_client::{Client, Txn, TxnOp};
-use etcdops::snapshot::keys::rewrite;
-use etcdops::snapshot::source::FileSource;
+use etcdops::etcd_files::keys::rewrite;
+use etcdops::etcd_files::source::FileSource;
 
 use crate::backups_boot::{cli_with, serving};
 use crate::salvage::{Keys, damage, file_of, keys, restored, salvaged};

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use etcd_client::{Client, DeleteOptions};
-use etcdops::snapshot::file::content_of;
-use etcdops::snapshot::source::ReadAt;
-use etcdops::snapshot::{BackupContent, Damage, Form, Inspected, WantedDigests, inspect};
+use etcdops::etcd_files::file::content_of;
+use etcdops::etcd_files::source::ReadAt;
+use etcdops::etcd_files::{BackupContent, Damage, Form, Inspected, WantedDigests, inspect};
 use proptest::prelude::*;
 use serde_json::Value;
 

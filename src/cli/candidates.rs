@@ -15,13 +15,13 @@ use crate::connect::RealTransport;
 use crate::engine::run::store::Store;
 use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::types::{ParameterType, Runbook};
+use crate::etcd_files::StoredBackup;
 use crate::observe::losses::LookResult;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, observe};
 use crate::procedures::backup::store;
 use crate::session::folders;
 use crate::session::settings::{self, GlobalOptions, Surroundings};
-use crate::snapshot::StoredBackup;
 use crate::ui::runbook_view::short;
 use crate::ui::text;
 

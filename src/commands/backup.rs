@@ -5,6 +5,7 @@ use serde_json::json;
 use super::backups;
 use crate::base::duration::Span;
 use crate::connect::RealTransport;
+use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::session::act::{act_on, given};
 use crate::session::act_options::ActOptions;
@@ -12,7 +13,6 @@ use crate::session::remembered::remember;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};
 use crate::session::{Context, Exit, Failure};
-use crate::snapshot::StoredBackup;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct BackupArgs {

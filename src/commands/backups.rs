@@ -13,12 +13,12 @@ use crate::base::duration::Span;
 use crate::base::nearest::nearest;
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::connect::RealTransport;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::{CallError, LibraryAnswer, LibraryOp};
 use crate::procedures::backup::store::list;
 use crate::session::calls::{self, library};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
-use crate::snapshot::{Shelf, StoredBackup};
 use crate::ui::backups_view;
 
 pub(super) use off_site::TransferProgress;

@@ -19,6 +19,7 @@ use self::guided::guided;
 use super::backups::shelf_of;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
+use crate::etcd_files::Shelf;
 use crate::op::LibraryOp;
 use crate::procedures::backup::store::PreviewTransport;
 use crate::procedures::recovery::assess::{Assessment, History};
@@ -28,7 +29,6 @@ use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::calls::library;
 use crate::session::remembered::{known_id, last_record};
 use crate::session::{Context, Exit, Failure};
-use crate::snapshot::Shelf;
 use crate::transport::Transport;
 
 /// The time limit for reading and verifying a backup.

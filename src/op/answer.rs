@@ -15,11 +15,11 @@ use super::keys::KeysCompared;
 use super::library::{LibraryAnswer, LocalTool};
 use super::look::{Observation, StoresSeen};
 use crate::cluster::observed::Observed;
+use crate::etcd_files::off_site::{OffSiteCopies, Sent};
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::host::service::{DiskSeen, ServiceSeen};
 use crate::host::settings::ConfigSeen;
 use crate::op::THIS_MACHINE;
-use crate::snapshot::off_site::{OffSiteCopies, Sent};
-use crate::snapshot::{Shelf, StoredBackup};
 
 /// A type of answer to a look.
 pub trait Answer {

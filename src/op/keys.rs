@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::RunId;
 use crate::base::secret::Secret;
-use crate::snapshot::keys::Selection;
+use crate::etcd_files::keys::Selection;
 
 /// A key as a member has it.
 #[derive(Clone, Debug, PartialEq, Eq)]

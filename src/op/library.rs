@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
-use crate::snapshot::off_site::{Deletions, OffSiteCopies, Sent};
-use crate::snapshot::{Agreement, BackupSource, Form, Shelf, StoredBackup};
+use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
+use crate::etcd_files::{Agreement, BackupSource, Form, Shelf, StoredBackup};
 
 /// An operation on the library of the transport's cluster.
 #[derive(Clone, Debug, PartialEq)]

@@ -13,8 +13,8 @@ use super::{
     StoresSeen, THIS_MACHINE,
 };
 use crate::cluster::observed::Observed;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::host::service::ServiceSeen;
-use crate::snapshot::{Shelf, StoredBackup};
 
 /// An answer, or why there is none.
 pub type Answered<'a, T> = Result<&'a T, &'a CallError>;

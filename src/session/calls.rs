@@ -1,8 +1,8 @@
 //! Calls that commands make themselves, outside of a run.
 
 use crate::base::duration::Span;
+use crate::etcd_files::Shelf;
 use crate::op::{Call, CallError, HostOp, LibraryAnswer, LibraryOp, Reply, To, Unwatched, Watch};
-use crate::snapshot::Shelf;
 use crate::transport::Transport;
 
 /// An operation on a host that ends with this process.

@@ -13,9 +13,9 @@ use crate::base::encryption::{AskPassphrase, PrivateKeys, Recipients, give, give
 use crate::base::secret::Secret;
 use crate::connect::RealTransport;
 use crate::engine::run::store::Stored;
+use crate::etcd_files::StoredBackup;
 use crate::op::Fault;
 use crate::procedures::backup::store::list;
-use crate::snapshot::StoredBackup;
 use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
 

@@ -7,9 +7,9 @@ use crate::base::quote::quote;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::etcd_files::Agreement;
 use crate::op::comparison::{CORRUPT, Comparison, place_of, votes};
 use crate::op::{Look, Observations};
-use crate::snapshot::Agreement;
 
 /// The command that shows the hashes and the steps to take.
 const EXPLAIN: &str = "etcdops alarms";

@@ -21,9 +21,9 @@ use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
+use crate::etcd_files::shelf::Upcoming;
 use crate::host::service::ServiceSeen;
 use crate::op::{Call, CallError, Observations, Reply, To};
-use crate::snapshot::shelf::Upcoming;
 
 pub use deferred::Deferred;
 pub use kind::ActionKind;

@@ -8,9 +8,9 @@ use super::{Ui, text};
 use crate::base::clock::rfc3339;
 use crate::base::counted::counted;
 use crate::cluster::host::ClusterConfig;
+use crate::etcd_files::off_site::OffSiteCopies;
+use crate::etcd_files::{Form, How, Manifest, Proof, Shelf, StoredBackup};
 use crate::procedures::backup::retention::BackupDecision;
-use crate::snapshot::off_site::OffSiteCopies;
-use crate::snapshot::{Form, How, Manifest, Proof, Shelf, StoredBackup};
 
 /// Names the form of `backups list -o json`.
 pub const LIST: &str = "etcdops/backups/v1";

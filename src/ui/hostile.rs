@@ -24,6 +24,7 @@ use crate::engine::event::Renderer;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::engine::runbook::catalogue::{Catalogue, RunbookOrigin};
 use crate::engine::runbook::parse::parse;
+use crate::etcd_files::manifest::tests::sample as kept;
 use crate::observe::problem::{Code, Problem, Severity};
 use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault};
@@ -33,7 +34,6 @@ use crate::procedures::health::writes::Writes;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::procedures::recovery::menu::{Choice, Choices, Findings, Obstacle, Way};
 use crate::procedures::recovery::rehearsal::{self, Rehearsal};
-use crate::snapshot::manifest::tests::sample as kept;
 
 /// Clears the screen, blinks, returns to the start of the line, reverses what follows, and begins a line of its own.
 const NAME: &str = "etcd-\x1b[2J\x1b[5m\u{9b}5m\r\u{8}\u{202e}\u{2066}\u{200b}\nforged: all is well";

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use etcdops::base::yaml::SourceFile;
 use etcdops::cluster::inventory::Inventory;
 use etcdops::engine::{run, runbook};
+use etcdops::etcd_files::summary::{self, ReadingDepth};
+use etcdops::etcd_files::wal::{Demand, SegmentName, SegmentReader, read_snap};
+use etcdops::etcd_files::{archive, data_dir, file};
 use etcdops::host::systemd::{env_file, unit_file, words};
-use etcdops::snapshot::summary::ReadingDepth;
-use etcdops::snapshot::wal::{Demand, SegmentName, SegmentReader, read_snap};
-use etcdops::snapshot::{archive, data_dir, file, summary};
 use etcdops::transport;
 
 static EMBEDDED: LazyLock<runbook::Catalogue> = LazyLock::new(runbook::Catalogue::embedded);

@@ -1,6 +1,6 @@
 //! Backups and membership changes during a CORRUPT alarm.
 
-use etcdops::snapshot::{Agreement, Manifest};
+use etcdops::etcd_files::{Agreement, Manifest};
 
 use super::meanwhile::{At, told};
 use super::*;

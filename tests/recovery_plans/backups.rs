@@ -1,6 +1,6 @@
 //! The kind of backup, its support by the hosts' tools, and the steps after a partial recovery.
 
-use etcdops::snapshot::{Extracted, Form};
+use etcdops::etcd_files::{Extracted, Form};
 use serde_json::{Value, json};
 
 use super::{Asked, V34, V35, afterwards, backed_up, loss};

@@ -11,9 +11,9 @@ use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::prepare::prepare;
 use etcdops::engine::runbook::catalogue::Catalogue;
+use etcdops::etcd_files::Shelf;
 use etcdops::observe::record::LastKnown;
 use etcdops::procedures::recovery::menu::{self, BackupFound, Choice, Findings, Way};
-use etcdops::snapshot::Shelf;
 use serde_json::{Value, json};
 
 use super::scenarios;

@@ -15,7 +15,7 @@ use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Clients, ClusterConfig, FreezeCommands, Host, Service, ServiceKind};
 use etcdops::cluster::inventory::ClusterEntry;
 use etcdops::cluster::version::Version;
-use etcdops::snapshot::off_site::Sent;
+use etcdops::etcd_files::off_site::Sent;
 
 /// The members' data directory.
 pub(super) const DATA_DIR: &str = "/var/lib/etcd/default";

@@ -5,13 +5,13 @@ use super::machine::refused;
 use super::state::{FileEntry, State};
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
-use etcdops::op::library::{Fetch, Salvage, TakeSnapshot};
-use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer, LibraryOp};
-use etcdops::snapshot::off_site::SentTo;
-use etcdops::snapshot::wal::Position;
-use etcdops::snapshot::{
+use etcdops::etcd_files::off_site::SentTo;
+use etcdops::etcd_files::wal::Position;
+use etcdops::etcd_files::{
     BackupContent, BackupSource, Forced, Form, How, Manifest, Proof, Shelf, StoredBackup, Verified, manifest,
 };
+use etcdops::op::library::{Fetch, Salvage, TakeSnapshot};
+use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer, LibraryOp};
 
 /// The path of this library.
 const FOLDER: &str = "/library";

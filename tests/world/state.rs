@@ -6,10 +6,10 @@ use std::sync::Arc;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::Member;
 use etcdops::cluster::version::Version;
+use etcdops::etcd_files::StoredBackup;
+use etcdops::etcd_files::off_site::Sent;
 use etcdops::host::settings::Setting;
 use etcdops::op::host::{CertificateSeen, DetachedState, Marker};
-use etcdops::snapshot::StoredBackup;
-use etcdops::snapshot::off_site::Sent;
 
 use super::data::{DataCopy, Snapshot};
 use super::fault::{Mishap, When};

@@ -303,7 +303,7 @@ impl World {
     }
 
     /// The library as another program has left it; the oldest comes first.
-    pub fn change_backups(&self, change: impl FnOnce(&mut Vec<etcdops::snapshot::StoredBackup>)) {
+    pub fn change_backups(&self, change: impl FnOnce(&mut Vec<etcdops::etcd_files::StoredBackup>)) {
         change(&mut self.state().backups);
     }
 
@@ -343,9 +343,9 @@ impl World {
                 host: host.to_owned(),
                 path: path.clone(),
                 sha256,
-                form: etcdops::snapshot::Form::DataDir,
+                form: etcdops::etcd_files::Form::DataDir,
                 taken: None,
-                source: etcdops::snapshot::BackupSource {
+                source: etcdops::etcd_files::BackupSource {
                     version: Some(state.hosts[place].version),
                     ..etcdops::snapshot::BackupSource::default()
                 },

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use super::{AddBackupArgs, BackupCommands, NOTHING_ADDED};
 use crate::base::files::safe_name;
 use crate::base::quote::quote;
+use crate::etcd_files::bolt::Database;
+use crate::etcd_files::packing::unpack_hint;
+use crate::etcd_files::source::FileSource;
 use crate::op::library::Add;
 use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp};
 use crate::session::{Exit, Failure};
-use crate::snapshot::bolt::Database;
-use crate::snapshot::packing::unpack_hint;
-use crate::snapshot::source::FileSource;
 use crate::ui::backups_view;
 
 impl BackupCommands<'_> {

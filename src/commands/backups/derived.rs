@@ -5,10 +5,10 @@ use std::path::Path;
 use super::add::own_name;
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::safe_name;
+use crate::etcd_files::BackupSource;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{LibraryAnswer, LibraryOp};
 use crate::session::{Exit, Failure};
-use crate::snapshot::BackupSource;
 use crate::ui::backups_view;
 
 impl BackupCommands<'_> {

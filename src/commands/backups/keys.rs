@@ -10,12 +10,12 @@ use serde_json::json;
 use super::BackupCommands;
 use crate::base::printable::shown_bytes;
 use crate::cluster::host::ClusterConfig;
-use crate::procedures::backup::store::Library;
-use crate::session::{Exit, Failure};
-use crate::snapshot::keys::{
+use crate::etcd_files::keys::{
     DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted, value_of,
 };
-use crate::snapshot::{Damage, StoredBackup};
+use crate::etcd_files::{Damage, StoredBackup};
+use crate::procedures::backup::store::Library;
+use crate::session::{Exit, Failure};
 use crate::ui::Ui;
 use crate::ui::text::{self, visible_bytes};
 

@@ -6,13 +6,13 @@ use super::BackupCommands;
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::size::bytes;
+use crate::etcd_files::off_site::{Deletions, OffSiteCopies};
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::{CallError, LibraryAnswer, LibraryOp, Watch};
 use crate::procedures::backup::off_site_retention::due;
 use crate::session::calls::watched_library;
 use crate::session::confirm::confirm_yes_no;
 use crate::session::{Exit, Failure};
-use crate::snapshot::off_site::{Deletions, OffSiteCopies};
-use crate::snapshot::{Shelf, StoredBackup};
 use crate::ui::{Ui, backups_view, text};
 
 /// Transfers end when they make no progress, not after this time.
@@ -123,7 +123,7 @@ impl BackupCommands<'_> {
                 Err(why) => self.context.ui.warn(&format!("the copies in {} are not known: {why}", place.to)),
             }
         }
-        crate::snapshot::off_site::newest_first(&mut all.backups);
+        crate::etcd_files::off_site::newest_first(&mut all.backups);
         all.backups.dedup_by(|one, other| one.manifest.name == other.manifest.name);
         if all.backups.is_empty() {
             return Err(Failure::refused("there is no copy to fetch").hint("etcdops config check"));

@@ -7,11 +7,11 @@ use crate::base::clock::rfc3339;
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
 use crate::engine::run::consent::{Question, QuestionKind};
+use crate::etcd_files::{Manifest, Shelf, StoredBackup};
 use crate::op::LibraryOp;
 use crate::procedures::backup::retention;
 use crate::session::confirm::{confirm, confirm_yes_no};
 use crate::session::{Exit, Failure};
-use crate::snapshot::{Manifest, Shelf, StoredBackup};
 use crate::ui::{backups_view, text};
 
 /// The message after a refusal.
@@ -120,7 +120,7 @@ fn is_newest(shelf: &Shelf, kept: &StoredBackup, now: Timestamp) -> bool {
 mod tests {
     use super::*;
     use crate::cluster::member::Id;
-    use crate::snapshot::manifest::tests::sample;
+    use crate::etcd_files::manifest::tests::sample;
 
     #[test]
     fn each_clusters_newest_verified_backup_needs_its_own_confirmation() {

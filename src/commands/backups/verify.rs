@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use super::BackupCommands;
+use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, LibraryOp, THIS_MACHINE};
 use crate::session::{Exit, Failure, signals};
-use crate::snapshot::StoredBackup;
 use crate::ui::{backups_view, text};
 
 impl BackupCommands<'_> {

@@ -7,13 +7,13 @@ use tokio::task::JoinHandle;
 use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
+use crate::etcd_files::Shelf;
+use crate::etcd_files::off_site::Sent;
 use crate::observe::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::procedures::backup::{off_site_problems, problems, store};
 use crate::session::Context;
 use crate::session::settings::Settings;
-use crate::snapshot::Shelf;
-use crate::snapshot::off_site::Sent;
 
 /// The backup library, read in parallel: it may be on a file server that never answers.
 #[derive(Default)]

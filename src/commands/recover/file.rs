@@ -6,13 +6,13 @@ use super::super::backups::add::{own_name, way_in};
 use super::ADDING;
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
+use crate::etcd_files::StoredBackup;
 use crate::op::library::Add;
 use crate::op::{CallError, LibraryAnswer, LibraryOp};
 use crate::procedures::backup::store::Library;
 use crate::session::act_options::ActOptions;
 use crate::session::calls::library;
 use crate::session::{Context, Exit, Failure};
-use crate::snapshot::StoredBackup;
 use crate::transport::Transport;
 
 fn add(file: &Path) -> Add {

@@ -5,12 +5,12 @@
 use super::make_backup;
 use crate::base::files::safe_name;
 use crate::connect::RealTransport;
+use crate::etcd_files::Shelf;
 use crate::op::LibraryOp;
 use crate::procedures::backup::store::Library;
 use crate::session::remembered::known_id;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
-use crate::snapshot::Shelf;
 
 /// The name of the new backup, which is made only once; `named`: the backup (default: the newest).
 pub(super) async fn rewrite(

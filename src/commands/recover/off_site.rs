@@ -4,14 +4,14 @@ use std::path::Path;
 
 use super::super::backups::TransferProgress;
 use super::{ADDING, shelf_of};
+use crate::etcd_files::off_site::newest_first;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::{LibraryAnswer, LibraryOp};
 use crate::session::act_options::ActOptions;
 use crate::session::calls::{library, watched_library};
 use crate::session::remembered::known_id;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
-use crate::snapshot::off_site::newest_first;
-use crate::snapshot::{Shelf, StoredBackup};
 use crate::transport::Transport;
 
 /// The backup of a recovery if it is only away from this machine, or named by its URL: its name once it is in the library (`Ok`), or what the
@@ -113,7 +113,7 @@ fn by_url<'s>(shelf: &'s Shelf, url: &str) -> Result<&'s StoredBackup, Failure> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::snapshot::manifest::tests::sample;
+    use crate::etcd_files::manifest::tests::sample;
 
     #[test]
     fn a_url_names_its_own_backup_and_not_one_that_is_called_like_the_cluster() {

@@ -10,10 +10,10 @@ use super::survivor_then_restore::{restore_hosts, take_backup};
 use super::{RecoverArgs, assess, shelf_of};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
+use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::procedures::recovery::menu;
 use crate::session::act::given;
 use crate::session::{Context, Exit, Failure};
-use crate::snapshot::kubernetes::has_kubernetes;
 use crate::ui::backups_view;
 
 /// Two runs, each with a plan of its own.

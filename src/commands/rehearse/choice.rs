@@ -6,12 +6,12 @@ use super::RehearseArgs;
 use super::programs::{self, Programs};
 use crate::base::files::free_space;
 use crate::base::size::bytes;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::Fault;
 use crate::procedures::backup::store::{Library, list};
 use crate::session::remembered::known_id;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
-use crate::snapshot::{Shelf, StoredBackup};
 use crate::ui::can_ask;
 
 /// The logs of a member: etcd reserves one file of 64 MB, and the next one.

@@ -2,7 +2,7 @@
 
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::version::Version;
-use crate::snapshot::Manifest;
+use crate::etcd_files::Manifest;
 
 pub(super) fn all(cluster: &ClusterConfig, manifest: &Manifest, version: Version) -> Vec<String> {
     let mut all = vec![

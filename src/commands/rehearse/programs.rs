@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use super::RehearseArgs;
 use crate::cluster::host::{ClusterConfig, Shell};
 use crate::cluster::version::Version;
+use crate::etcd_files::Manifest;
 use crate::playground::binary;
 use crate::session::Failure;
 use crate::session::settings::Settings;
-use crate::snapshot::Manifest;
 
 /// An etcd, with its tools beside it or on `$PATH`.
 pub(super) struct Programs {

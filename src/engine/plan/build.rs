@@ -20,8 +20,8 @@ use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{Observed, Remembered};
 use crate::engine::runbook::types::Runbook;
+use crate::etcd_files::Shelf;
 use crate::op::{CallError, Look};
-use crate::snapshot::Shelf;
 use crate::step::actions::service_inspect::gave_up;
 use crate::step::{Named, Risk, Site};
 

@@ -16,8 +16,8 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::engine::runbook::scope::entity;
 use crate::engine::runbook::types::ParameterType;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::CallError;
-use crate::snapshot::{Shelf, StoredBackup};
 
 /// The sources of values, for the whole plan.
 #[derive(Clone, Copy)]

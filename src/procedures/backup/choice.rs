@@ -5,8 +5,8 @@ use crate::base::counted::counted;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
-use crate::snapshot::manifest::Manifest;
-use crate::snapshot::shelf::{Shelf, StoredBackup};
+use crate::etcd_files::manifest::Manifest;
+use crate::etcd_files::shelf::{Shelf, StoredBackup};
 
 /// What is known about the cluster to which a backup should belong.
 #[derive(Clone, Copy, Debug, Default)]
@@ -88,7 +88,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::host::Host;
-    use crate::snapshot::manifest::tests::sample;
+    use crate::etcd_files::manifest::tests::sample;
 
     fn holding(name: &str, second: i64, keys: u64) -> StoredBackup {
         let mut kept = sample(name, Timestamp::from_second(second).unwrap());

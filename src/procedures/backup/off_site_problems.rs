@@ -6,8 +6,8 @@ use super::problems::too_old;
 use crate::base::counted::length;
 use crate::base::hint::etcdops;
 use crate::cluster::host::OffSite;
+use crate::etcd_files::off_site::Sent;
 use crate::observe::problem::{Code, Problem, warning};
-use crate::snapshot::off_site::Sent;
 
 /// Reports places whose last copy failed, is missing or is old.
 pub fn problems(places: &[OffSite], sent: &Sent, now: Timestamp) -> Vec<Problem> {
@@ -38,7 +38,7 @@ mod tests {
     use jiff::SignedDuration;
 
     use super::*;
-    use crate::snapshot::off_site::{Failed, SentTo};
+    use crate::etcd_files::off_site::{Failed, SentTo};
 
     #[test]
     fn a_failed_a_missing_and_an_old_copy_are_reported() {

@@ -4,8 +4,8 @@ use jiff::Timestamp;
 
 use super::retention;
 use crate::cluster::host::Keep;
-use crate::snapshot::off_site::{Due, newest_first};
-use crate::snapshot::shelf::StoredBackup;
+use crate::etcd_files::off_site::{Due, newest_first};
+use crate::etcd_files::shelf::StoredBackup;
 
 pub fn due(library: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> Due {
     let whole = || there.iter().filter(|copy| copy.manifest.damage.is_none());
@@ -26,8 +26,8 @@ pub fn due(library: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: T
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::snapshot::manifest::tests::{keep_last, sample};
-    use crate::snapshot::off_site::SentTo;
+    use crate::etcd_files::manifest::tests::{keep_last, sample};
+    use crate::etcd_files::off_site::SentTo;
 
     #[test]
     fn missing_copies_that_the_rules_keep_are_sent() {

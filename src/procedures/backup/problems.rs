@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Id;
+use crate::etcd_files::{Manifest, Shelf};
 use crate::observe::problem::{Code, Problem, warning};
-use crate::snapshot::{Manifest, Shelf};
 
 /// From this age on, in hours, the newest verified backup counts as old: one that is taken each day is never that old.
 const OLD: i64 = 25;
@@ -47,9 +47,9 @@ pub(super) fn too_old(hours: i64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::etcd_files::manifest::tests::sample;
     use crate::observe::problem::Severity;
     use crate::observe::sample::assert_contains;
-    use crate::snapshot::manifest::tests::sample;
 
     #[test]
     fn only_an_old_or_a_missing_backup_is_reported() {

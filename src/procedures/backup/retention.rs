@@ -7,9 +7,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::cluster::host::Keep;
 use crate::cluster::member::Id;
-use crate::snapshot::manifest::{How, Manifest};
-use crate::snapshot::off_site::newest_first;
-use crate::snapshot::shelf::{StoredBackup, Upcoming};
+use crate::etcd_files::manifest::{How, Manifest};
+use crate::etcd_files::off_site::newest_first;
+use crate::etcd_files::shelf::{StoredBackup, Upcoming};
 
 /// The decision about a backup, and its reason.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -172,11 +172,11 @@ fn exempt(kept: &StoredBackup) -> Option<String> {
 mod tests {
     use super::*;
     use crate::cluster::member::Id;
-    use crate::snapshot::manifest::tests::{keep_last, sample};
-    use crate::snapshot::manifest::{Extracted, Form};
-    use crate::snapshot::shelf::Shelf;
-    use crate::snapshot::suspect::Agreement;
-    use crate::snapshot::suspect::tests::during_alarm;
+    use crate::etcd_files::manifest::tests::{keep_last, sample};
+    use crate::etcd_files::manifest::{Extracted, Form};
+    use crate::etcd_files::shelf::Shelf;
+    use crate::etcd_files::suspect::Agreement;
+    use crate::etcd_files::suspect::tests::during_alarm;
 
     /// One backup each hour, the newest first.
     fn hourly(count: i64) -> Vec<StoredBackup> {

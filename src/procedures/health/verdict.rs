@@ -8,12 +8,12 @@ use super::writes::{Writes, writes};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
+use crate::etcd_files::Shelf;
 use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
 use crate::observe::problem::Problem;
 use crate::procedures::recovery::rehearsal::Rehearsal;
-use crate::snapshot::Shelf;
 
 /// The state of the cluster as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -15,12 +15,12 @@ use crate::base::hint::etcdops;
 use crate::base::size;
 use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Standing};
+use crate::etcd_files::{Manifest, Shelf};
 use crate::observe::ask_hosts;
 use crate::observe::problem::{Code, Problem, notice};
 use crate::op::copy::CopySeen;
 use crate::op::host::{OldCopiesSeen, OldCopy};
 use crate::op::{self, CallError};
-use crate::snapshot::{Manifest, Shelf};
 use crate::transport::{Transport, ask_host};
 
 /// A host, and what is on it.

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::file_write::{same_mode, same_owner};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
+use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
-use crate::snapshot::{Manifest, StoredBackup};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 
 /// Sends a file to the host, where it gets its name only after its digest is verified.

@@ -3,8 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::Builder;
+use crate::etcd_files::shelf::Upcoming;
 use crate::procedures::backup::steps::backup_take;
-use crate::snapshot::shelf::Upcoming;
 use crate::step::{Action, Named};
 
 impl Builder<'_> {

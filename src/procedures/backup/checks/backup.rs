@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::clock::rfc3339;
 use crate::cluster::member::Id;
+use crate::etcd_files::{Manifest, Shelf};
 use crate::op::Observations;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
-use crate::snapshot::{Manifest, Shelf};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::step::{Deferred, Site};
 
@@ -147,8 +147,8 @@ impl Condition for BackupIs {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::etcd_files::manifest::tests::sample;
     use crate::op::{LibraryAnswer, Observation};
-    use crate::snapshot::manifest::tests::sample;
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership::tests::site_of;

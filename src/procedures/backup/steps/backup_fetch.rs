@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
+use crate::etcd_files::{Agreement, BackupSource, Form};
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
-use crate::snapshot::{Agreement, BackupSource, Form};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 
 /// Fetches a cold copy from the host into the library, checks its digest and reads its database.

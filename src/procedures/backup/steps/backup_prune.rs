@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 
 use crate::base::id::RunId;
 use crate::cluster::host::Keep;
+use crate::etcd_files::Shelf;
+use crate::etcd_files::shelf::Upcoming;
 use crate::op::{Call, LibraryOp, Observations, To};
 use crate::procedures::backup::retention;
-use crate::snapshot::Shelf;
-use crate::snapshot::shelf::Upcoming;
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 
 /// Removes live backups that the inventory's rules no longer keep; never the newest verified one, nor the newest that a recovery restores.
@@ -115,7 +115,7 @@ mod tests {
     use jiff::{SignedDuration, Timestamp};
 
     use super::*;
-    use crate::snapshot::manifest::tests::sample;
+    use crate::etcd_files::manifest::tests::sample;
 
     #[test]
     fn a_run_keeps_its_own_backup_also_when_its_clock_has_gone_back() {

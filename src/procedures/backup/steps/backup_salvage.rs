@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::{name, output};
+use crate::etcd_files::BackupSource;
 use crate::host::service::ServiceSeen;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
-use crate::snapshot::BackupSource;
 use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet};
 
 /// Makes a backup of what can still be read of damaged data directories, and says what is missing.

@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::counted::counted;
+use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
+use crate::etcd_files::shelf::Upcoming;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::{Call, LibraryOp, Look, Observations, To};
 use crate::procedures::backup::off_site_retention::due;
-use crate::snapshot::off_site::{Deletions, OffSiteCopies, Sent};
-use crate::snapshot::shelf::Upcoming;
-use crate::snapshot::{Shelf, StoredBackup};
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 
 /// Copies backups, encrypted, to the places away from this machine that the inventory names, and removes copies there by its rules.

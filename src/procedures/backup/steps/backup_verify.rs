@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::backup_take::{alarm_note, output};
 use crate::base::duration::Span;
+use crate::etcd_files::Proof;
 use crate::op::{Call, LibraryOp, Observations, To};
-use crate::snapshot::Proof;
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
 
 /// Reads every page of a backup in the library again, starts a temporary etcd from it if requested, and records the result.

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::etcd_files::keys::Selection;
 use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{LibraryOp, Look, Observations};
-use crate::snapshot::keys::Selection;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, majority, unknown};
 
 /// Compares keys of a backup with those of the cluster. A look: for `facts`.

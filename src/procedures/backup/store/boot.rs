@@ -14,10 +14,10 @@ use client::{Hashed, ServedContent};
 use tools::Tools;
 
 use super::{Library, unreadable};
+use crate::etcd_files::hash_kv::hash_kv;
+use crate::etcd_files::keys::DatabasePart;
+use crate::etcd_files::{Form, Proof, StoredBackup, data_dir};
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
-use crate::snapshot::hash_kv::hash_kv;
-use crate::snapshot::keys::DatabasePart;
-use crate::snapshot::{Form, Proof, StoredBackup, data_dir};
 
 const WHAT: &str = "boot a backup";
 

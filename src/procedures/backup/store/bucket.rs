@@ -26,8 +26,8 @@ use super::shelf::{LONGEST, MANIFEST, parse};
 use super::take::to_json;
 use crate::base::hash::Sha256Writer;
 use crate::cluster::host::OffSite;
+use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
-use crate::snapshot::{Manifest, StoredBackup};
 
 /// The size of a part in bytes. S3 takes 10,000 parts: 80 GB, more than any database of etcd.
 const PART: usize = 8 << 20;

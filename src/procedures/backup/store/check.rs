@@ -9,10 +9,10 @@ use super::{Library, Plain, on_disk, shelf};
 use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
+use crate::etcd_files::manifest::Encrypted;
+use crate::etcd_files::wal::Position;
+use crate::etcd_files::{Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, WantedDigests};
 use crate::op::{CallError, Fault, Watch};
-use crate::snapshot::manifest::Encrypted;
-use crate::snapshot::wal::Position;
-use crate::snapshot::{Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, WantedDigests};
 
 impl Library {
     /// Reads every byte of a backup, and records the result. A file that cannot be read now is an error, and nothing is recorded: it

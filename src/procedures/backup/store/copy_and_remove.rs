@@ -9,8 +9,8 @@ use super::intake::{check_digest, copy_into};
 use super::{Library, on_disk, publish, refused, shelf, stored_sha256, unnamed_file};
 use crate::base::draft::{self, FolderDraft};
 use crate::base::ownership::{self, Kind};
+use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
-use crate::snapshot::StoredBackup;
 
 impl Library {
     /// The folder for a new backup; no other backup may have its name.

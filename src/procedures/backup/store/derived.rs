@@ -4,8 +4,8 @@ use std::fs::File;
 
 use super::{Library, SNAPSHOT, publish};
 use crate::base::draft::FolderDraft;
+use crate::etcd_files::{BackupSource, Extracted, Inspected, Manifest, StoredBackup};
 use crate::op::{CallError, Watch};
-use crate::snapshot::{BackupSource, Extracted, Inspected, Manifest, StoredBackup};
 
 /// The new file, and the backup that it was made from.
 pub(super) struct Derived<'a> {

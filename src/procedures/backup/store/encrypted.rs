@@ -13,10 +13,10 @@ use super::{Library, disk_error, refused, shelf, unnamed_file};
 use crate::base::encryption::{NotDecrypted, PrivateKeys, Recipients, decrypt, encrypt, given};
 use crate::base::files::existing_folder;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
+use crate::etcd_files::kubernetes::has_kubernetes;
+use crate::etcd_files::manifest::{ENCRYPTED_SCHEMA, Encrypted};
+use crate::etcd_files::{Manifest, StoredBackup, blake3_of};
 use crate::op::{CallError, Fault, Watch};
-use crate::snapshot::kubernetes::has_kubernetes;
-use crate::snapshot::manifest::{ENCRYPTED_SCHEMA, Encrypted};
-use crate::snapshot::{Manifest, StoredBackup, blake3_of};
 use crate::transport::lock;
 
 /// How an operator can name a private key.

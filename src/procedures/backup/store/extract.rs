@@ -11,13 +11,13 @@ use super::derived::Derived;
 use super::intake::copy_into;
 use super::take::check_written;
 use super::{Library, SNAPSHOT, unnamed_file, unreadable};
+use crate::etcd_files::archive::{ArchiveFile, entries};
+use crate::etcd_files::data_dir::DATABASE;
+use crate::etcd_files::salvage::{DamagedCopy, salvage};
+use crate::etcd_files::source::{FileSource, SourcePart};
+use crate::etcd_files::wal::{SegmentName, Unapplied};
+use crate::etcd_files::{Extracted, Inspected, Manifest, StoredBackup, WantedDigests, inspect, inspect_archive};
 use crate::op::{CallError, Watch};
-use crate::snapshot::archive::{ArchiveFile, entries};
-use crate::snapshot::data_dir::DATABASE;
-use crate::snapshot::salvage::{DamagedCopy, salvage};
-use crate::snapshot::source::{FileSource, SourcePart};
-use crate::snapshot::wal::{SegmentName, Unapplied};
-use crate::snapshot::{Extracted, Inspected, Manifest, StoredBackup, WantedDigests, inspect, inspect_archive};
 
 impl Library {
     /// Reads the whole archive before the copy, and the whole database after it. Both must match their digests, and have the same

@@ -11,9 +11,9 @@ use super::{ARCHIVE, Library, disk_error, publish, unreadable};
 use crate::base::clock;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
+use crate::etcd_files::{BackupSource, How, Manifest, WantedDigests};
 use crate::op::library::Fetch;
 use crate::op::{CallError, Fault, Watch};
-use crate::snapshot::{BackupSource, How, Manifest, WantedDigests};
 use crate::transport::host::Hosts;
 
 /// The number of bytes that are requested from a host at a time, and the time limit for them.

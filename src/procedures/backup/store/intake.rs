@@ -16,9 +16,9 @@ use super::{
 use crate::base::clock;
 use crate::base::files::{existing_folder, free_space};
 use crate::base::hash::{Sha256Writer, sha256_reader};
+use crate::etcd_files::{BackupSource, How, Inspected, Manifest, Shelf, StoredBackup, inspect_any};
 use crate::op::library::Add;
 use crate::op::{CallError, THIS_MACHINE, Unwatched, Watch};
-use crate::snapshot::{BackupSource, How, Inspected, Manifest, Shelf, StoredBackup, inspect_any};
 
 /// The unpacked file to add.
 struct UnpackedFile {

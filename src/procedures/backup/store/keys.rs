@@ -20,9 +20,9 @@ use crate::base::clock;
 use crate::base::files::safe_name;
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
+use crate::etcd_files::keys::DatabasePart;
 use crate::op::keys::{KeyContent, KeySeen, KeysRestored};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
-use crate::snapshot::keys::DatabasePart;
 use crate::transport::etcd::Etcd;
 
 const READ: &str = "read keys";

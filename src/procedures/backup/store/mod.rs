@@ -41,9 +41,9 @@ use crate::base::draft::{self, FolderDraft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
+use crate::etcd_files::manifest::SCHEMA;
+use crate::etcd_files::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
 use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp, THIS_MACHINE, Watch};
-use crate::snapshot::manifest::SCHEMA;
-use crate::snapshot::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
 
 use crate::transport::etcd::Etcd;
 use crate::transport::host::Hosts;

@@ -14,10 +14,10 @@ use crate::base::draft::FolderDraft;
 use crate::base::files::{create_private_dir, write_private};
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
+use crate::etcd_files::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo};
+use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 use crate::procedures::backup::off_site_retention::due;
-use crate::snapshot::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo};
-use crate::snapshot::{Manifest, StoredBackup};
 
 /// The record of copies, in the folder of the cluster.
 const RECORD: &str = ".copies.json";

@@ -9,10 +9,10 @@ use jiff::Timestamp;
 
 use super::STRIDE;
 use crate::base::hash::Sha256Writer;
+use crate::etcd_files::archive::{BLOCK, head};
+use crate::etcd_files::data_dir::V2_FOLDER;
 use crate::op::Watch;
 use crate::op::library::Add;
-use crate::snapshot::archive::{BLOCK, head};
-use crate::snapshot::data_dir::V2_FOLDER;
 
 /// A block of zeros.
 const NOTHING: [u8; 512] = [0; 512];

@@ -3,8 +3,8 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use crate::etcd_files::StoredBackup;
 use crate::op::{Call, LibraryAnswer, LibraryOp, Reply, To, Watch};
-use crate::snapshot::StoredBackup;
 use crate::transport::{FutureReply, Transport};
 
 /// A transport, and a backup that its library does not have.

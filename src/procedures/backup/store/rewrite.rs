@@ -2,9 +2,9 @@
 
 use super::derived::Derived;
 use super::{Library, SNAPSHOT, disk_error, refused, shelf, unnamed_file, unreadable};
+use crate::etcd_files::keys::{DatabasePart, rewrite};
+use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
 use crate::op::{CallError, Watch};
-use crate::snapshot::keys::{DatabasePart, rewrite};
-use crate::snapshot::{Extracted, StoredBackup, WantedDigests, inspect};
 
 impl Library {
     pub fn holds(&self, name: &str) -> bool {

@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use super::fetch::{PART, PART_BOUND};
 use super::{Library, SNAPSHOT, disk_error, hosts_missing, publish, refused, shelf, unnamed_file, unreadable};
 use crate::cluster::member::Id;
+use crate::etcd_files::data_dir::DATABASE;
+use crate::etcd_files::salvage::{DamagedCopy, SalvagedBackup, salvage};
+use crate::etcd_files::source::FileSource;
+use crate::etcd_files::wal::SegmentName;
+use crate::etcd_files::{BackupSource, How, Manifest, StoredBackup, WantedDigests, inspect};
 use crate::op::host::Command;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, CallError, Fault, Watch};
-use crate::snapshot::data_dir::DATABASE;
-use crate::snapshot::salvage::{DamagedCopy, SalvagedBackup, salvage};
-use crate::snapshot::source::FileSource;
-use crate::snapshot::wal::SegmentName;
-use crate::snapshot::{BackupSource, How, Manifest, StoredBackup, WantedDigests, inspect};
 use crate::transport::host::Hosts;
 
 /// The smallest unreadable part, in bytes.

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use super::place;
 use crate::base::format;
+use crate::etcd_files::off_site::newest_first;
+use crate::etcd_files::{Manifest, Shelf, StoredBackup, manifest};
 use crate::op::{CallError, Fault};
-use crate::snapshot::off_site::newest_first;
-use crate::snapshot::{Manifest, Shelf, StoredBackup, manifest};
 
 /// The manifest's file.
 pub(super) const MANIFEST: &str = "manifest.json";
@@ -146,7 +146,7 @@ mod tests {
 
     use super::*;
     use crate::base::files::write_private;
-    use crate::snapshot::manifest::tests::sample;
+    use crate::etcd_files::manifest::tests::sample;
 
     /// Makes a folder with the manifest of backup `name`, and its file with this size.
     fn put(library: &Path, folder: &str, name: &str, size: Option<u64>) {

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::{Library, SNAPSHOT, disk_error, publish, unreadable};
 use crate::cluster::member::Id;
+use crate::etcd_files::{
+    BackupSource, Damage, Form, How, Inspected, Manifest, WantedDigests, blake3_of, inspect, inspect_archive,
+};
 use crate::op::etcd::StatusAnswer;
 use crate::op::library::TakeSnapshot;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
-use crate::snapshot::{
-    BackupSource, Damage, Form, How, Inspected, Manifest, WantedDigests, blake3_of, inspect, inspect_archive,
-};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "take a snapshot";

@@ -5,9 +5,9 @@ use jiff::Timestamp;
 use super::*;
 use crate::base::files::write_private;
 use crate::base::hash::{Sha256, hex};
+use crate::etcd_files::manifest::tests::sample;
 use crate::op::Unwatched;
 use crate::op::library::Add;
-use crate::snapshot::manifest::tests::sample;
 
 fn library(folder: &Path) -> Library {
     Library {

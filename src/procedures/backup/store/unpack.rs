@@ -14,10 +14,10 @@ use super::pack::Packer;
 use super::{STRIDE, unnamed_file};
 use crate::base::encryption::{NotDecrypted, PrivateKeys, decrypt};
 use crate::base::size::bytes;
+use crate::etcd_files::archive;
+use crate::etcd_files::packing::Packing;
+use crate::etcd_files::source::FileSource;
 use crate::op::Watch;
-use crate::snapshot::archive;
-use crate::snapshot::packing::Packing;
-use crate::snapshot::source::FileSource;
 
 /// The deepest nesting that is unpacked.
 const DEEPEST: usize = 5;

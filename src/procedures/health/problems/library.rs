@@ -4,9 +4,9 @@ use jiff::Timestamp;
 
 use super::{all_are_damaged, from_backup};
 use crate::base::hint::{Hint, etcdops};
+use crate::etcd_files::Shelf;
 use crate::observe::Evidence;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
-use crate::snapshot::Shelf;
 
 /// Proposes to salvage data if there is neither a backup nor an intact copy. After a loss of data, names the backup from before it.
 pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf, now: Timestamp) {

@@ -2,9 +2,9 @@
 
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::etcd_files::Manifest;
+use crate::etcd_files::wal::Position;
 use crate::op::host::OldCopy;
-use crate::snapshot::Manifest;
-use crate::snapshot::wal::Position;
 
 /// So many common voters prove that there was no forced start in between. It leaves one of the earlier voters, and then other entries get the
 /// same indexes under the same cluster ID.

@@ -5,10 +5,10 @@ use jiff::Timestamp;
 use super::*;
 use crate::cluster::member::Id;
 use crate::cluster::observed::MemberSeen;
+use crate::etcd_files::manifest::tests::sample;
+use crate::etcd_files::wal::Position;
+use crate::etcd_files::{BackupContent, BackupSource, Extracted, Form, StoredBackup};
 use crate::observe::sample::member;
-use crate::snapshot::manifest::tests::sample;
-use crate::snapshot::wal::Position;
-use crate::snapshot::{BackupContent, BackupSource, Extracted, Form, StoredBackup};
 
 const OLD: Id = Id(0xa);
 const NEW: Id = Id(0xb);

@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Remembered;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
-use crate::snapshot::{Shelf, StoredBackup};
 
 /// How a backup relates to the present cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use super::backups::{BackupCandidate, BackupRevision, BackupStanding};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Remembered;
-use crate::snapshot::Shelf;
+use crate::etcd_files::Shelf;
 
 /// The last look at a cluster, and its backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -59,11 +59,11 @@ mod tests {
     use super::V2Data;
     use crate::cluster::member::Id;
     use crate::cluster::version::Version;
+    use crate::etcd_files::manifest::tests::sample;
+    use crate::etcd_files::{Forced, Form};
     use crate::op::copy::CopySeen;
     use crate::op::host::HostAnswer;
     use crate::op::{LibraryAnswer, Observation};
-    use crate::snapshot::manifest::tests::sample;
-    use crate::snapshot::{Forced, Form};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership::tests::site_of;
@@ -76,7 +76,7 @@ mod tests {
             Observation::Host(HostAnswer::Copy(Box::new(copy)))
         };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
-        let judged = |kept: &crate::snapshot::StoredBackup, second: bool| {
+        let judged = |kept: &crate::etcd_files::StoredBackup, second: bool| {
             let found = Observation::Library(LibraryAnswer::Found(Some(Box::new(kept.clone()))));
             let mut verdict = None;
             site_of(|site| verdict = Some(condition.judged(site, &[found.clone(), copy(false), copy(second)])));

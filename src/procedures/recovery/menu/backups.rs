@@ -11,12 +11,12 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::observed::Remembered;
+use crate::etcd_files::Shelf;
+use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::op::Fault;
 use crate::procedures::recovery::assess::text::{dead_flags, list};
 use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, Copies, OtherLoss};
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
-use crate::snapshot::Shelf;
-use crate::snapshot::kubernetes::has_kubernetes;
 
 /// A verified backup, as far as it matters here.
 #[derive(Clone, Debug, PartialEq, Eq)]

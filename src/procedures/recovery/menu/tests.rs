@@ -8,12 +8,12 @@ use jiff::{SignedDuration, Timestamp};
 use super::*;
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, Member};
+use crate::etcd_files::Shelf;
+use crate::etcd_files::manifest::tests::sample;
 use crate::observe::sample::{assert_contains, member};
 use crate::op::Fault;
 use crate::op::copy::MemberRole;
 use crate::procedures::recovery::assess::{BackupRevision, BackupStanding};
-use crate::snapshot::Shelf;
-use crate::snapshot::manifest::tests::sample;
 
 impl Choice {
     fn loses(&self) -> String {

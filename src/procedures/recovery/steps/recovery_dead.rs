@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use crate::cluster::member::Member;
 use crate::cluster::observed::Remembered;
+use crate::etcd_files::StoredBackup;
 use crate::op::{self, CopySeen, Observations};
-use crate::snapshot::StoredBackup;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
 
 /// Finds the members of hosts that are declared dead, and whether they alone would have a quorum. A look: for `facts`.

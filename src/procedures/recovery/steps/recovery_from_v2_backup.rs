@@ -8,8 +8,8 @@ use super::remains::Remains;
 use super::sentences::Sentences;
 use crate::base::clock::rfc3339;
 use crate::cluster::observed::Remembered;
+use crate::etcd_files::{Form, StoredBackup};
 use crate::op::Observations;
-use crate::snapshot::{Form, StoredBackup};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
 /// Finds the part of each host when data of the v2 API comes back, and says what that loses. A look: for `facts`.

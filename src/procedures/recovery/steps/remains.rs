@@ -3,10 +3,10 @@
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
 use crate::cluster::observed::Remembered;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::host::service::ServiceSeen;
 use crate::op::{self, Answered, CopySeen, Observations};
 use crate::procedures::recovery::assess::{Assessment, History};
-use crate::snapshot::{Shelf, StoredBackup};
 use crate::step::{Site, Undone};
 
 /// The last look at the cluster and its backups. `library`: `None` if it cannot be read.

@@ -1,8 +1,8 @@
 //! The revisions that a restore loses, and the one at which the cluster begins again.
 
+use crate::etcd_files::StoredBackup;
 use crate::op::CopySeen;
 use crate::procedures::recovery::assess::{BackupCandidate, BackupRevision};
-use crate::snapshot::StoredBackup;
 use crate::step::Site;
 
 use super::recovery_from_backup::RecoveryFromBackup;

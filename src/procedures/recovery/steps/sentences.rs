@@ -1,7 +1,7 @@
 //! The texts that the operator reads before and after a recovery, and the sentences that several recoveries share.
 
 use super::remains::{HostRemains, Remains};
-use crate::snapshot::StoredBackup;
+use crate::etcd_files::StoredBackup;
 use crate::step::Site;
 
 /// A text that is made sentence by sentence.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::snapshot::wal::{SegmentName, SnapName};
+use crate::etcd_files::wal::{SegmentName, SnapName};
 use crate::transport::host::frame::Frame;
 
 /// Files with their sizes in bytes.

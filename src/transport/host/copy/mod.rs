@@ -12,13 +12,13 @@ mod verdict;
 mod tests;
 
 use super::HostCall;
+use crate::etcd_files::voters::Voters;
+use crate::etcd_files::wal::{self, Position, Snap};
 use crate::host::service::{ServiceSeen, manager};
 use crate::op::copy::CopySeen;
 use crate::op::host::read_copy;
 use crate::op::host::script::Script;
 use crate::op::{CallError, Fault};
-use crate::snapshot::voters::Voters;
-use crate::snapshot::wal::{self, Position, Snap};
 
 pub(super) use listing::Listing;
 pub(super) use on_host::Judgements;

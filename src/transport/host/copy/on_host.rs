@@ -4,11 +4,11 @@ use std::collections::HashMap;
 
 use super::{HostCall, MemberFolder};
 use crate::base::quote::join;
+use crate::etcd_files::judge::{Judged, Task};
+use crate::etcd_files::wal::SegmentName;
 use crate::op::CallError;
 use crate::op::host::read_copy;
 use crate::op::host::script::Script;
-use crate::snapshot::judge::{Judged, Task};
-use crate::snapshot::wal::SegmentName;
 use crate::transport::host::shell::{Feed, READER};
 use crate::transport::lock;
 

@@ -2,10 +2,10 @@
 
 use super::verdict::{fill, refused_by_etcd};
 use super::*;
+use crate::etcd_files::judge::Judged;
+use crate::etcd_files::summary::Summary;
+use crate::etcd_files::wal::{HardState, MemberChange, ReplayedLog};
 use crate::op::copy::MemberRole;
-use crate::snapshot::judge::Judged;
-use crate::snapshot::summary::Summary;
-use crate::snapshot::wal::{HardState, MemberChange, ReplayedLog};
 
 fn joined(index: u64, member: u64) -> MemberChange {
     MemberChange {

@@ -1,11 +1,11 @@
 //! Reads a data directory in parts through ssh, if our reader cannot run on the host: a few pages of the database, and the log.
 
 use super::{HostCall, MemberFolder};
+use crate::etcd_files::judge::Judged;
+use crate::etcd_files::ranges::Ranges;
+use crate::etcd_files::summary::{self, ReadingDepth, Summary};
+use crate::etcd_files::wal::{self, Demand, SegmentName};
 use crate::op::CallError;
-use crate::snapshot::judge::Judged;
-use crate::snapshot::ranges::Ranges;
-use crate::snapshot::summary::{self, ReadingDepth, Summary};
-use crate::snapshot::wal::{self, Demand, SegmentName};
 
 /// The bytes of the database that are read first: of a small one nearly all.
 const FIRST: u64 = 64 << 10;

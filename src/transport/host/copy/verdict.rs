@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use super::MemberFolder;
 use super::listing::Listing;
 use crate::cluster::member::{Id, Member};
+use crate::etcd_files::judge::Judged;
+use crate::etcd_files::summary::Summary;
+use crate::etcd_files::voters::{AppliedMembers, Voters};
+use crate::etcd_files::wal::ReplayedLog;
 use crate::op::copy::{CopySeen, MemberRole};
-use crate::snapshot::judge::Judged;
-use crate::snapshot::summary::Summary;
-use crate::snapshot::voters::{AppliedMembers, Voters};
-use crate::snapshot::wal::ReplayedLog;
 
 /// Adds everything that was read to `copy`.
 pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judged) {

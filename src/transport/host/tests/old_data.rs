@@ -160,7 +160,7 @@ async fn deleted_data_can_be_restored_from_the_archive() {
     assert!(fs::read(format!("{into}/member/snap/db")).unwrap() == database);
     assert_eq!(fs::read_to_string(format!("{into}/member/wal/0.wal")).unwrap(), "log");
     assert_eq!(fs::read_to_string(format!("{into}/member/link")).unwrap(), "hidden");
-    assert_eq!(crate::snapshot::archive::check_safe(fs::read(&old.kept).unwrap().as_slice()), Ok(()));
+    assert_eq!(crate::etcd_files::archive::check_safe(fs::read(&old.kept).unwrap().as_slice()), Ok(()));
     assert_eq!(fs::read_to_string(format!("{into}/.hidden 'x' $(y)")).unwrap(), "hidden");
 }
 

@@ -11,10 +11,9 @@ use tokio::process::Child;
 use super::BootFailure;
 use super::client::{self, CLIENT, PEER, ServedContent};
 use super::tools::{RestoreMethod, Tools};
+use crate::etcd_files::source::FileSource;
+use crate::etcd_files::{Form, StoredBackup, archive};
 use crate::procedures::backup::store::extract::part;
-use crate::snapshot::archive;
-use crate::snapshot::source::FileSource;
-use crate::snapshot::{Form, StoredBackup};
 use crate::transport::process;
 
 /// The time limits for the restore, and for etcd until it serves.

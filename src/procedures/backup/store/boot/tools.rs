@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::cluster::version::Version;
-use crate::snapshot::data_dir::V2_FOLDER;
-use crate::snapshot::{Form, StoredBackup};
+use crate::etcd_files::data_dir::V2_FOLDER;
+use crate::etcd_files::{Form, StoredBackup};
 use crate::transport::process;
 
 /// Older versions are not known to run with sockets alone.

@@ -9,10 +9,10 @@ use object_store::{ObjectMeta, ObjectStore};
 use super::ObjectBucket;
 use super::owned::OwnedCopy;
 use crate::base::ownership::{Kind, MARKER_FILE};
+use crate::etcd_files::off_site::newest_first;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::CallError;
 use crate::procedures::backup::store::shelf::{MANIFEST, is_name};
-use crate::snapshot::off_site::newest_first;
-use crate::snapshot::{Shelf, StoredBackup};
 
 /// The number of directories that are read in parallel.
 const AT_ONCE: usize = 16;

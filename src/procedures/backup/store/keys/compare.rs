@@ -10,10 +10,10 @@ use tokio::task::block_in_place;
 use super::list::{Difference, ListDraft};
 use super::live::LiveKeys;
 use super::{AskedMember, Library, MOST_AT_ONCE, refused};
+use crate::etcd_files::keys::{DatabasePart, Keys, Mark, namespace_of};
 use crate::op::etcd::COMPACTED;
 use crate::op::keys::{CompareKeys, KeySeen, KeysCompared};
 use crate::op::{CallError, LibraryAnswer, Watch};
-use crate::snapshot::keys::{DatabasePart, Keys, Mark, namespace_of};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "compare the cluster with the backup";

@@ -13,9 +13,9 @@ use crate::base::files::{create_private_dir, sync_dir, write_cache};
 use crate::base::format;
 use crate::base::hash::Blake3Writer;
 use crate::base::ownership::{self, Kind};
+use crate::etcd_files::key_value::Revision;
 use crate::op::keys::KeysRestored;
 use crate::op::{CallError, THIS_MACHINE};
-use crate::snapshot::key_value::Revision;
 
 const PROGRESS: &str = "progress.json";
 /// The format of the list and of its progress.

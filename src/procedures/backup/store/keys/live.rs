@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 
 use super::AskedMember;
+use crate::etcd_files::keys::Selection;
 use crate::op::keys::KeySeen;
 use crate::op::{CallError, EtcdAnswer, EtcdOp};
-use crate::snapshot::keys::Selection;
 
 /// The number of keys in one answer.
 const PAGE: u64 = 2000;

@@ -9,9 +9,9 @@ use super::list::KeyChangeList;
 use super::{AskedMember, Library, MOST_AT_ONCE, is_too_large, refused};
 use crate::base::printable::one_line;
 use crate::base::secret::Secret;
+use crate::etcd_files::keys::{DatabasePart, KeyValues};
 use crate::op::keys::{KeyWrite, KeysRestored, RestoreKeys};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, THIS_MACHINE, Watch};
-use crate::snapshot::keys::{DatabasePart, KeyValues};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "write keys";

@@ -1,10 +1,10 @@
 //! One cause is one line with one hint.
 
 use super::*;
+use crate::etcd_files::manifest::tests::sample;
+use crate::etcd_files::{Shelf, StoredBackup};
 use crate::observe::losses::{Lost, UnexplainedLoss};
 use crate::observe::record::LastKnown;
-use crate::snapshot::manifest::tests::sample;
-use crate::snapshot::{Shelf, StoredBackup};
 
 #[test]
 fn hosts_that_are_off_are_switched_on_and_not_given_up() {

@@ -121,7 +121,7 @@ fn if_no_host_has_data_the_disks_are_mentioned_before_a_backup_is_used() {
 /// Those from before a restore have another cluster's ID: they are shown, with what takes them.
 #[test]
 fn backups_from_before_a_restore_are_offered_if_there_are_no_others() {
-    let mut kept = crate::snapshot::manifest::tests::sample("old", Timestamp::UNIX_EPOCH);
+    let mut kept = crate::etcd_files::manifest::tests::sample("old", Timestamp::UNIX_EPOCH);
     kept.manifest.cluster = cluster().name;
     let shelf = Shelf { backups: vec![kept], broken: Vec::new() };
     let known = Remembered { cluster_id: Some(Id(0x2b)), ..Remembered::default() };

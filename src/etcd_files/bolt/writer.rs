@@ -195,7 +195,7 @@ fn word(number: usize) -> io::Result<[u8; 4]> {
 mod tests {
     use super::super::Database;
     use super::*;
-    use crate::snapshot::source::FileSource;
+    use crate::etcd_files::source::FileSource;
 
     /// Values from nothing to several pages, in trees of one, two and three levels.
     #[test]

@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::snapshot::key_value::Revision;
+use crate::etcd_files::key_value::Revision;
 
 /// Bytes that are sorted in memory at a time.
 const ROOM: usize = 16 << 20;

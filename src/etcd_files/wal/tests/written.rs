@@ -80,13 +80,13 @@ fn number(kind: u64) -> i64 {
 
 /// Writes segments as etcd does.
 #[derive(Default)]
-pub(in crate::snapshot) struct Writer {
-    pub(in crate::snapshot) crc: u32,
-    pub(in crate::snapshot) bytes: Vec<u8>,
+pub(in crate::etcd_files) struct Writer {
+    pub(in crate::etcd_files) crc: u32,
+    pub(in crate::etcd_files) bytes: Vec<u8>,
 }
 
 impl Writer {
-    pub(in crate::snapshot) fn begin(crc: u32) -> Self {
+    pub(in crate::etcd_files) fn begin(crc: u32) -> Self {
         let mut writer = Self { crc, bytes: Vec::new() };
         writer.frame(&Record { kind: number(kind::CRC), crc, data: Vec::new() });
         let identity = Metadata { node: 0xa1, cluster: 0xc1 };
@@ -94,7 +94,7 @@ impl Writer {
         writer
     }
 
-    pub(in crate::snapshot) fn record(&mut self, kind: u64, data: &[u8]) {
+    pub(in crate::etcd_files) fn record(&mut self, kind: u64, data: &[u8]) {
         self.crc = crc32c::crc32c_append(self.crc, data);
         self.frame(&Record { kind: number(kind), crc: self.crc, data: data.to_vec() });
     }
@@ -111,27 +111,27 @@ impl Writer {
         self.bytes.resize(self.bytes.len() + padding, 0);
     }
 
-    pub(in crate::snapshot) fn entry(&mut self, term: u64, index: u64, data: &[u8]) {
+    pub(in crate::etcd_files) fn entry(&mut self, term: u64, index: u64, data: &[u8]) {
         let entry = Entry { kind: 0, term, index, data: data.to_vec() };
         self.record(kind::ENTRY, &entry.encode_to_vec());
     }
 
-    pub(in crate::snapshot) fn conf(&mut self, term: u64, index: u64, change: i32, node: u64) {
+    pub(in crate::etcd_files) fn conf(&mut self, term: u64, index: u64, change: i32, node: u64) {
         let data = ConfChange { kind: change, node }.encode_to_vec();
         let entry = Entry { kind: 1, term, index, data };
         self.record(kind::ENTRY, &entry.encode_to_vec());
     }
 
-    pub(in crate::snapshot) fn snapshot(&mut self, term: u64, index: u64) {
+    pub(in crate::etcd_files) fn snapshot(&mut self, term: u64, index: u64) {
         self.record(kind::SNAPSHOT, &SnapshotRecord { index, term }.encode_to_vec());
     }
 
-    pub(in crate::snapshot) fn state(&mut self, term: u64, commit: u64) {
+    pub(in crate::etcd_files) fn state(&mut self, term: u64, commit: u64) {
         let state = HardState { term, vote: 1, commit };
         self.record(kind::STATE, &state.encode_to_vec());
     }
 
-    pub(in crate::snapshot) fn with_tail(mut self, zeros: usize) -> Vec<u8> {
+    pub(in crate::etcd_files) fn with_tail(mut self, zeros: usize) -> Vec<u8> {
         self.bytes.resize(self.bytes.len() + zeros, 0);
         self.bytes
     }

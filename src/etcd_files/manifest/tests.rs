@@ -1,6 +1,6 @@
 use super::*;
 use crate::cluster::host::Keep;
-use crate::snapshot::StoredBackup;
+use crate::etcd_files::StoredBackup;
 
 /// A proved live backup.
 pub(crate) fn sample(name: &str, taken: Timestamp) -> StoredBackup {

@@ -7,11 +7,11 @@ use std::fs::File;
 use std::io;
 
 use super::{Keys, Mark, Selection, Sorted, Sorter, unsorted};
-use crate::snapshot::bolt::{Database, Writer};
-use crate::snapshot::damage::Damage;
-use crate::snapshot::key_value::Revision;
-use crate::snapshot::salvage::{BUCKETS, with_digest};
-use crate::snapshot::source::ReadAt;
+use crate::etcd_files::bolt::{Database, Writer};
+use crate::etcd_files::damage::Damage;
+use crate::etcd_files::key_value::Revision;
+use crate::etcd_files::salvage::{BUCKETS, with_digest};
+use crate::etcd_files::source::ReadAt;
 
 /// The small buckets that are kept. A restore replaces the members; here they show to which cluster the backup belongs.
 const KEPT: [&[u8]; 5] = [b"auth", b"authRoles", b"authUsers", b"lease", b"members"];

@@ -137,8 +137,8 @@ pub struct Upcoming {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::snapshot::Form;
-    use crate::snapshot::manifest::tests::sample;
+    use crate::etcd_files::Form;
+    use crate::etcd_files::manifest::tests::sample;
 
     #[test]
     fn the_newest_verified_backup_of_the_cluster_is_found() {

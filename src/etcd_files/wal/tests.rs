@@ -1,6 +1,6 @@
 //! Logs as etcd writes them, and damaged ones.
 
-pub(in crate::snapshot) mod written;
+pub(in crate::etcd_files) mod written;
 
 use proptest::prelude::*;
 use prost::Message;
@@ -8,7 +8,7 @@ use prost::Message;
 use self::written::{NewRequest, OldRequest, Writer};
 use super::snap::{ConfState, RaftSnapshotMetadata, SnapFile, SnapMessage};
 use super::*;
-use crate::snapshot::voters::{AppliedMembers, Voters};
+use crate::etcd_files::voters::{AppliedMembers, Voters};
 
 /// The voters, from the log alone.
 fn voters(log: &ReplayedLog, from: u64, commit: u64) -> Option<Voters> {
@@ -315,7 +315,7 @@ fn a_torn_raft_snapshot_is_skipped_if_the_log_goes_back_far_enough() {
             ("snap/0000000000000007-0000000000000064.snap", snap),
             ("snap/0000000000000007-00000000000000c8.snap", &whole[..40]),
         ] {
-            entries.push(crate::snapshot::archive::ArchiveFile {
+            entries.push(crate::etcd_files::archive::ArchiveFile {
                 path: format!("member/{name}"),
                 offset: bytes.len() as u64,
                 size: content.len() as u64,
@@ -324,7 +324,7 @@ fn a_torn_raft_snapshot_is_skipped_if_the_log_goes_back_far_enough() {
             });
             bytes.extend_from_slice(content);
         }
-        crate::snapshot::data_dir::read(bytes.as_slice(), &entries, "")
+        crate::etcd_files::data_dir::read(bytes.as_slice(), &entries, "")
     };
     let first = "wal/0000000000000000-0000000000000000.wal";
     assert!(found(first, &whole).unwrap().v2_data, "the one before it was read");

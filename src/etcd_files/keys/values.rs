@@ -1,9 +1,9 @@
 //! Reads single values of a backup by the revision of their last change. Each takes only a few pages.
 
-use crate::snapshot::bolt::{Bucket, Database};
-use crate::snapshot::damage::Damage;
-use crate::snapshot::key_value::{KeyValue, Revision};
-use crate::snapshot::source::ReadAt;
+use crate::etcd_files::bolt::{Bucket, Database};
+use crate::etcd_files::damage::Damage;
+use crate::etcd_files::key_value::{KeyValue, Revision};
+use crate::etcd_files::source::ReadAt;
 
 pub struct KeyValues<'a, S: ?Sized> {
     database: Database<'a, S>,

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::hash::RandomState;
 
 use super::{Keys, Selection};
-use crate::snapshot::damage::Damage;
-use crate::snapshot::source::ReadAt;
+use crate::etcd_files::damage::Damage;
+use crate::etcd_files::source::ReadAt;
 
 /// The change of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

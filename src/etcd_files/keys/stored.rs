@@ -3,10 +3,10 @@
 use std::fs::File;
 use std::path::Path;
 
-use crate::snapshot::archive::{entries, is_archive};
-use crate::snapshot::damage::Damage;
-use crate::snapshot::data_dir::DATABASE;
-use crate::snapshot::source::{FileSource, ReadAt, SourcePart};
+use crate::etcd_files::archive::{entries, is_archive};
+use crate::etcd_files::damage::Damage;
+use crate::etcd_files::data_dir::DATABASE;
+use crate::etcd_files::source::{FileSource, ReadAt, SourcePart};
 
 /// The part of a file that is a database.
 pub type DatabasePart = SourcePart<FileSource>;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
 use super::{Keys, Selection};
-use crate::snapshot::damage::Damage;
-use crate::snapshot::source::ReadAt;
+use crate::etcd_files::damage::Damage;
+use crate::etcd_files::source::ReadAt;
 
 /// The most prefixes that are counted separately. Further ones are counted together.
 const MAX_PREFIXES: usize = 100_000;

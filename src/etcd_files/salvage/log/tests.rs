@@ -5,7 +5,7 @@ use prost::Message;
 use super::super::DamagedCopy;
 use super::super::request::{Compare, Delete, Put, RaftRequest, Txn, TxnStep};
 use super::super::tests::{agree, database, salvaged_with_logs, source, values};
-use crate::snapshot::wal::tests::written::Writer;
+use crate::etcd_files::wal::tests::written::Writer;
 
 const PAGE: usize = 4096;
 

@@ -18,7 +18,7 @@ use crate::base::hash::Sha256;
 const STRIDE: usize = 1 << 20;
 
 /// The buckets of all supported versions. A restore fails if one is missing.
-pub(in crate::snapshot) const BUCKETS: &[&[u8]] = &[
+pub(in crate::etcd_files) const BUCKETS: &[&[u8]] = &[
     b"alarm",
     b"auth",
     b"authRoles",
@@ -191,7 +191,7 @@ fn mark_compacted(small: &mut SmallBucket, compacted: u64) {
 }
 
 /// Appends the digest, as `etcdctl snapshot save` does.
-pub(in crate::snapshot) fn with_digest(mut file: File) -> io::Result<File> {
+pub(in crate::etcd_files) fn with_digest(mut file: File) -> io::Result<File> {
     let size = file.metadata()?.len();
     let mut sum = Sha256::default();
     let mut buffer = vec![0; STRIDE];

@@ -47,8 +47,8 @@ pub(crate) mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::snapshot::StoredBackup;
-    use crate::snapshot::manifest::tests::sample;
+    use crate::etcd_files::StoredBackup;
+    use crate::etcd_files::manifest::tests::sample;
 
     pub(crate) fn during_alarm(name: &str, second: i64, agreement: Option<Agreement>) -> StoredBackup {
         let mut kept = sample(name, Timestamp::from_second(second).unwrap());
