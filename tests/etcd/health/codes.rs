@@ -11,7 +11,7 @@ use crate::support::etcd::Port;
 
 #[test]
 fn the_docs_list_every_problem_code_once() {
-    let (_, section) = include_str!("../../docs/health.md").split_once("\n## Problem codes\n").unwrap();
+    let (_, section) = include_str!("../../../docs/health.md").split_once("\n## Problem codes\n").unwrap();
     let (_, tables) = section.split("\n## ").next().unwrap().split_once("\n### ").unwrap();
     let rows = tables.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     let mut documented: Vec<&str> = rows.collect();

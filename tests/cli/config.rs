@@ -51,7 +51,7 @@ fn the_schema_and_the_reader_agree() {
         ("clusters:", "cluster:"),
     ];
     let wrong = changes.map(|(from, to)| FORMS.replace(from, to));
-    let right = [ONE, FORMS, include_str!("released/etcdops.yaml")];
+    let right = [ONE, FORMS, include_str!("../released/etcdops.yaml")];
     let all: Vec<&str> = right.into_iter().chain(wrong.iter().map(String::as_str)).collect();
     for (text, mistake) in all.iter().zip(mistakes(&schema, &all)) {
         let read =

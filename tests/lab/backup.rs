@@ -214,7 +214,7 @@ fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
         return;
     };
     // The built-in runbook with less patience, held up while etcd is stopped.
-    let built_in = include_str!("../runbooks/backup-offline.yaml");
+    let built_in = include_str!("../../runbooks/backup-offline.yaml");
     let taking = "          - {id: take,";
     assert!(built_in.contains("start_again_after: 3m") && built_in.contains(taking));
     let held_up = format!(

@@ -37,11 +37,11 @@ fn yaml_files(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Each `tests/runbooks/bad/NAME.yaml` is reported as in `NAME.txt`. `ETCDOPS_BLESS=1` writes the latter again.
+/// Each `tests/cli/runbooks/bad/NAME.yaml` is reported as in `NAME.txt`. `ETCDOPS_BLESS=1` writes the latter again.
 #[test]
 fn mistakes_are_told_to_the_letter() {
     let mut wrong = Vec::new();
-    for path in yaml_files(&folder("tests/runbooks/bad")) {
+    for path in yaml_files(&folder("tests/cli/runbooks/bad")) {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         let told = format!("{}\n", told(&name, &std::fs::read_to_string(&path).unwrap()));
         let expected = path.with_extension("txt");

@@ -7,8 +7,8 @@ use etcd_client::{Client, Txn, TxnOp};
 use etcdops::etcd_files::keys::rewrite;
 use etcdops::etcd_files::source::FileSource;
 
-use crate::backups_boot::{cli_with, serving};
-use crate::salvage::{Keys, damage, file_of, keys, restored, salvaged};
+use crate::etcd::backups_boot::{cli_with, serving};
+use crate::etcd::salvage::{Keys, damage, file_of, keys, restored, salvaged};
 use crate::support::etcd::Etcds;
 
 /// A stopped member with some hundred keys, a lease and a user; the last change is a deletion.

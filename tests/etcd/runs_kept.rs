@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::cli_questions::World;
+use crate::etcd::questions::World;
 use crate::support::cli::Ran;
 
 /// stderr holds each of these, however it is wrapped.

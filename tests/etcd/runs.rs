@@ -6,7 +6,7 @@ use std::process::{Child, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::cli_questions::World;
+use crate::etcd::questions::World;
 use crate::support::cli::Cli;
 use crate::support::wait_until;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::cli_questions::World;
+use crate::etcd::questions::World;
 use crate::support::etcd::{Port, USUAL, programs};
 use crate::support::wait_until;
 

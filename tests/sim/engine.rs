@@ -1,4 +1,4 @@
-//! The engine on the simulated world: what its proofs share; the sweep over every runbook is `tests/safety.rs`.
+//! The engine on the simulated world: what its proofs share; the sweep over every runbook is `tests/sim/safety.rs`.
 
 mod cold;
 mod converge;

@@ -11,7 +11,7 @@ use etcdops::playground::{self, Options};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::backups_boot::{cli_with, serving};
+use crate::etcd::backups_boot::{cli_with, serving};
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, USUAL, programs};
 use crate::support::keys::key;

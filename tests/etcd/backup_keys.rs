@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::backups_boot::{cli_with, serving};
+use crate::etcd::backups_boot::{cli_with, serving};
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, USUAL};
 

@@ -4,7 +4,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
-use crate::keys_memory::{Size, write_database};
+use crate::etcd::keys_memory::{Size, write_database};
 use crate::support::lab::Lab;
 use crate::support::runs::answering;
 use crate::support::wait_until;

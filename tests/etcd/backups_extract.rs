@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::backups_boot::{cli_with, manifest, put_v2, serving};
+use crate::etcd::backups_boot::{cli_with, manifest, put_v2, serving};
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, USUAL, programs};
 use crate::support::wait_until;

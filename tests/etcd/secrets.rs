@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::cli_questions::World;
+use crate::etcd::questions::World;
 use crate::support::cli::{Cli, Ran};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::fakes::Fake;

@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, TcpListener};
 
 use serde_json::Value;
 
-use crate::backups_memory::most;
+use crate::etcd::backups_memory::most;
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::keys::key;

@@ -60,7 +60,7 @@ struct Sweep<'a> {
 #[test]
 fn every_embedded_runbook_survives_kills_and_misfortunes() {
     let began = Instant::now();
-    let own = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/safety/runbooks");
+    let own = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sim/safety/runbooks");
     let catalogue = Catalogue::open(std::path::Path::new(own)).unwrap();
     let mut all = scenarios::of(&catalogue);
     // For a replay: a part of a scenario's name, as a failing case prints it.

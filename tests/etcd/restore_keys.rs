@@ -6,8 +6,8 @@ use etcdops::op::keys::KeyWrite;
 use etcdops::op::{Call, EtcdOp, To, Unwatched};
 use etcdops::transport::Transport;
 
-use crate::backups_boot::{cli_with, serving};
-use crate::health::{cluster_of, transport};
+use crate::etcd::backups_boot::{cli_with, serving};
+use crate::etcd::health::{cluster_of, transport};
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::keys::key;

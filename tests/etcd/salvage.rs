@@ -9,8 +9,8 @@ use std::process::Command;
 use etcd_client::{Client, Compare, CompareOp, GetOptions, Txn, TxnOp};
 use serde_json::Value;
 
-use crate::backups_boot::{cli_with, manifest, serving};
-use crate::cli_questions::World as Playground;
+use crate::etcd::backups_boot::{cli_with, manifest, serving};
+use crate::etcd::questions::World as Playground;
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, programs};
 use crate::support::lab::Lab;

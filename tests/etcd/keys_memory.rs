@@ -9,8 +9,8 @@ use etcdops::etcd_files::bolt::Writer;
 use etcdops::etcd_files::key_value::{KeyValue, Revision};
 use etcdops::etcd_files::{BackupContent, BackupSource, Form, How, Manifest, READER, Verified, blake3_of, manifest};
 
-use crate::backups_boot::serving;
-use crate::backups_memory::most;
+use crate::etcd::backups_boot::serving;
+use crate::etcd::backups_memory::most;
 use crate::support::cli::Cli;
 use crate::support::etcd::USUAL;
 use crate::support::say;

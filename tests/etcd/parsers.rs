@@ -2,7 +2,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests write files of their own")]
 
-#[path = ".fuzz/parsers.rs"]
+#[path = "../.fuzz/parsers.rs"]
 mod all;
 
 use std::fs;

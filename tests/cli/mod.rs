@@ -1,0 +1,7 @@
+//! Tests that need only the etcdops binary.
+
+mod children;
+mod config;
+mod frame;
+mod runbooks;
+mod watch;

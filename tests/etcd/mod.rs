@@ -1,0 +1,34 @@
+//! Tests that need real etcd processes on loopback, and the tools that `tests/setup test` installs.
+
+mod actions;
+mod adoption;
+mod backup_keys;
+mod backups;
+mod backups_boot;
+mod backups_encrypted;
+mod backups_extract;
+mod backups_kept;
+mod backups_memory;
+mod backups_packed;
+mod backups_stale;
+mod backups_stalled;
+mod completion;
+mod flags;
+mod health;
+mod inventory_change;
+pub mod keys_memory;
+mod logical;
+mod nospace;
+mod off_site;
+mod parsers;
+mod playground;
+mod questions;
+mod recover;
+mod rehearse;
+mod restore_keys;
+mod runs;
+mod runs_kept;
+mod salvage;
+mod secrets;
+mod snapshots;
+mod survivors;

@@ -1,0 +1,35 @@
+//! Tests on the lab's real hosts. They need root. The Python files here are the lab itself.
+
+mod accidents;
+mod backup;
+mod care;
+mod certs;
+mod configure;
+mod containers;
+mod create;
+mod daily;
+mod examples;
+mod freeze;
+mod guided;
+mod health;
+mod keys;
+mod kubelet;
+mod leases;
+mod logs;
+mod membership;
+mod newcomer;
+mod next_start;
+mod old_data;
+mod packages;
+mod peers;
+mod places;
+mod pods;
+mod reboot;
+mod recovery;
+mod refusals;
+mod runs;
+mod smoke;
+mod survivor;
+mod upgrade;
+mod v2;
+mod ways;

@@ -1,0 +1,6 @@
+//! Checks of the repository: layers, docs and generated files.
+
+mod docs;
+mod generated;
+mod layering;
+mod wording;

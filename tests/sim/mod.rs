@@ -1,0 +1,6 @@
+//! Tests that run in the simulated world.
+
+mod engine;
+mod recovery_plans;
+mod safety;
+mod simulated;
