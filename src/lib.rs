@@ -1,7 +1,9 @@
-//! etcdops: whole procedures for ill etcd clusters, from a bastion, with a plan, consent, a journal and a resume.
+//! Runs etcd maintenance and recovery procedures over SSH.
 //!
-//! The folders have one order; a module names only lower ones or its own (`tests/layering.rs`).
+//! This library exists for the `etcdops` binary and its tests. It is not a public API, and anything in it may change in
+//! any release. `docs/architecture.md` describes the modules.
 
+#![doc(hidden)]
 #![cfg_attr(test, expect(clippy::disallowed_methods, reason = "unit tests write and delete their own files"))]
 
 pub mod base;

@@ -1,4 +1,4 @@
-//! The one test binary: each topic is a module here.
+//! The one test binary: its modules group the tests by what they need.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![expect(clippy::disallowed_methods, reason = "tests write and delete their own files")]
 #![expect(clippy::print_stdout, reason = "what went wrong is said")]

@@ -1,5 +1,7 @@
-//! Actions, one file each: what a step does. They are pure: they decide what to look at, what the answers mean and which call to make, but
-//! never contact a host or etcd.
+//! The building blocks of runbooks. An action is what a step does, and a condition is what must hold. Both are pure: they
+//! decide what to query, what the replies mean and which call to make, but never contact a host or etcd.
+//!
+//! This file defines `Action`. `actions` and `checks` hold the steps that do not belong to one procedure.
 
 pub mod actions;
 pub mod checks;

@@ -1,4 +1,4 @@
-//! The only access to the outside world: hosts, etcd, the library and this machine.
+//! Connections to hosts and to etcd, and the trait `Transport`. `crate::connect` assembles the real transport.
 
 pub mod dial;
 pub mod etcd;

@@ -70,7 +70,7 @@ fn the_embedded_runbooks_are_the_folder() {
         .collect();
     files.sort();
     let embedded: Vec<&str> = EMBEDDED.iter().map(|(name, _)| *name).collect();
-    assert_eq!(embedded, files, "src/runbook/embedded.rs lists runbooks/*.yaml in order");
+    assert_eq!(embedded, files, "src/engine/runbook/embedded.rs lists runbooks/*.yaml in order");
 }
 
 #[test]

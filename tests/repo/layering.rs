@@ -1,166 +1,139 @@
-//! The folders of `src` have one order; a module names only lower ones or its own.
+//! The modules of `src` form layers. A module names only its own layer or a lower one, and pure code names no code that does I/O.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use super::sources::{self, Source};
 
 /// Lowest first.
-const ORDER: [&str; 18] = [
+const LAYERS: [&str; 30] = [
     "base",
     "cluster",
-    "config",
-    "snapshot",
-    "service",
+    "etcd_files",
+    "host/systemd",
+    "host/settings",
+    "host/service",
+    "host/misplaced",
     "op",
-    "assess",
-    "action",
-    "condition",
-    "runbook",
-    "plan",
-    "event",
     "transport",
-    "look",
+    "observe",
+    "step",
+    "procedures/backup",
+    "procedures/membership",
+    "procedures/certs",
+    "procedures/maintenance",
+    "procedures/upgrade",
+    "procedures/recovery",
+    "procedures/health",
+    "connect",
     "playground",
-    "run",
+    "engine/registry",
+    "engine/runbook",
+    "engine/plan",
+    "engine/event",
+    "engine/run",
     "ui",
+    "session",
     "commands",
+    "cli",
+    "main",
 ];
-const TOP: &str = "cli";
 
-fn rank(folder: &str) -> Option<usize> {
-    if folder == TOP {
-        return Some(ORDER.len());
+/// Modules that only group layers.
+const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
+
+/// The modules at or above `transport` that decide without I/O. `*` matches any name.
+const PURE: [&str; 11] = [
+    "step",
+    "procedures/*/steps",
+    "procedures/*/checks",
+    "procedures/recovery/assess",
+    "procedures/backup/choice",
+    "procedures/backup/retention",
+    "procedures/backup/off_site_retention",
+    "engine/registry",
+    "engine/runbook",
+    "engine/plan",
+    "engine/event",
+];
+
+fn is_within(path: &str, pattern: &str) -> bool {
+    let mut names = path.split('/');
+    pattern.split('/').all(|wanted| names.next().is_some_and(|name| wanted == "*" || wanted == name))
+}
+
+fn layer(path: &str) -> Option<usize> {
+    LAYERS.iter().position(|layer| is_within(path, layer))
+}
+
+fn is_pure(path: &str) -> bool {
+    PURE.iter().any(|pattern| is_within(path, pattern))
+}
+
+/// Why `module` must not name `path`.
+fn violation(module: &str, path: &str) -> Option<&'static str> {
+    let Some(named) = layer(path) else { return Some("is not in a layer") };
+    if Some(named) > layer(module) {
+        return Some("is in a higher layer");
     }
-    ORDER.iter().position(|name| *name == folder)
-}
-
-fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            sources(&path, found);
-        } else if path.extension().is_some_and(|ending| ending == "rs") {
-            found.push(path);
-        }
-    }
-}
-
-/// The text without comments, on one line per statement as far as that matters here.
-fn without_comments(text: &str) -> String {
-    text.lines().map(|line| line.find("//").map_or(line, |start| &line[..start])).collect::<Vec<_>>().join("\n")
-}
-
-/// The first names behind each `crate::`, also those of a group.
-fn named_folders(text: &str) -> Vec<String> {
-    let text = without_comments(text);
-    let mut found = Vec::new();
-    for (start, matched) in text.match_indices("crate::") {
-        let before = text[..start].chars().next_back();
-        if before.is_some_and(|letter| letter.is_alphanumeric() || letter == '_' || letter == '$') {
-            continue;
-        }
-        let rest = &text[start + matched.len()..];
-        if let Some(group) = rest.strip_prefix('{') {
-            found.extend(group_heads(group));
-        } else {
-            found.push(head(rest));
-        }
-    }
-    found
-}
-
-fn head(text: &str) -> String {
-    text.trim_start().chars().take_while(|letter| letter.is_alphanumeric() || *letter == '_').collect()
-}
-
-/// `event, ui::{Ui, text}, plan as p}` → event, ui, plan.
-fn group_heads(group: &str) -> Vec<String> {
-    let mut depth = 0_u32;
-    let mut heads = vec![head(group)];
-    for (place, letter) in group.char_indices() {
-        match letter {
-            '{' => depth += 1,
-            '}' if depth == 0 => break,
-            '}' => depth -= 1,
-            ',' if depth == 0 => heads.push(head(&group[place + 1..])),
-            _ => {}
-        }
-    }
-    heads.retain(|name| !name.is_empty());
-    heads
-}
-
-/// `use super::…` at the left margin that climbs out of its folder would hide the order.
-fn climbs_out(text: &str, depth: usize) -> bool {
-    without_comments(text)
-        .lines()
-        .filter_map(|line| line.strip_prefix("pub ").unwrap_or(line).strip_prefix("use "))
-        .any(|used| used.matches("super::").count() >= depth && used.starts_with("super::"))
+    (is_pure(module) && !is_pure(path) && Some(named) >= layer("transport")).then_some("is not pure")
 }
 
 #[test]
-fn each_folder_names_only_lower_ones() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let mut files = Vec::new();
-    sources(&root, &mut files);
-    assert!(files.len() > 30, "the sources were not found");
-    for folder in ORDER.iter().chain([&TOP]) {
-        let there = root.join(folder).is_dir() || root.join(folder).with_extension("rs").is_file();
-        assert!(there, "`{folder}` stands in the order, and there is no such folder");
+fn modules_name_only_lower_layers_and_pure_code_stays_pure() {
+    let sources = sources::all();
+    for pattern in LAYERS.iter().chain(&PURE) {
+        assert!(sources.iter().any(|source| is_within(&source.module, pattern)), "src/{pattern} does not exist");
     }
-    let mut wrong = Vec::new();
-    for path in files {
-        let place = path.strip_prefix(&root).unwrap();
-        let parts: Vec<&str> = place.iter().map(|part| part.to_str().unwrap()).collect();
-        let folder = parts[0].trim_end_matches(".rs");
-        if parts.len() == 1 && (folder == "main" || folder == "lib") {
-            continue;
+    let mut wrong = BTreeSet::new();
+    for source in &sources {
+        if !GROUPS.contains(&source.module.as_str()) && layer(&source.module).is_none() {
+            wrong.insert(format!("{} is not in a layer", source.module));
         }
-        let Some(own) = rank(folder) else {
-            wrong.push(format!("{}: `{folder}` has no place in the order", place.display()));
-            continue;
-        };
-        let text = std::fs::read_to_string(&path).unwrap();
-        for named in named_folders(&text) {
-            match rank(&named) {
-                Some(other) if named == folder || other < own => {}
-                Some(_) => wrong.push(format!("{}: {folder} may not name {named}", place.display())),
-                None => wrong.push(format!("{}: crate::{named} has no place in the order", place.display())),
-            }
-        }
-        let depth = parts.len() - usize::from(parts.last() == Some(&"mod.rs"));
-        if climbs_out(&text, depth) {
-            wrong.push(format!("{}: write `crate::…` instead of climbing out by `super`", place.display()));
+        for path in source.named_paths() {
+            wrong.extend(
+                violation(&source.module, &path).map(|why| format!("{} names {path}, which {why}", source.module)),
+            );
         }
     }
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[test]
-fn the_order_stands_in_the_contributors_guide() {
-    let guide = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("CONTRIBUTING.md")).unwrap();
-    let words = guide.split_whitespace().collect::<Vec<_>>().join(" ");
-    let order = ORDER.iter().copied().chain([TOP]).collect::<Vec<_>>().join(" < ");
-    assert!(words.contains(&order), "write there: {order}");
+fn each_kind_of_violation_is_found() {
+    for (module, path, expected) in [
+        ("engine/plan/build", "engine/run/Driver", Some("is in a higher layer")),
+        ("procedures/backup/store", "procedures/health/verdict", Some("is in a higher layer")),
+        ("procedures/certs/steps/a", "transport/Transport", Some("is not pure")),
+        ("procedures/backup/steps/a", "procedures/backup/store/Library", Some("is not pure")),
+        ("step/checks/a", "observe/Evidence", Some("is not pure")),
+        ("commands/a", "procedures", Some("is not in a layer")),
+        ("procedures/recovery/checks/a", "procedures/recovery/assess/Assessment", None),
+        ("procedures/recovery/menu", "transport/Transport", None),
+        ("step/actions/a", "op/Call", None),
+    ] {
+        assert_eq!(violation(module, path), expected, "{module} names {path}");
+    }
 }
 
 #[test]
-fn the_reader_sees_every_way_of_naming() {
-    let text = "use crate::event;\nuse crate::{plan::types::Plan, ui::{Ui, text}, run};\n// crate::cli\nfn f() -> crate::look::Look { $crate::x }";
-    assert_eq!(named_folders(text), ["event", "plan", "ui", "run", "look"]);
-    assert!(climbs_out("use super::super::cli;", 2));
-    assert!(!climbs_out("use super::text;", 2));
+fn paths_are_found_however_they_are_written() {
+    let text = "use crate::{op::Call, ui::{self, text as t}};\n// crate::cli\nuse super::super::run::*;\nfn f() -> crate::step::Site {}\n\
+                mod tests {\n    use super::own;\n}\nuse super::types;";
+    let source = Source { module: "engine/plan/build".to_owned(), text: text.to_owned() };
+    let expected =
+        ["op/Call", "ui", "ui/text", "engine/run", "step/Site", "engine/plan/build/own", "engine/plan/types"];
+    assert_eq!(source.named_paths(), expected);
 }
 
 #[test]
-fn no_test_file_is_forgotten() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
-    let main = std::fs::read_to_string(folder.join("main.rs")).unwrap();
-    let named: BTreeSet<&str> =
-        main.lines().filter_map(|line| line.trim().strip_prefix("mod ")?.strip_suffix(';')).collect();
-    for entry in std::fs::read_dir(&folder).unwrap() {
-        let path = entry.unwrap().path();
-        let stem = path.file_stem().unwrap().to_str().unwrap();
-        let is_test = path.extension().is_some_and(|ending| ending == "rs") && stem != "main";
-        assert!(!is_test || named.contains(stem), "tests/{stem}.rs is not named in tests/main.rs");
+fn the_architecture_page_lists_every_layer() {
+    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/architecture.md")).unwrap();
+    let tree: Vec<&str> =
+        page.split("```").nth(1).unwrap().lines().filter_map(|line| line.split_whitespace().next()).collect();
+    let mut listed = tree.iter().map(|name| name.trim_end_matches('/').trim_end_matches(".rs"));
+    for layer in LAYERS.iter().rev() {
+        let name = layer.rsplit('/').next().unwrap();
+        assert!(listed.any(|found| found == name), "{layer} is missing from docs/architecture.md, or out of order");
     }
 }

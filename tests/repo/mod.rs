@@ -3,4 +3,6 @@
 mod docs;
 mod generated;
 mod layering;
+mod layout;
+mod sources;
 mod wording;

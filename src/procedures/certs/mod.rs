@@ -1,4 +1,10 @@
-//! PROCEDURE
+//! Lists and renews certificates, and replaces their CA. `renewal` does the I/O.
+//!
+//! - Commands: `certs`
+//! - Runbooks: `renew-certificates`, `replace-ca`, `retire-ca`
+//! - Actions: `authorities.inspect`, `authorities.trust`, `certificates.inspect`, `certificates.make`,
+//!   `certificates.renew`
+//! - Conditions: `certificates`, `served`
 
 pub mod checks;
 pub mod listing;

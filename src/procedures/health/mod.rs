@@ -1,4 +1,8 @@
-//! PROCEDURE
+//! Health checks: turns observations of a cluster and its hosts into problems and a verdict.
+//!
+//! - Commands: `health`, `members`, `alarms`
+//!
+//! Health checks change nothing, so they have no runbooks or steps.
 
 pub mod data_disks;
 pub mod leftovers;

@@ -1,4 +1,12 @@
-//! PROCEDURE
+//! Creates a cluster and changes its members.
+//!
+//! - Commands: `add-member`, `remove-member`, `replace-member`, `promote-member`, `update-member`, `converge`,
+//!   `create-cluster`
+//! - Runbooks: `add-member`, `join-member`, `remove-member`, `replace-member`, `promote-member`, `update-member`,
+//!   `converge`, `create-cluster`
+//! - Actions: `member.add`, `member.order`, `member.promote`, `member.remove`, `member.update`, `members.tell`,
+//!   `service.listen`
+//! - Conditions: `bootstrap`, `dns`, `listens`, `members`, `members_listen`, `peers`, `spares`, `unused`, `version`
 
 pub mod checks;
 pub mod steps;

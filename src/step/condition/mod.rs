@@ -1,4 +1,4 @@
-//! Conditions, one file each: what must hold before a run, right before a change, or at the end of a wait. They make no calls themselves.
+//! The trait of conditions: what must hold before a run, right before a change, or at the end of a wait.
 
 pub mod kind;
 pub(crate) mod progress;

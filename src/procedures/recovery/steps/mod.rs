@@ -1,4 +1,4 @@
-//! The facts of recoveries: which hosts take part, which revisions are lost, and how that is put to the operator. All of them are looks.
+//! The actions of this procedure. Pure.
 
 pub mod cluster_report;
 pub mod etcd_delete_data;
