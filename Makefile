@@ -3,7 +3,7 @@
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 ETCDOPS = $${CARGO_TARGET_DIR:-target}/debug/etcdops
 
-.PHONY: try test test-pods check lint-scripts soak bench lab dist
+.PHONY: try quick test test-pods check lint-scripts soak bench lab dist
 
 # A local cluster of three members, and its health. The build leaves out what only a developer needs.
 try:
@@ -14,6 +14,13 @@ try:
 	@echo
 	@echo "Now try:  $(ETCDOPS) members        $(ETCDOPS) --help"
 	@echo "At last:  $(ETCDOPS) playground down"
+
+# The inner loop: unit, repository and command-line tests, and a sample of the simulation. Needs no root and no etcd.
+quick:
+	cargo test --lib --test main --no-run
+	cargo test --lib
+	cargo test --test main -- --skip sim::safety:: --skip etcd:: --skip lab:: --skip released::
+	ETCDOPS_SWEEP=restart cargo test --test main sim::safety::every_embedded_runbook
 
 # Everything: unit, simulated world, command line, real etcd on loopback, real hosts in the lab.
 test:
