@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::transcript::{holds, program};
 use super::{HOSTS, Release, fixture, lab, left, text, unpack};
 use crate::support::cli::Cli;
-use crate::support::lab::Finished;
+use crate::support::lab::{Finished, Lab};
 use crate::support::s3::{SECRET, Storage, credentials, entries};
 
 const RELEASE: Release = Release("0.2.0");
@@ -81,11 +81,20 @@ fn off_site_copies_are_listed_restored_and_pruned() {
     assert_eq!(backups(&cli), fetched);
 }
 
+/// Gives the lab's inventory the `freeze` commands that the fixtures were made with.
+fn add_freeze_commands(lab: &Lab) {
+    let freeze = "freeze: {on: touch /run/frozen, off: rm -f /run/frozen, check: test -e /run/frozen}";
+    let inventory = lab.folder().join("etcdops.yaml").display().to_string();
+    let edit = format!("s#^    hosts:#    {freeze}\\n&#");
+    assert!(lab.bastion().command("sed", &["-i", &edit, &inventory]).status().unwrap().success());
+}
+
 #[test]
 fn an_unfinished_run_is_resumed_and_a_saved_plan_is_applied() {
     let Some(lab) = lab() else { return };
     lab.etcdctl(&["put", "kept", "yes"]);
     lab.etcdctl(&["put", "later", "yes"]);
+    add_freeze_commands(&lab);
     RELEASE.put_run(&lab, "maintenance");
     for host in HOSTS {
         lab.exec(host, "touch /run/read");
