@@ -227,8 +227,7 @@ impl Lines {
             RunOutcome::Failed => ("failed", Tone::Bad),
             RunOutcome::InDoubt => ("in doubt", Tone::Warning),
             RunOutcome::Stopped => ("stopped", Tone::Warning),
-            RunOutcome::Refused if what.is_empty() || what.starts_with("refused") => ("refused", Tone::Bad),
-            RunOutcome::Refused => ("nothing changed", Tone::Bad),
+            RunOutcome::Refused => ("refused", Tone::Bad),
         };
         let head = self.ui.paint().tone(tone, word);
         // The message of a failed run is this command's error: shown once.
