@@ -4,7 +4,6 @@ use serde_json::json;
 
 use super::backups;
 use super::backups::keys::{Lines, SelectionArgs, key_parser, readable};
-use crate::base::counted::counted;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::begin;
 use crate::op::CallError;
@@ -13,7 +12,6 @@ use crate::session::act::{carry_out, given, make_plan, show};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::restored_keys::write_action;
 use crate::session::{Context, Exit, Failure, run_retention};
-use crate::step::Named;
 use crate::ui::text;
 
 /// Keys that are shown without `-v`.

@@ -6,8 +6,6 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::shelf::{Shelf, StoredBackup};
-use crate::cluster::host::Keep;
-use crate::procedures::backup::retention;
 
 /// Format of the record of copies.
 pub const SENT_SCHEMA: &str = "etcdops/copies/v1";

@@ -1,11 +1,6 @@
 //! etcd's alarms, as members report them.
 
-use serde::Serialize;
-
-use super::Evidence;
 use crate::cluster::member::Id;
-use crate::procedures::health::problems::space;
-use crate::procedures::health::verdict::ClusterVerdict;
 
 /// An alarm as a member's status reports it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -9,13 +9,12 @@ use super::alarms::Alarm;
 use super::answers::EndpointAnswers;
 use super::separate::SeparateCluster;
 use super::views::{compare_lists, most_reported};
-use crate::base::printable::one_line;
 use crate::cluster::host::{ClusterConfig, Host};
-use crate::cluster::member::{EtcdMember, Id, Member};
+use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, MemberSeen, OwnList, Role, Standing};
 use crate::cluster::url_policy::UrlPolicy;
+use crate::op::Fault;
 use crate::op::etcd::StatusAnswer;
-use crate::op::{Fault, HttpAnswer};
 
 use self::fill::{etcd_cause, fill, kinds};
 pub use self::gathered::evidence;

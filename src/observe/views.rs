@@ -139,7 +139,7 @@ fn by_id(members: Cow<'_, [Member]>) -> Vec<Member> {
 }
 
 /// The member list from a peer port.
-pub fn peer_members(answer: &HttpAnswer) -> Option<Vec<Member>> {
+pub(super) fn peer_members(answer: &HttpAnswer) -> Option<Vec<Member>> {
     let members: Vec<EtcdMember> = serde_json::from_str(&answer.body).ok()?;
     let urls = |urls: &[String]| urls.iter().map(|url| one_line(url)).collect();
     let members = members.into_iter().map(Member::from).map(|member| Member {
@@ -152,7 +152,7 @@ pub fn peer_members(answer: &HttpAnswer) -> Option<Vec<Member>> {
 }
 
 /// A member by name, or by ID before it has started.
-pub fn label(member: &Member) -> String {
+pub(crate) fn label(member: &Member) -> String {
     if member.started() { member.name.clone() } else { format!("{} (not started)", member.id) }
 }
 

@@ -1,8 +1,5 @@
 //! What all commands that change something have in common: look, plan, show, ask, run. Each provides only a runbook's name and its parameters.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
-
 use futures_util::future::LocalBoxFuture;
 use serde_json::Value;
 

@@ -5,8 +5,6 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::manual::manual;
-
 /// Flags of every command that acts.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ActOptions {

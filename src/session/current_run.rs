@@ -8,14 +8,12 @@ use super::adopt::newer_record;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::connect::RealTransport;
-use crate::engine::event::RunOutcome;
 use crate::engine::registry;
-use crate::engine::run::copies::{self, Relation};
 use crate::engine::run::left::{self, Left};
-use crate::engine::run::store::{Store, Stored};
+use crate::engine::run::store::Stored;
 use crate::observe;
 use crate::op::Observations;
-use crate::session::{Context, adopt, folders, visited_hosts};
+use crate::session::{Context, visited_hosts};
 use crate::step::Undone;
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
@@ -34,7 +32,7 @@ pub(crate) fn is_open(row: &RunRow) -> bool {
 
 impl Connections {
     /// Connects to the clusters of runs about which hosts may know more. Never asks for a password.
-    pub(super) async fn of(context: &Context, runs: impl Iterator<Item = &Stored>) -> Self {
+    pub(crate) async fn of(context: &Context, runs: impl Iterator<Item = &Stored>) -> Self {
         if context.global.no_ssh {
             return Self::default();
         }
@@ -54,7 +52,7 @@ impl Connections {
     }
 
     /// The row of a run, from its record and from what its hosts answer within `BRIEF`.
-    pub(super) async fn row(&self, stored: &Stored) -> RunRow {
+    pub(crate) async fn row(&self, stored: &Stored) -> RunRow {
         let row = runs_view::row(stored);
         let Some(Some((cluster, transport))) = self.0.get(&stored.plan.cluster.name).filter(|_| is_open(&row)) else {
             return row;

@@ -16,9 +16,9 @@ const FIND_UNIT: &str = include_str!("find_unit.sh");
 pub(crate) struct WantedEtcd<'a> {
     pub(crate) host: &'a str,
     /// Those of its member. Empty: any etcd is right.
-    pub(super) ports: &'a BTreeSet<u16>,
+    pub(crate) ports: &'a BTreeSet<u16>,
     /// It may be stopped: a unit that would start an etcd is enough.
-    pub(super) stopped: bool,
+    pub(crate) stopped: bool,
 }
 
 /// The name of the unit; `None` if there is none, or the host does not answer.

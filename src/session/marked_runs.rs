@@ -43,7 +43,7 @@ fn is_blocked(hint: &Hint) -> bool {
 }
 
 /// A run with a marker, and the hosts that have it.
-pub(super) struct MarkedRun {
+pub(crate) struct MarkedRun {
     marker: Marker,
     hosts: Vec<String>,
     other: OtherRun,

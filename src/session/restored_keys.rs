@@ -5,7 +5,6 @@ use crate::base::counted::counted;
 use crate::engine::plan::types::Plan;
 use crate::procedures::backup::store::Library;
 use crate::step::Named;
-use crate::ui::text;
 
 /// The step that writes, if this plan has one.
 pub(crate) fn write_action(plan: &Plan) -> Option<&Named> {

@@ -4,7 +4,7 @@ use schemars::{JsonSchema, Schema, schema_for};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Action, Named, Output, Risk};
+use super::{Action, Output};
 
 /// A kind of action, as it appears to authors of runbooks.
 pub struct ActionKind {

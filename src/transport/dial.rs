@@ -28,9 +28,9 @@ use super::tls::{self, Protocol, Tls};
 use crate::base::duration::in_seconds;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::Route;
-use crate::cluster::inventory::address::{Address, parse_url};
+use crate::cluster::inventory::address::Address;
 use crate::cluster::observed::Symptom;
-use crate::op::{CallError, Fault};
+use crate::op::Fault;
 
 /// A connection attempt ends after this time, whatever the call's limit is: TCP has then sent four packets.
 const ATTEMPT_BOUND: Duration = Duration::from_secs(8);

@@ -347,7 +347,7 @@ impl World {
                 taken: None,
                 source: etcdops::etcd_files::BackupSource {
                     version: Some(state.hosts[place].version),
-                    ..etcdops::snapshot::BackupSource::default()
+                    ..etcdops::etcd_files::BackupSource::default()
                 },
                 run: None,
                 step: None,

@@ -5,7 +5,7 @@ use super::keep::keep;
 use super::keys;
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::encryption;
-use crate::cluster::host::{Backups, Encrypt, Keep};
+use crate::cluster::host::{Backups, Encrypt};
 
 pub(super) fn backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Backups {
     let fields = reader.section(fields, "backups", keys::BACKUPS);

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
-use crate::engine::run::{left, lock};
+use crate::engine::run::lock;
 use crate::session::{Exit, Failure};
 use crate::transport::Transport;
 

@@ -13,12 +13,10 @@ use std::rc::Rc;
 use serde_json::Value;
 
 use super::request::{Refusal, Request};
-use crate::base::duration::Span;
-use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{Observed, Remembered};
+use crate::cluster::observed::Observed;
 use crate::engine::runbook::types::Runbook;
 use crate::etcd_files::Shelf;
 use crate::op::{CallError, Look};

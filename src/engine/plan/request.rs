@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::parameters;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Remembered;

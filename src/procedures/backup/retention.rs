@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::cluster::host::Keep;
-use crate::cluster::member::Id;
 use crate::etcd_files::manifest::{How, Manifest};
 use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::shelf::{StoredBackup, Upcoming};

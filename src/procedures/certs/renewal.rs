@@ -14,9 +14,7 @@ use crate::op::host::{
     AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issuer, Renewed, ShownSeen, StatSeen,
     certificate_mismatch,
 };
-use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Query, THIS_MACHINE, Tag, Watch};
-use crate::transport::dial::Dialer;
-use crate::transport::host::Hosts;
+use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Query, THIS_MACHINE, Tag};
 use crate::transport::host_access::HostAccess;
 
 /// New connections must get the new certificates within this time.

@@ -167,11 +167,11 @@ mod tests {
     use super::ServiceStop;
     use crate::base::duration::Span;
     use crate::host::service::ServiceSeen;
-    use crate::op::host::{HostAnswer, HostOp, StatSeen};
-    use crate::op::library::LibraryAnswer;
+    use crate::op::host::{HostAnswer, HostOp};
+
     use crate::op::{self, Observation, To};
-    use crate::step::membership::tests::{WithAnswers, site_of, site_on};
-    use crate::step::{Deferred, Site, Undone};
+    use crate::step::membership::tests::{WithAnswers, site_of};
+    use crate::step::{Site, Undone};
 
     #[test]
     fn what_stopped_by_itself_is_disabled_all_the_same() {

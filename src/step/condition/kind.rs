@@ -1,14 +1,10 @@
 //! How a condition is declared: its name and parameters.
 
-use std::collections::BTreeMap;
-use std::sync::LazyLock;
-
 use schemars::{JsonSchema, Schema, schema_for};
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Condition;
-use crate::step::Named;
 use crate::step::kind::{build, description};
 
 /// A kind of condition, as authors see it.

@@ -5,8 +5,6 @@ use serde_json::{Value, json};
 
 use super::backup_take::name;
 use crate::base::size::bytes;
-use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
 use crate::host::service::cold_copy::copies_v2_data;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};

@@ -4,9 +4,8 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use super::check::damaged_error;
 use super::intake::{check_digest, copy_into};
-use super::{Library, on_disk, publish, refused, shelf, stored_sha256, unnamed_file};
+use super::{Library, on_disk, publish, refused, shelf, unnamed_file};
 use crate::base::draft::{self, FolderDraft};
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::StoredBackup;

@@ -1,8 +1,7 @@
 //! etcd's programs on this machine. Hosts without `etcdutl`, such as those of Kubernetes, get it from here for a restore.
 
-use std::env;
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::boot::tools::{place, version_of};
 use super::unreadable;

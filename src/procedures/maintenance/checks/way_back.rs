@@ -1,13 +1,10 @@
 //! The condition `way_back`.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
-use crate::host::settings::Setting;
 use crate::host::settings::tls::known_by_key;
 use crate::op::{self, Observations};
 use crate::step::Site;
@@ -88,6 +85,7 @@ impl Condition for WayBack {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::settings::Setting;
     use crate::host::settings::SettingFrom;
     use crate::op::Observation;
     use crate::op::host::HostAnswer;

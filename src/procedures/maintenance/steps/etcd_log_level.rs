@@ -4,16 +4,14 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
 use crate::host::service::log_level::{impossible, old_name, to_set};
 use crate::op::host::LogSeen;
 use crate::op::http::HttpRequest;
-use crate::op::{self, Answered, Call, Observations, To};
+use crate::op::{self, Call, Observations, To};
 use crate::step::actions::service_override::arm_lease;
 use crate::step::log_level::{Level, current, level_in, log};
 use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};

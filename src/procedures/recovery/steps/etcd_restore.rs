@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
-use crate::cluster::host::Host;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;

@@ -6,7 +6,7 @@ use crate::step::actions::etcd_configure::only_loopback;
 use crate::step::{Site, membership};
 
 /// The member's name in the unit, or else the host's name.
-pub(in crate::step) fn name(service: &ServiceSeen, site: &Site<'_>) -> String {
+pub(crate) fn name(service: &ServiceSeen, site: &Site<'_>) -> String {
     let name = service.setting("name").filter(|name| !name.is_empty());
     name.unwrap_or_else(|| site.host_name()).to_owned()
 }
