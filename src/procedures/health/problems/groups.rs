@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 
-use super::member::is_stray;
 use super::names::{host_or_name, name, unique_name};
 use crate::base::hint::Hint;
 use crate::base::quote::quote;
@@ -125,6 +124,11 @@ pub(crate) fn without_details(text: &str) -> String {
     }
     kept.push_str(rest);
     kept
+}
+
+/// Whether the endpoint belongs to no member.
+pub(super) fn is_stray(evidence: &Evidence, seen: &MemberSeen) -> bool {
+    seen.member.is_none() && evidence.observed.member_list_known
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Why one member is unhealthy, and its remedy.
 
-use super::groups::Trouble;
+use super::groups::{Trouble, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
 use super::whole::has_no_names;
@@ -20,11 +20,6 @@ pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> 
         format!("{} is {entries} raft entries behind the leader", name(seen)),
         look_into_log(seen).fill(HOST, &[host_or_name(seen)]),
     ))
-}
-
-/// Whether the endpoint belongs to no member.
-pub(super) fn is_stray(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    seen.member.is_none() && evidence.observed.member_list_known
 }
 
 pub(super) fn stray(evidence: &Evidence, seen: &MemberSeen) -> Option<Trouble> {

@@ -54,7 +54,7 @@ impl Condition for Dead {
         let names: Vec<&str> = self.hosts.iter().map(String::as_str).collect();
         Ok(match names.as_slice() {
             [] => "none".to_owned(),
-            names => format!("no answer; {}", super::newest::given_up(names, self.quorum)),
+            names => format!("no answer; {}", given_up(names, self.quorum)),
         })
     }
 }
@@ -147,4 +147,15 @@ fn comes_from_host(error: &CallError) -> bool {
         error.fault,
         Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Tls | Fault::Silent | Fault::Garbage | Fault::DiskFull
     )
+}
+
+/// The text about voters that were given up and may return; `quorum`: they are enough to serve on their own.
+pub(super) fn given_up(names: &[&str], quorum: bool) -> String {
+    let mut text = format!("given up and NOT fenced: {}", names.join(", "));
+    if quorum {
+        text.push_str(
+            ". If they return together they form the old quorum and serve their own clients: keep their power off, or block them at the firewall, until they are wiped",
+        );
+    }
+    text
 }

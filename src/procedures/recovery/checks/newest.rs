@@ -16,7 +16,7 @@ use crate::procedures::recovery::assess::{
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
-use super::dead::Dead;
+use super::dead::{Dead, given_up};
 
 /// No other copy of the data is newer than a survivor's, no quorum can come back without it, and nothing answers on the hosts that were
 /// declared dead.
@@ -136,17 +136,6 @@ impl Newest {
         }
         text
     }
-}
-
-/// The text about voters that were given up and may return; `quorum`: they are enough to serve on their own.
-pub(super) fn given_up(names: &[&str], quorum: bool) -> String {
-    let mut text = format!("given up and NOT fenced: {}", names.join(", "));
-    if quorum {
-        text.push_str(
-            ". If they return together they form the old quorum and serve their own clients: keep their power off, or block them at the firewall, until they are wiped",
-        );
-    }
-    text
 }
 
 /// Where the log on a host ends.
