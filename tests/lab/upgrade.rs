@@ -28,9 +28,9 @@ fn is_healthy(lab: &Lab) {
     wait_until("the cluster is healthy", || lab.etcdops(&["health"]).code == Some(0));
 }
 
-/// The hosts of the lab have all versions in a folder.
+/// The hosts of the lab have all versions in a directory. For an intermediate step, `$VERSION` is only a minor version.
 const LINKS: &str =
-    "for program in etcd etcdctl etcdutl; do ln -sfn /opt/etcd/$VERSION/$program /usr/bin/$program; done";
+    "for program in etcd etcdctl etcdutl; do ln -sfn /opt/etcd/$VERSION*/$program /usr/bin/$program; done";
 
 /// All that was printed, without line breaks.
 fn said(ended: &Finished) -> String {
