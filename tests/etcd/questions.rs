@@ -314,7 +314,7 @@ fn a_question_without_an_answer_ends_and_restores_the_terminal() {
     #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
     let mut command = std::process::Command::new("bash");
     let tests = std::env::current_exe().unwrap();
-    let one = "--ignored --nocapture --exact cli_questions::a_question_of_one_second";
+    let one = "--ignored --nocapture --exact etcd::questions::a_question_of_one_second";
     let line = format!("{} {one}; echo \"code=$?.\"; stty -a", tests.display());
     command.args(["--norc", "-c", &line]).env("TERM", "xterm");
     let mut terminal = Terminal::of(command);
