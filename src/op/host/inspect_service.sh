@@ -150,8 +150,11 @@ $(printf '%s\n' "$l" | sed -n 's/^ *\(data\|wal\)-dir: *["'\'']\{0,1\}\([^"'\'']
 # will read the log, or if $for_upgrade asks about the next version; not while etcd starts.
 v2_entries() {
   case $state in activating | deactivating | reloading) return 0 ;; esac
+  # 3.6 accepts the requests that etcd itself writes below /0. 3.7 accepts none.
+  v2_path='[^0]'
   case $for_upgrade.$versions_then in
-    yes.*'etcd Version: 3.'[56].*) ;;
+    yes.*'etcd Version: 3.6.'*) v2_path=. ;;
+    yes.*'etcd Version: 3.5.'*) ;;
     *'etcd Version: 3.'[6-9]* | *'etcd Version: 3.'[1-9][0-9]*) [ "${pid:-0}" = 0 ] || [ ! "/proc/$pid/exe" -ef "$binary" ] || return 0 ;;
     *) return 0 ;;
   esac
@@ -166,7 +169,7 @@ v2_entries() {
       [ -e "$1" ] || continue
       while [ $# -gt 2 ]; do shift; done
       # A quick search first: most logs have none.
-      LC_ALL=C grep -qzaE "$(printf '\022(\003GET|\004(QGET|POST|SYNC)|\006DELETE|\003PUT\032./[^0])')" "$@" || continue
+      LC_ALL=C grep -qzaE "$(printf '\022(\003GET|\004(QGET|POST|SYNC)|\006DELETE|\003PUT\032./%s)' "$v2_path")" "$@" || continue
       # Term, index, and the request that begins with an ID, its method and its path.
       { printf '%s\n%s\n' "$w" "$snap"
         tr -s '\0' <"$1" | v2_matches

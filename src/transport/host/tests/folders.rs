@@ -144,12 +144,15 @@ async fn a_look_that_reads_the_database_is_not_taken_for_a_running_etcd() {
 
 #[tokio::test]
 async fn the_log_is_searched_only_for_a_start_or_an_upgrade() {
-    let request = b"\x10\x02\x18\x11\x22\x28\x08\x81\x01\x12\x04QGET\x1a\x07/health\0";
+    let client: &[u8] = b"\x10\x02\x18\x11\x22\x28\x08\x81\x01\x12\x04QGET\x1a\x07/health\0";
+    let own: &[u8] = b"\x10\x02\x18\x11\x22\x28\x08\x81\x01\x12\x03PUT\x1a\x0a/0/version\0";
     let found = || Some("QGET /health".to_owned());
-    for (version, query, expected) in [
-        ("3.5.35", HostOp::from(op::InspectService), [None, None]),
-        ("3.5.35", op::InspectForUpgrade.into(), [None, found()]),
-        ("3.6.16", op::InspectService.into(), [found(), found()]),
+    for (version, request, query, expected) in [
+        ("3.5.35", client, HostOp::from(op::InspectService), [None, None]),
+        ("3.5.35", client, op::InspectForUpgrade.into(), [None, found()]),
+        ("3.6.16", client, op::InspectService.into(), [found(), found()]),
+        ("3.5.35", own, op::InspectForUpgrade.into(), [None, None]),
+        ("3.6.16", own, op::InspectForUpgrade.into(), [None, Some("PUT /0/version".to_owned())]),
     ] {
         let world = World::new();
         let (etcd, data) = (world.path("etcd"), world.path("data"));
