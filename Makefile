@@ -15,10 +15,10 @@ try:
 	@echo "Now try:  $(ETCDOPS) members        $(ETCDOPS) --help"
 	@echo "At last:  $(ETCDOPS) playground down"
 
-# The inner loop: unit, repository and command-line tests, and a sample of the simulation. Needs no root and no etcd.
+# The inner loop: unit, repository and command-line tests, and a sample of the simulation. It skips the tests that need root or etcd.
 quick:
 	cargo test --lib --test main --no-run
-	cargo test --lib
+	cargo test --lib -- --skip host::tests::links --skip host::tests::foreign_ --skip host::tests::upgrade
 	cargo test --test main -- --skip sim::safety:: --skip etcd:: --skip lab:: --skip released::
 	ETCDOPS_SWEEP=restart cargo test --test main sim::safety::every_embedded_runbook
 
