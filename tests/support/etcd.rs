@@ -46,7 +46,7 @@ impl Port {
     /// Below what the playground takes, whose stopped members leave theirs free, and what the kernel gives to outgoing connections.
     pub fn take() -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
-        let folder = std::env::temp_dir().join("etcdops-test-ports");
+        let folder = std::env::temp_dir().join(format!("etcdops-test-ports-{}", rustix::process::geteuid().as_raw()));
         std::fs::create_dir_all(&folder).unwrap();
         let offset = u16::try_from(std::process::id() % 10_000).unwrap();
         for _ in 0..10_000 {
