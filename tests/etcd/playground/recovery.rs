@@ -85,6 +85,8 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
 fn a_cluster_that_never_had_a_key_is_started_again() {
     let play = Play::new();
     let _ = play.up("3.5.35").code(0);
+    // The record of this check has the revision that the data is compared with.
+    let _ = play.run(&["health"]).code(0);
     let _ = play.run(&["stop", "etcd-1", "etcd-2", "etcd-3", "--accept", "quorum", "--yes"]).code(0);
     let menu: Value = serde_json::from_str(&play.run(&["recover", "-o", "json"]).stdout).unwrap();
     assert_eq!((&menu["recommended"], &menu["choices"][0]["loses"]), (&"start".into(), &"nothing".into()), "{menu:#}");
