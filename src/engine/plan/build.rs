@@ -295,6 +295,7 @@ impl<'a> Builder<'a> {
             steps: self.steps,
             accepted: self.accepted.into_iter().collect(),
             dead: self.request.dead.to_vec(),
+            summary: super::summary::Summary::default(),
             notes: self.notes,
         }
     }

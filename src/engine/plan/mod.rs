@@ -11,4 +11,5 @@ pub mod request;
 #[cfg(test)]
 pub(crate) mod sample;
 pub mod scope;
+pub mod summary;
 pub mod types;

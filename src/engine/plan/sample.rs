@@ -124,6 +124,7 @@ pub(crate) fn plan() -> Plan {
         steps: vec![leader, stop, start, give],
         accepted: vec!["clock".to_owned()],
         dead: Vec::new(),
+        summary: super::summary::Summary::default(),
         notes: vec!["etcd-3 runs with debug logging until 13:30; that is left as it is.".to_owned()],
     }
 }

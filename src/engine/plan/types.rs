@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::summary::Summary;
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
@@ -41,6 +42,9 @@ pub struct Plan {
     pub dead: Vec<String>,
     /// Notes shown with the plan and at the end of the run: what is left out, and what others must do.
     pub notes: Vec<String>,
+    /// What the operator reads. It is empty in plans of 0.2.0, which therefore keep their hash.
+    #[serde(default, skip_serializing_if = "Summary::is_empty")]
+    pub summary: Summary,
 }
 
 /// The facts that must still hold when the run begins; any difference is drift.

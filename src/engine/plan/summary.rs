@@ -1,0 +1,68 @@
+//! The operator's view of a plan: its phases, what it costs, and what remains to be done afterwards.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use super::types::Plan;
+
+/// What a runbook declares for the operator.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Summary {
+    pub phases: Vec<Phase>,
+    /// Shown before the question.
+    pub warnings: Vec<String>,
+    /// Replaces the downtime that is derived from the quorum model.
+    pub downtime: Option<String>,
+    /// The writes that clients lose.
+    pub data_loss: Option<String>,
+    /// The outcome of a successful run, in the past tense and without a period.
+    pub result: Option<String>,
+    pub next_steps: Vec<NextStep>,
+}
+
+impl Summary {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// Consecutive steps that are shown as one line.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Phase {
+    /// In the plan: "Remove etcd-3".
+    pub title: String,
+    /// While it runs: "Removing etcd-3".
+    pub running: String,
+    /// Afterwards: "Removed etcd-3".
+    pub done: String,
+    /// Indexes into [`Plan::steps`].
+    pub steps: Range<usize>,
+}
+
+/// Work that remains for the operator after a successful run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NextStep {
+    pub text: String,
+    /// A command line that can be pasted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
+}
+
+impl Plan {
+    /// The phases, which cover every step in order. If the runbook declares none, each step is a phase.
+    pub fn phases(&self) -> Vec<Phase> {
+        if !self.summary.phases.is_empty() {
+            return self.summary.phases.clone();
+        }
+        let steps = self.steps.iter().enumerate();
+        steps
+            .map(|(index, step)| {
+                let first = step.calls.first().map(|call| &call.describe);
+                let title = self.in_names(step.title.as_ref().or(first).map_or("", String::as_str));
+                Phase { running: title.clone(), done: title.clone(), title, steps: index..index + 1 }
+            })
+            .collect()
+    }
+}
