@@ -9,6 +9,7 @@ mod etcd;
 mod lab;
 mod released;
 mod repo;
+mod screens;
 mod sim;
 mod support;
 mod world;

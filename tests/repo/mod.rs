@@ -5,4 +5,3 @@ mod generated;
 mod layering;
 mod layout;
 mod sources;
-mod wording;

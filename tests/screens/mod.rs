@@ -1,0 +1,1 @@
+//! Golden screens at 80 columns. After a change of text, run these tests with `INSTA_UPDATE=always` and review the diff.
