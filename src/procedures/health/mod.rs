@@ -8,5 +8,6 @@ pub mod data_disks;
 pub mod leftovers;
 pub mod next_start;
 pub mod problems;
+pub mod summary;
 pub mod verdict;
 pub mod writes;
