@@ -5,8 +5,9 @@ description: |
 parameters:
   boot: {type: bool, default: false, help: Prove it also by starting a throw-away etcd from it.}
   copies: {type: bool, default: inventory.has_copies, help: Also bring the copies away from this machine up to date.}
+  purpose: {type: text, default: "''", help: "The end of the backup's name, such as before-upgrade (default: snapshot)."}
 steps:
-  - {id: take, do: {backup.take: {}}}
+  - {id: take, do: {backup.take: {purpose: "${{ purpose }}"}}}
   - {id: verify, do: {backup.verify: {backup: "${{ steps.take.name }}", boot: "${{ boot }}"}}, timeout: 1h}
   - {id: prune, when: inventory.has_retention, do: {backup.prune: {}}}
   - {id: copies, when: copies, do: {backup.send: {}}, timeout: 12h}

@@ -131,10 +131,10 @@ steps:
           - id: fetch
             when: early and joiner == joiners | first
             hosts: ${{ chosen }}
-            do: {backup.fetch: {path: "${{ steps.copy.path }}"}}
+            do: {backup.fetch: {path: "${{ steps.copy.path }}", purpose: before-force-new-cluster}}
             timeout: 4h
       - {id: members, include: parts/prove-members, with: {hosts: "${{ members }}"}}
-  - {id: fetch_late, when: not early, hosts: "${{ chosen }}", do: {backup.fetch: {path: "${{ steps.copy.path }}"}}, timeout: 4h}
+  - {id: fetch_late, when: not early, hosts: "${{ chosen }}", do: {backup.fetch: {path: "${{ steps.copy.path }}", purpose: before-force-new-cluster}}, timeout: 4h}
   # The library has it, and it would fill etcd's disk.
   - {id: clear, hosts: "${{ chosen }}", do: {file.discard: {path: "${{ steps.copy.path }}"}}}
   - {id: report, do: {cluster.report: {}}}

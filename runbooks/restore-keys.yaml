@@ -50,7 +50,7 @@ steps:
   - id: backup
     title: Keep the present values
     when: take_backup and facts.keys.changed + facts.keys.removed > 0
-    do: {backup.take: {}}
+    do: {backup.take: {purpose: before-restore-keys}}
   - id: write
     when: facts.keys.total > 0
     do:

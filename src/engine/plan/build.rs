@@ -1,5 +1,6 @@
 //! Builds a plan from a runbook, its parameters and observations. It makes no looks: the result names those that are missing.
 
+mod backup_names;
 mod calls;
 mod checks;
 mod conditions;

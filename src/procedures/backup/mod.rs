@@ -8,6 +8,7 @@
 
 pub mod checks;
 pub mod choice;
+pub mod naming;
 pub mod off_site_problems;
 pub mod off_site_retention;
 pub mod problems;

@@ -73,6 +73,7 @@ impl Builder<'_> {
                 continue;
             }
             let named = self.name_deletions(action(&named)?.as_ref(), named, path);
+            let named = self.name_backup(named, host.as_deref(), &planned.calls);
             let action = action(&named)?;
             let is_idle = action.nothing_to_do(&self.site(host.as_deref(), path)).is_some();
             planned.risk = planned.risk.max(if is_idle { Risk::Look } else { action.risk() });

@@ -3,16 +3,20 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::backup_take::name;
 use crate::base::size::bytes;
 use crate::host::service::cold_copy::copies_v2_data;
 use crate::op::{self, Call, Observations};
+use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 
 /// Copies the data directory of a stopped member, with its log, into an archive on its host; `backup.fetch` brings it into the library.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct BackupCopy {}
+pub struct BackupCopy {
+    /// The end of the archive's name, after the run ID (default: `cold-HOST`). A number is appended if the run uses it twice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<String>,
+}
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<BackupCopy>("backup.copy").gives(OUTPUT);
 
@@ -22,17 +26,23 @@ const OUTPUT: &[Output] = &[
     Output::text("sha256", "Its digest."),
 ];
 
-fn archive(site: &Site<'_>) -> String {
-    site.own_file(&format!("{}.tar", name(site))).unwrap_or_default()
+impl BackupCopy {
+    fn archive(&self, site: &Site<'_>) -> String {
+        site.own_file(&format!("{}.tar", name(site, self.purpose.as_deref()))).unwrap_or_default()
+    }
+
+    fn copy(&self, site: &Site<'_>, data_dir: String, wal_dir: Option<String>, v2: bool) -> Call {
+        observation::on_host(site, op::ColdCopy { data_dir, wal_dir, to: self.archive(site), v2 })
+    }
 }
 
 impl Action for BackupCopy {
     fn describe(&self, site: &Site<'_>) -> String {
-        format!("copy the data directory, with its log, to {}", archive(site))
+        format!("copy the data directory, with its log, to {}", self.archive(site))
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let path = archive(site);
+        let path = self.archive(site);
         let (service, stat) = (seen.service(site.host_name()), seen.stat(site.host_name(), &path)?);
         if stat.kind.as_deref() == Some("file") {
             let says = format!("{} in {path}", bytes(stat.size));
@@ -51,20 +61,15 @@ impl Action for BackupCopy {
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let service = seen.service(site.host_name()).ok()?;
         let data_dir = service.data_dir.clone()?;
-        Some(copy(site, data_dir, service.wal_dir.clone(), copies_v2_data(service)))
+        Some(self.copy(site, data_dir, service.wal_dir.clone(), copies_v2_data(service)))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         let host = site.host;
         let data_dir = host.and_then(|host| host.data_dir.clone());
         let wal_dir = host.and_then(|host| host.wal_dir.clone());
-        vec![copy(site, data_dir.unwrap_or_else(|| "/var/lib/etcd".to_owned()), wal_dir, false)]
+        vec![self.copy(site, data_dir.unwrap_or_else(|| "/var/lib/etcd".to_owned()), wal_dir, false)]
     }
-}
-
-fn copy(site: &Site<'_>, data_dir: String, wal_dir: Option<String>, v2: bool) -> Call {
-    let op = op::ColdCopy { data_dir, wal_dir, to: archive(site), v2 };
-    observation::on_host(site, op)
 }
 
 #[cfg(test)]
@@ -90,15 +95,19 @@ mod tests {
         })));
         let no_file = Observation::Host(StatSeen::default().into());
         let no_backup = Observation::Library(LibraryAnswer::Found(None));
-        let fetch =
-            BackupFetch { path: Deferred::Known("/db".to_owned()), database_of: Some("1".to_owned()), agreement: None };
-        let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None };
+        let fetch = BackupFetch {
+            path: Deferred::Known("/db".to_owned()),
+            database_of: Some("1".to_owned()),
+            agreement: None,
+            purpose: None,
+        };
+        let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None, purpose: None };
         let seen = "unit is inactive, but data directory held by 4711 rsync";
         site_on("etcd-1", |site| {
             let stop = ServiceStop::default().probed(site, None, std::slice::from_ref(&service));
             assert!(matches!(&stop, Err(Undone::NotYet(why)) if why == seen), "{stop:?}");
             for probe in [
-                BackupCopy {}.probed(site, None, &[service.clone(), no_file.clone()]),
+                BackupCopy::default().probed(site, None, &[service.clone(), no_file.clone()]),
                 fetch.probed(site, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
                 salvage.probed(site, None, &[no_backup.clone(), service.clone()]),
             ] {

@@ -4,10 +4,11 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::backup_take::{name, output};
+use super::backup_take::output;
 use crate::etcd_files::{Agreement, BackupSource, Form};
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
+use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 
 /// Fetches a cold copy from the host into the library, checks its digest and reads its database.
@@ -22,6 +23,9 @@ pub struct BackupFetch {
     /// The member's result in `members.compare` before it was stopped. Without it, a copy that contains a CORRUPT alarm is suspect.
     #[serde(default)]
     pub agreement: Option<Agreement>,
+    /// The end of the backup's name, after the run ID (default: `cold-HOST` or `database-HOST`). A number is appended if the run uses it twice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<String>,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<BackupFetch>("backup.fetch").gives(OUTPUT);
@@ -43,7 +47,7 @@ impl Action for BackupFetch {
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (stat, service) = (seen.stat(site.host_name(), self.path.known_text()), seen.service(site.host_name()));
-        if let Some(kept) = seen.backup(&name(site))? {
+        if let Some(kept) = seen.backup(&name(site, self.purpose.as_deref()))? {
             return Ok(output(kept));
         }
         // A reboot of the host may have started etcd again.
@@ -66,7 +70,7 @@ impl Action for BackupFetch {
         let member = observed.and_then(|observed| observed.on_host(site.host_name()));
         let own = self.database_of.as_ref().and_then(|id| id.parse().ok());
         let fetch = Fetch {
-            name: name(site),
+            name: name(site, self.purpose.as_deref()),
             host: site.host_name().to_owned(),
             path: self.path.known_text().to_owned(),
             sha256: stat.sha256.clone()?,

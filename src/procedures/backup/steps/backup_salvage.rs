@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::backup_take::{name, output};
+use super::backup_take::output;
 use crate::etcd_files::BackupSource;
 use crate::host::service::ServiceSeen;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
+use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet};
 
 /// Makes a backup of what can still be read of damaged data directories, and says what is missing.
@@ -20,6 +21,9 @@ pub struct BackupSalvage {
     /// The ID of the cluster, in hex, in case that no log has it.
     #[serde(default)]
     pub cluster_id: Option<String>,
+    /// The end of the backup's name, after the run ID (default: `salvaged`). A number is appended if the run uses it twice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<String>,
 }
 
 pub const KIND: ActionKind = ActionKind::of::<BackupSalvage>("backup.salvage").gives(OUTPUT);
@@ -43,7 +47,7 @@ impl Action for BackupSalvage {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (kept, services) = (seen.backup(&name(site)), services(&self.from, seen));
+        let (kept, services) = (seen.backup(&name(site, self.purpose.as_deref())), services(&self.from, seen));
         if let Some(kept) = kept? {
             return Ok(output(kept));
         }
@@ -63,7 +67,7 @@ impl Action for BackupSalvage {
             })
         });
         let salvage = Salvage {
-            name: name(site),
+            name: name(site, self.purpose.as_deref()),
             from: from.collect(),
             source: BackupSource {
                 cluster_id: self.cluster_id.as_ref().and_then(|id| id.parse().ok()),

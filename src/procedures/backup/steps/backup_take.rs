@@ -4,21 +4,25 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
-use crate::base::files::safe_name;
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::op::library::TakeSnapshot;
 use crate::op::{Call, CallError, Fault, LibraryOp, Observations, To};
+use crate::procedures::backup::naming::name;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
 
 /// Takes a backup: a snapshot from a healthy member, verified before it gets its name. During a CORRUPT alarm the member is one of
 /// the majority by hash. If there is no majority, the backup is marked as suspect.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct BackupTake {}
+pub struct BackupTake {
+    /// The end of the backup's name, after the run ID (default: `snapshot`). A number is appended if the run uses it twice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<String>,
+}
 
 pub const KIND: ActionKind = ActionKind::of::<BackupTake>("backup.take").in_library().gives(OUTPUT);
 
@@ -30,11 +34,6 @@ const OUTPUT: &[Output] = &[
     Output::number("revision", "Its revision."),
     Output::number("keys", "Its number of keys."),
 ];
-
-/// The name of a backup that a step makes. It includes run and step, so that a resumed run finds its backup again.
-pub(super) fn name(site: &Site<'_>) -> String {
-    format!("{}-{}", site.run, safe_name(site.step))
-}
 
 /// The output of a backup for later steps.
 pub(super) fn output(kept: &StoredBackup) -> Value {
@@ -72,7 +71,7 @@ impl Action for BackupTake {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (kept, observed) = (seen.backup(&name(site)), seen.cluster());
+        let (kept, observed) = (seen.backup(&name(site, self.purpose.as_deref())), seen.cluster());
         if let Some(kept) = kept? {
             return Ok(output(kept));
         }
@@ -81,7 +80,7 @@ impl Action for BackupTake {
             let each: Vec<String> = observed.members.iter().map(observation::name).collect();
             return unknown(format!("no healthy member can be asked for a snapshot: {}", each.join(", ")));
         }
-        not_yet(format!("backup {} is not there", name(site)))
+        not_yet(format!("backup {} is not there", name(site, self.purpose.as_deref())))
     }
 
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
@@ -95,12 +94,18 @@ impl Action for BackupTake {
         }
         // Each attempt uses another member.
         let member = candidates.get(site.attempts as usize % candidates.len().max(1))?;
-        Some(take(site, &member.endpoint, member.host.as_deref(), agreement(member)))
+        Some(take(
+            site,
+            name(site, self.purpose.as_deref()),
+            &member.endpoint,
+            member.host.as_deref(),
+            agreement(member),
+        ))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         let endpoint = site.cluster.endpoints.first().map_or("ENDPOINT", String::as_str);
-        vec![take(site, endpoint, None, None)]
+        vec![take(site, name(site, self.purpose.as_deref()), endpoint, None, None)]
     }
 
     /// After most failures of one member, another one may succeed. But all share this machine's disk, and the users and passwords of the
@@ -123,9 +128,9 @@ impl Action for BackupTake {
     }
 }
 
-fn take(site: &Site<'_>, endpoint: &str, host: Option<&str>, agreement: Option<Agreement>) -> Call {
+fn take(site: &Site<'_>, name: String, endpoint: &str, host: Option<&str>, agreement: Option<Agreement>) -> Call {
     let take = TakeSnapshot {
-        name: name(site),
+        name,
         endpoint: endpoint.to_owned(),
         host: host.map(str::to_owned),
         agreement,
@@ -152,7 +157,7 @@ mod tests {
     /// A wrong password was once tried ten times, for half a minute.
     #[test]
     fn another_member_is_asked_where_it_may_do_better() {
-        let again = |fault, place: &str| BackupTake {}.is_temporary(&CallError::new(fault, "x", place, "y"));
+        let again = |fault, place: &str| BackupTake::default().is_temporary(&CallError::new(fault, "x", place, "y"));
         assert!(again(Fault::Silent, "http://a:1") && again(Fault::Refused, "http://a:1"));
         assert!(!again(Fault::Auth, "http://a:1"));
         assert!(!again(Fault::DiskFull, crate::op::THIS_MACHINE) && !again(Fault::Refused, crate::op::THIS_MACHINE));
@@ -164,7 +169,7 @@ mod tests {
         lonely.standing = Standing::Unhealthy;
         let mut gone = member(1, "etcd-1", false);
         gone.standing = Standing::Unreachable;
-        let hint = |members| BackupTake {}.instead(&answering(vec![Look::Cluster], &seen(members))).unwrap();
+        let hint = |members| BackupTake::default().instead(&answering(vec![Look::Cluster], &seen(members))).unwrap();
         assert!(hint(vec![gone.clone(), lonely]).ends_with("etcdops backup --offline etcd-2"));
         assert!(hint(vec![gone]).ends_with("etcdops backup --offline HOST"));
     }

@@ -1,0 +1,27 @@
+//! Gives every backup of a plan a purpose, which becomes part of its name and is unique within the run.
+
+use serde_json::{Value, json};
+
+use super::Builder;
+use crate::engine::plan::types::PlannedCall;
+use crate::procedures::backup::naming;
+use crate::step::Named;
+
+impl Builder<'_> {
+    /// Returns the action unchanged unless it creates a backup. `earlier`: the calls of the step that is being planned.
+    pub(super) fn name_backup(&self, mut named: Named, host: Option<&str>, earlier: &[PlannedCall]) -> Named {
+        let Some(default) = naming::default_purpose(&named, host) else { return named };
+        let calls = self.steps.iter().flat_map(|step| &step.calls).chain(earlier);
+        let rivals = calls.filter(|call| naming::share_names(&call.action.name, &named.name));
+        let used: Vec<&str> = rivals.filter_map(|call| purpose(&call.action)).collect();
+        let unique = naming::unique_purpose(purpose(&named).unwrap_or_default(), &default, &used);
+        if let Value::Object(with) = &mut named.with {
+            with.insert("purpose".to_owned(), json!(unique));
+        }
+        named
+    }
+}
+
+fn purpose(action: &Named) -> Option<&str> {
+    action.with.get("purpose")?.as_str()
+}
