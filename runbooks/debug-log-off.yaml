@@ -5,10 +5,13 @@ description: |
   The hosts' timers for this are removed as well. An etcd that is stopped stays stopped.
 command:
   name: debug-log off
-  about: Return to the configured log level
+  about: Turn off debug logging
   position: 6
   arguments:
-    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: all with a member)"}
+    - {parameter: hosts, value: HOST, help: "Hosts to change (default: all members)"}
+  examples:
+    - "etcdops debug-log off"
+    - "etcdops debug-log off etcd-2"
 parameters:
   hosts: {type: host, many: true, default: cluster.hosts, help: The members that log as usual again.}
 facts:

@@ -8,15 +8,14 @@ command:
   about: Turn on debug logging for a limited time
   position: 5
   arguments:
-    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: all with a member)"}
+    - {parameter: hosts, value: HOST, help: "Hosts to change (default: all members)"}
     - parameter: for
       flag: for
       value: DURATION
-      help: "How long (90s, 15m, 4h); the hosts end it themselves, even if this machine is gone"
+      help: "Revert after DURATION (90s, 15m, 4h), even if this machine is offline by then"
   examples:
-    - etcdops debug-log on etcd-2 --for 15m
-    - etcdops debug-log status
-    - etcdops debug-log off
+    - "etcdops debug-log on"
+    - "etcdops debug-log on etcd-2 --for 15m"
 parameters:
   hosts: {type: host, many: true, default: cluster.hosts, help: The members that log more.}
   for: {type: duration, default: 30m, help: After this time the hosts take it back by themselves.}

@@ -4,11 +4,13 @@ description: |
   ran is found in its log.
 command:
   name: debug-log status
-  about: Show each member's log level, and when it reverts
+  about: Show each member's log level and when it reverts
   position: 7
   only_looks: true
   arguments:
-    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: all with a member)"}
+    - {parameter: hosts, value: HOST, help: "Hosts to show (default: all members)"}
+  examples:
+    - "etcdops debug-log status"
 parameters:
   hosts: {type: host, many: true, default: cluster.hosts}
 steps:

@@ -7,16 +7,16 @@ description: |
   defragment a learner while it runs: on a host that the inventory knows it is stopped for it, which costs no vote.
 command:
   name: defrag
-  about: Return free space in the databases to the disk, one member at a time; makes a full database writable again
+  about: Defragment members one at a time to reclaim disk space
   position: 8
   arguments:
-    - {parameter: members, value: MEMBER, help: "Members, by host, name or ID (default: all that are healthy)"}
-    - {parameter: min_gain, flag: min-gain, value: PERCENT, most: 100, help: Skip members whose database has less free space than this}
-    - {parameter: compact, flag: compact, help: Compact the history of all keys first; done automatically if the database is full}
+    - {parameter: members, value: MEMBER, help: "Names, hosts or IDs of members (default: all healthy members)"}
+    - {parameter: min_gain, flag: min-gain, value: PERCENT, most: 100, help: "Skip members with less reclaimable space than this"}
+    - {parameter: compact, flag: compact, help: "Compact key history first (automatic if the database is full)"}
   examples:
-    - "etcdops defrag                          # all members, the leader last"
-    - etcdops defrag etcd-2 --min-gain 30
-    - etcdops defrag --compact --plan
+    - "etcdops defrag                           # all members, leader last"
+    - "etcdops defrag etcd-2 --min-gain 30"
+    - "etcdops defrag --compact --plan"
 parameters:
   members:
     type: member

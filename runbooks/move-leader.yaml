@@ -3,13 +3,13 @@ description: |
   Hands the leadership to another healthy voter, before its host is worked on or because another one is better placed. Clients notice nothing.
 command:
   name: move-leader
-  about: Move the leadership to another member
+  about: Transfer leadership to another member
   position: 9
   arguments:
-    - {parameter: to, value: HOST, help: "The new leader's host (default: the healthy voter with the longest log)"}
+    - {parameter: to, value: HOST, help: "Host of the new leader (default: the most up-to-date healthy voter)"}
   examples:
-    - etcdops move-leader
-    - etcdops move-leader etcd-2
+    - "etcdops move-leader"
+    - "etcdops move-leader etcd-2"
 parameters:
   to: {type: host, default: none, help: The host whose member is to lead; default the voter that is furthest in the log.}
 requires:

@@ -5,13 +5,13 @@ description: |
   the quorum is refused. A host that does not come back stops the run; it continues with `etcdops resume`.
 command:
   name: reboot
-  about: Reboot hosts, one at a time, the leader's last
+  about: Reboot hosts one at a time, leader last
   position: 4
   arguments:
-    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: you choose from a list)"}
+    - {parameter: hosts, value: HOST, help: "Hosts to reboot (default: prompt)"}
   examples:
-    - "etcdops reboot etcd-1 etcd-2 etcd-3     # for a new kernel: the next one when this one is back"
-    - etcdops reboot etcd-2 --plan
+    - "etcdops reboot etcd-1 etcd-2 etcd-3      # rolling reboot"
+    - "etcdops reboot etcd-2 --plan"
 parameters:
   hosts: {type: host, many: true, help: The hosts that are restarted.}
 facts:

@@ -4,13 +4,13 @@ description: |
   touched only when this one is healthy and has caught up. A restart that would cost the quorum is refused.
 command:
   name: restart
-  about: Restart etcd on hosts, one at a time, the leader last
+  about: Restart members one at a time, leader last
   position: 3
   arguments:
-    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: you choose from a list)"}
+    - {parameter: hosts, value: HOST, help: "Hosts to restart etcd on (default: prompt)"}
   examples:
-    - "etcdops restart etcd-1 etcd-2 etcd-3    # one after another, without an outage"
-    - etcdops restart etcd-2 --yes
+    - "etcdops restart etcd-1 etcd-2 etcd-3     # rolling restart"
+    - "etcdops restart etcd-2 --yes"
 parameters:
   hosts: {type: host, many: true, help: The hosts whose etcd is restarted.}
 requires:

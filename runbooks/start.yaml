@@ -6,13 +6,13 @@ description: |
   must be healthy and have caught up, as far as enough members run for a quorum; then what `etcdops stop` froze is thawed.
 command:
   name: start
-  about: Start etcd on hosts, one at a time
+  about: Start stopped members
   position: 1
   arguments:
-    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: you choose from a list)"}
+    - {parameter: hosts, value: HOST, help: "Hosts to start etcd on (default: prompt)"}
   examples:
-    - etcdops start etcd-2
-    - "etcdops start etcd-1 etcd-2 etcd-3      # all of a cluster that was stopped"
+    - "etcdops start etcd-2"
+    - "etcdops start etcd-1 etcd-2 etcd-3       # start a stopped cluster"
 parameters:
   hosts: {type: host, many: true, help: The hosts whose etcd is started.}
 requires:

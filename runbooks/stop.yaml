@@ -6,14 +6,14 @@ description: |
   etcd is stopped: `etcdops start` thaws it.
 command:
   name: stop
-  about: Stop etcd on hosts, one at a time, the leader last
+  about: Stop members one at a time, leader last
   position: 2
   arguments:
-    - {parameter: hosts, value: HOST, help: "Hosts of the inventory (default: you choose from a list)"}
+    - {parameter: hosts, value: HOST, help: "Hosts to stop etcd on (default: prompt)"}
   examples:
-    - "etcdops stop etcd-2 --plan              # only show what would be done"
-    - etcdops stop etcd-2
-    - "etcdops stop etcd-1 etcd-2 etcd-3 --accept quorum      # the whole cluster"
+    - "etcdops stop etcd-2"
+    - "etcdops stop etcd-2 --plan               # show the plan only"
+    - "etcdops stop etcd-1 etcd-2 etcd-3 --accept quorum   # stop the whole cluster"
 parameters:
   hosts: {type: host, many: true, help: The hosts whose etcd is stopped.}
   disable: {type: bool, default: false, help: Do not start it at the next boot either.}

@@ -26,13 +26,13 @@ pub struct AlarmsArgs {
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum AlarmsCommand {
-    /// Take alarms back, after checking that their cause is gone
+    /// Disarm alarms after checking that their cause is fixed
     Disarm(DisarmArgs),
 }
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct DisarmArgs {
-    /// Which alarms (default: all that members report; with etcd 3.3, which reports none, nospace)
+    /// Alarms to disarm (default: all active alarms, or nospace on etcd 3.3)
     #[arg(value_name = "ALARM", value_parser = ["nospace", "corrupt"])]
     pub alarms: Vec<String>,
     #[command(flatten)]

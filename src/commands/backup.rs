@@ -16,16 +16,16 @@ use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct BackupArgs {
-    /// Also start a temporary etcd from it, as a proof
+    /// Also verify the backup by starting a temporary etcd from it
     #[arg(long)]
     pub boot: bool,
-    /// Stop etcd on this host and copy its data directory, which holds more than a snapshot
+    /// Stop etcd on HOST and copy its whole data directory
     #[arg(long, value_name = "HOST")]
     pub offline: Option<String>,
-    /// Let systemd on this machine take a backup at this interval (6h, 1d); shows the units before it writes them
-    #[arg(long, value_name = "TIME", conflicts_with = "offline")]
+    /// Install a systemd timer on this machine that takes a backup every INTERVAL (6h, 1d)
+    #[arg(long, value_name = "INTERVAL", conflicts_with = "offline")]
     pub install_timer: Option<Span>,
-    /// Remove that timer
+    /// Remove the backup timer
     #[arg(long, conflicts_with_all = ["offline", "install_timer", "boot"])]
     pub remove_timer: bool,
     #[command(flatten)]

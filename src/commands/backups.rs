@@ -30,119 +30,119 @@ const NOTHING_ADDED: &str = "nothing was added; `etcdops backups list` shows wha
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum BackupsCommand {
-    /// List the backups, newest first
+    /// List backups, newest first
     List,
-    /// Show all details of a backup
+    /// Show the details of a backup
     Show {
-        /// The backup (default: the newest)
+        /// Backup to show (default: the newest)
         #[arg(value_name = "BACKUP")]
         backup: Option<String>,
     },
-    /// Read every page of backups again, and record the proof
+    /// Check backups for corruption and record the result
     Verify {
-        /// The backups (default: the newest)
+        /// Backups to verify (default: the newest)
         #[arg(value_name = "BACKUP")]
         backups: Vec<String>,
-        /// All of them
+        /// Verify all backups
         #[arg(long, conflicts_with = "backups")]
         all: bool,
-        /// Also start a temporary etcd from each, as a proof
+        /// Also start a temporary etcd from each backup
         #[arg(long)]
         boot: bool,
     },
-    /// Remove the backups that the inventory's rules no longer keep
+    /// Delete backups according to the retention policy
     Prune {
-        /// Show what would be removed and what kept, and why; remove nothing
+        /// Show what would be deleted and why, then exit
         #[arg(long)]
         plan: bool,
-        /// Agree without being asked
+        /// Skip confirmation
         #[arg(long, short = 'y')]
         yes: bool,
     },
-    /// Remove backups by name, regardless of the inventory's rules
+    /// Delete backups by name, ignoring the retention policy
     Remove {
-        /// The backups, by their whole names
+        /// Full names of the backups to delete
         #[arg(value_name = "BACKUP", required = true)]
         backups: Vec<String>,
-        /// Agree without being asked
+        /// Skip confirmation
         #[arg(long, short = 'y')]
         yes: bool,
     },
-    /// Copy a backup with its manifest to a folder
+    /// Copy a backup and its manifest to a directory
     Copy {
-        /// The backup
+        /// Backup to copy
         #[arg(value_name = "BACKUP")]
         backup: String,
-        /// The folder
-        #[arg(value_name = "FOLDER", value_hint = clap::ValueHint::DirPath)]
+        /// Destination directory
+        #[arg(value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
         folder: PathBuf,
     },
-    /// Bring the copies away from this machine up to date, by the inventory's rules
+    /// Sync backups to off-site storage
     Sync {
-        /// Show what would be copied and removed there; change nothing
+        /// Show what would be uploaded and deleted, then exit
         #[arg(long)]
         plan: bool,
-        /// Agree without being asked
+        /// Skip confirmation
         #[arg(long, short = 'y')]
         yes: bool,
     },
-    /// Bring a backup back into the library from a copy away from this machine
+    /// Download a backup from off-site storage
     Fetch {
-        /// The backup (default: the newest)
+        /// Backup to download (default: the newest)
         #[arg(value_name = "BACKUP")]
         backup: Option<String>,
     },
-    /// Add a file made elsewhere: an etcdctl snapshot, or the `db` file or whole data directory of a stopped member, also packed
+    /// Import a snapshot, database file or data directory
     Add(AddBackupArgs),
-    /// Make a normal backup from a cold copy (`backup --offline`) or an added data directory
+    /// Convert a data directory backup to a snapshot backup
     Extract {
-        /// The backup
+        /// Backup from 'backup --offline', or an imported data directory
         #[arg(value_name = "BACKUP")]
         backup: String,
-        /// What the new one is called (default: the backup's name with `-db`)
+        /// Name the new backup (default: BACKUP-db)
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
     },
-    /// List the keys of a backup
+    /// List the keys in a backup
     Keys {
-        /// The backup (default: the newest)
+        /// Backup to read (default: the newest)
         #[arg(value_name = "BACKUP")]
         backup: Option<String>,
         #[command(flatten)]
         keys: keys::SelectionArgs,
     },
-    /// Print the value of one key of a backup
+    /// Print the value of a key in a backup
     Get {
-        /// The key
+        /// Key to print
         #[arg(id = "wanted_key", value_name = "KEY", value_parser = keys::key_parser())]
         key: String,
-        /// The backup (default: the newest)
+        /// Read this backup (default: the newest)
         #[arg(long, value_name = "BACKUP")]
         from: Option<String>,
-        /// Print the bytes as they are, also on a terminal
+        /// Print raw bytes, even on a terminal
         #[arg(long)]
         raw: bool,
     },
-    /// Show which keys were added, changed and removed between two backups
+    /// List the keys that differ between two backups
     Diff {
-        /// The older backup
+        /// Older backup
         #[arg(value_name = "BACKUP")]
         old: String,
-        /// The newer backup
+        /// Newer backup
         #[arg(value_name = "BACKUP")]
         new: String,
         #[command(flatten)]
         keys: keys::SelectionArgs,
     },
-    /// Make a backup of what can still be read of a damaged database; says what is missing
+    /// Make a backup from the readable parts of a corrupt database
     Salvage {
-        /// The data directory, or its `member/snap/db`; nothing is written there
-        #[arg(value_name = "FILE|FOLDER", value_hint = clap::ValueHint::AnyPath)]
+        /// Data directory or its member/snap/db file (opened read-only)
+        #[arg(value_name = "FILE|DIR", value_hint = clap::ValueHint::AnyPath)]
         path: PathBuf,
-        /// The folder of its log, if that is not in the data directory
-        #[arg(long, value_name = "FOLDER", value_hint = clap::ValueHint::DirPath)]
+        /// Read the WAL from DIR if it is outside the data directory
+        #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
         wal_dir: Option<PathBuf>,
-        /// What the backup is called (default: the path's own name with `-salvaged`)
+        /// Name the backup (default: the file or directory name plus -salvaged)
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
     },
@@ -150,16 +150,16 @@ pub enum BackupsCommand {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct AddBackupArgs {
-    /// The file, or the data directory (or its `member`); it is copied
-    #[arg(value_name = "FILE|FOLDER", value_hint = clap::ValueHint::AnyPath)]
+    /// An etcdctl snapshot, or the db file or data directory of a stopped member, optionally compressed
+    #[arg(value_name = "FILE|DIR", value_hint = clap::ValueHint::AnyPath)]
     pub file: PathBuf,
-    /// What it is called in the library (default: its own name)
+    /// Name the backup (default: the file or directory name)
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// For a data directory: its log directory, if that is separate
-    #[arg(long, value_name = "FOLDER", value_hint = clap::ValueHint::DirPath)]
+    /// Read the WAL from DIR if it is outside the data directory
+    #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     pub wal_dir: Option<PathBuf>,
-    /// The folder was made by `etcdctl backup`, for v2 data
+    /// Import v2 data written by 'etcdctl backup'
     #[arg(long)]
     pub v2_backup: bool,
 }

@@ -30,21 +30,21 @@ pub(super) const YEAR: &str = "365d";
 pub struct CertsArgs {
     #[command(subcommand)]
     pub command: Option<CertsCommand>,
-    /// Only on these hosts, and on this machine
+    /// Hosts to check, in addition to this machine (default: all)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// Warn, and end with exit code 10, if a certificate ends within this time
+    /// Exit with code 10 if a certificate expires within DURATION
     #[arg(long, value_name = "DURATION", default_value = "30d")]
     pub within: Span,
 }
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum CertsCommand {
-    /// Renew etcd's certificates, one host at a time, without a restart
+    /// Renew certificates one host at a time, without a restart
     Renew(RenewArgs),
-    /// Change to another certificate authority: first it is trusted everywhere, then it issues all certificates
+    /// Trust a new CA and reissue all certificates from it
     ReplaceCa(ReplaceCaArgs),
-    /// Stop trusting authorities that have issued no certificate in use
+    /// Stop trusting CAs that signed no certificate in use
     RetireCa {
         #[command(flatten)]
         act: ActOptions,
@@ -53,22 +53,22 @@ pub enum CertsCommand {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RenewArgs {
-    /// Hosts (default: all)
+    /// Hosts whose certificates to renew (default: all)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// Renew the client certificate on this machine instead
+    /// Renew this machine's client certificate instead
     #[arg(long, conflicts_with_all = ["hosts", "command", "ending_in", "plan_out", "manual", "dead", "accept"])]
     pub client: bool,
-    /// The private key of the certificate authority: a file of this machine, or HOST:FILE (default: on the hosts, next to the authority)
+    /// Sign with this CA key, a local FILE or HOST:FILE (default: the key next to the CA certificate on the hosts)
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with = "command")]
     pub ca_key: Option<String>,
-    /// Run this shell command on each host, as root, to renew its files
+    /// Renew by running COMMAND as root on each host
     #[arg(long, value_name = "COMMAND")]
     pub command: Option<String>,
-    /// How long the new certificates are valid
+    /// Set the lifetime of the new certificates
     #[arg(long, value_name = "DURATION", default_value = YEAR)]
     pub valid_for: Span,
-    /// Only certificates that end within this time
+    /// Renew only certificates that expire within DURATION
     #[arg(long, value_name = "DURATION")]
     pub ending_in: Option<Span>,
     #[command(flatten)]
@@ -77,13 +77,13 @@ pub struct RenewArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ReplaceCaArgs {
-    /// The certificate of the new authority
+    /// Trust this new CA certificate
     #[arg(long, value_name = "FILE")]
     pub ca: std::path::PathBuf,
-    /// Its private key: a file of this machine, or HOST:FILE
+    /// Sign with this CA key, a local FILE or HOST:FILE
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     pub ca_key: String,
-    /// How long the new certificates are valid
+    /// Set the lifetime of the new certificates
     #[arg(long, value_name = "DURATION", default_value = YEAR)]
     pub valid_for: Span,
     #[command(flatten)]

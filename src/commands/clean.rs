@@ -31,16 +31,16 @@ const REMOVAL: Span = Span(Duration::from_secs(600));
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct CleanArgs {
-    /// Only on these hosts
+    /// Hosts to clean (default: all)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// Show what would be removed and what stays, and stop
+    /// Show what would be deleted and kept, then exit
     #[arg(long)]
     pub plan: bool,
-    /// Agree without being asked; only with hosts or --all-hosts
+    /// Skip confirmation (requires HOST or --all-hosts)
     #[arg(long, short = 'y')]
     pub yes: bool,
-    /// With --yes: on all hosts of the cluster
+    /// Allow --yes to clean every host
     #[arg(long, conflicts_with = "hosts")]
     pub all_hosts: bool,
 }

@@ -35,7 +35,7 @@ Try it in this shell:
 For good: write it to ~/.local/share/bash-completion/completions/etcdops, to a file _etcdops in a
 folder of zsh's $fpath, or to ~/.config/fish/completions/etcdops.fish.")]
 pub struct CompletionsArgs {
-    /// The shell: bash, zsh or fish
+    /// Shell to complete: bash, zsh or fish
     #[arg(value_enum, hide_possible_values = true)]
     pub shell: CompletedShell,
 }

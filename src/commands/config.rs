@@ -11,11 +11,11 @@ use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ConfigCommand {
-    /// Print every value of the cluster with its source
+    /// Show every setting and where it comes from
     Show,
-    /// Find what is wrong: in the files, then on every host (ssh, sudo, unit, data directory, etcd)
+    /// Validate the inventory and test access to every host
     Check,
-    /// Print the JSON Schema of the inventory, for editors
+    /// Print the JSON Schema of the inventory
     Schema,
 }
 

@@ -17,15 +17,15 @@ use crate::ui::can_ask;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ConvergeArgs {
-    /// The number of members (default: `want.members` of the inventory)
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    /// Grow or shrink to this many members (default: want.members in the inventory)
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub members: Option<u32>,
-    /// The version, such as 3.6 or 3.6.16 (default: `want.version` of the inventory)
+    /// Move to this etcd version, such as 3.6 or 3.6.16 (default: want.version in the inventory)
     #[arg(long, value_name = "VERSION")]
     pub to: Option<WantedVersion>,
     #[command(flatten)]
     pub install: InstallOptions,
-    /// Skip the backup that is taken first; recorded with the run
+    /// Skip the initial backup
     #[arg(long)]
     pub no_backup: bool,
     #[command(flatten)]

@@ -18,22 +18,22 @@ use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct CreateClusterArgs {
-    /// Hosts of the inventory where etcd is installed (default: all)
+    /// Inventory hosts with etcd installed (default: all)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// Make certificates for the hosts, with a certificate authority on this machine that is made as well if there is none
+    /// Issue TLS certificates, and create a CA on this machine if there is none
     #[arg(long)]
     pub tls: bool,
-    /// The private key of the authority: a file of this machine, or HOST:FILE (default: next to `tls.ca` of the inventory)
+    /// Sign with this CA key, a local FILE or HOST:FILE (default: the key next to tls.ca in the inventory)
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, requires = "tls")]
     pub ca_key: Option<String>,
-    /// How long the certificates are valid
+    /// Set the lifetime of the certificates
     #[arg(long, value_name = "DURATION", default_value = super::certs::YEAR, requires = "tls")]
     pub valid_for: Span,
-    /// Let the members find each other through the SRV records of this domain; shows the records that are needed, and checks them
+    /// Bootstrap with DNS discovery, after checking the SRV records of DOMAIN
     #[arg(long, value_name = "DOMAIN")]
     pub srv: Option<String>,
-    /// The name of the cluster within that domain
+    /// Use this suffix in the SRV service name
     #[arg(long, value_name = "NAME", requires = "srv")]
     pub srv_name: Option<String>,
     #[command(flatten)]

@@ -10,15 +10,15 @@ use crate::session::{Exit, Failure};
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum GenerateCommand {
-    /// The completion scripts
+    /// Write the completion scripts
     Completions {
-        /// The folder to write to
+        /// Output directory
         #[arg(value_name = "DIR")]
         folder: PathBuf,
     },
-    /// The manual: a page for the program and one for each command
+    /// Write the man pages
     Man {
-        /// The folder to write to
+        /// Output directory
         #[arg(value_name = "DIR")]
         folder: PathBuf,
     },

@@ -50,19 +50,19 @@ struct Rounds {
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct HealthArgs {
-    /// Repeat every INTERVAL (500ms, 5s, 1m; default: 2s)
+    /// Refresh every INTERVAL (default: 2s)
     #[arg(long, value_name = "INTERVAL", num_args = 0..=1, default_missing_value = "2s", require_equals = false)]
     pub watch: Option<Span>,
 
-    /// Also compare the members' data, by hashes at one revision (5 s for 8 GB)
+    /// Also compare data hashes across members (about 5s for 8 GB)
     #[arg(long, conflicts_with_all = ["watch", "accept_state"])]
     pub deep: bool,
 
-    /// Accept the present state as correct: earlier findings are no longer reported
+    /// Accept the current state as correct and clear earlier findings
     #[arg(long, conflicts_with = "watch")]
     pub accept_state: bool,
 
-    /// Ask every cluster of the inventory at once, etcd's own ports only: one line each, the worst first
+    /// Check every cluster in the inventory, without SSH
     #[arg(long, conflicts_with_all = ["watch", "deep", "accept_state"])]
     pub all: bool,
 }

@@ -29,20 +29,19 @@ const BOUND: Span = Span::seconds(10);
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct InitArgs {
-    /// A client URL of the cluster, or a host that runs etcd and that ssh reaches, such as a control-plane host of kubeadm (default: the
-    /// endpoints of the flags or of etcdctl's variables; otherwise you are asked)
+    /// A client URL, or an SSH host that runs etcd (default: --endpoints or $ETCDCTL_ENDPOINTS, otherwise prompt)
     #[arg(value_name = "URL|HOST")]
     pub from: Option<String>,
-    /// Also list hosts for later members, where etcd is installed and stopped (comma-separated)
+    /// Add spare hosts, where etcd is installed but stopped (comma-separated)
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     pub spare: Vec<String>,
-    /// The ssh user on the hosts (default: as your ssh has it)
+    /// Log in as this SSH user (default: from your SSH config)
     #[arg(long, value_name = "NAME")]
     pub ssh_user: Option<String>,
-    /// The ssh configuration to use (default: your own)
+    /// Use this SSH config file instead of your own
     #[arg(long, value_name = "FILE")]
     pub ssh_config: Option<String>,
-    /// Write the inventory without asking; an existing file is never changed
+    /// Skip confirmation (never overwrites a file)
     #[arg(long, short = 'y')]
     pub yes: bool,
 }

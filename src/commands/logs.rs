@@ -34,16 +34,16 @@ const OVERLAP: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct LogsArgs {
-    /// The hosts (default: all of the cluster)
+    /// Hosts to read logs from (default: all)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// How far back to start (30s, 2h, 1d)
-    #[arg(long, value_name = "TIME", default_value = "10m")]
+    /// Start this long ago (30s, 2h, 1d)
+    #[arg(long, value_name = "DURATION", default_value = "10m")]
     pub since: Span,
-    /// Keep printing new lines until interrupted
+    /// Stream new lines until interrupted
     #[arg(short, long)]
     pub follow: bool,
-    /// Only lines that contain this text
+    /// Show only lines that contain TEXT
     #[arg(long, value_name = "TEXT")]
     pub grep: Option<String>,
 }

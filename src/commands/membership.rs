@@ -17,10 +17,10 @@ use crate::ui::prompt::Prompt;
 /// The additional options of commands that take a backup first.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ChangeOptions {
-    /// Skip the backup that is taken first; recorded with the run
+    /// Skip the initial backup
     #[arg(long)]
     pub no_backup: bool,
-    /// Write the changed endpoints to the inventory; otherwise they are only shown
+    /// Update the endpoints in the inventory without asking
     #[arg(long)]
     pub write_inventory: bool,
     #[command(flatten)]
@@ -29,7 +29,7 @@ pub struct ChangeOptions {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct AddMemberArgs {
-    /// A host of the inventory where etcd is installed and stopped (default: you choose from a list)
+    /// Inventory host where etcd is installed but stopped (default: prompt)
     #[arg(value_name = "HOST")]
     pub host: Option<String>,
     #[command(flatten)]
@@ -38,7 +38,7 @@ pub struct AddMemberArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RemoveArgs {
-    /// A member: name, host or hex ID (default: you choose from a list)
+    /// Name, host or ID of the member to remove (default: prompt)
     #[arg(value_name = "MEMBER")]
     pub member: Option<String>,
     #[command(flatten)]
@@ -47,10 +47,10 @@ pub struct RemoveArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ReplaceMemberArgs {
-    /// A member: name, host or hex ID (default: you choose from a list)
+    /// Name, host or ID of the member to replace (default: prompt)
     #[arg(value_name = "MEMBER")]
     pub member: Option<String>,
-    /// The new member's host (default: the old member's host)
+    /// Put the new member on HOST (default: the same host)
     #[arg(long, value_name = "HOST")]
     pub host: Option<String>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ pub struct ReplaceMemberArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct PromoteArgs {
-    /// A learner: name, host or hex ID (default: the only one)
+    /// Name, host or ID of the learner (default: the only learner)
     #[arg(value_name = "MEMBER")]
     pub member: Option<String>,
     #[command(flatten)]
@@ -68,10 +68,10 @@ pub struct PromoteArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct UpdateArgs {
-    /// A member: name, host or hex ID (default: you choose from a list)
+    /// Name, host or ID of the member to update (default: prompt)
     #[arg(value_name = "MEMBER")]
     pub member: Option<String>,
-    /// The new URL for its peers
+    /// Set this peer URL
     #[arg(long, value_name = "URL")]
     pub peer_url: String,
     #[command(flatten)]

@@ -18,25 +18,25 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PlaygroundCommand {
-    /// Create the playground, or start what is missing in it
+    /// Create the playground, or restart its stopped members
     Up(UpArgs),
-    /// Stop its processes and delete its folder
+    /// Stop the playground and delete its data
     Down,
-    /// Show each host's process and its member's state
+    /// Show the state of each process and member
     Status,
 }
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct UpArgs {
-    /// How many members, 1 to 9 (default: 3)
+    /// Start N members, from 1 to 9 (default: 3)
     #[arg(long, value_name = "N")]
     members: Option<usize>,
 
-    /// Extra hosts without a member, for `add-member` (default: 0)
+    /// Add N spare hosts for add-member (default: 0)
     #[arg(long, value_name = "N")]
     spare: Option<usize>,
 
-    /// The etcd program, or the folder that holds it (default: the `etcd` on PATH)
+    /// Use this etcd binary or directory (default: etcd on PATH)
     #[arg(long, value_name = "PATH")]
     etcd: Option<PathBuf>,
 }

@@ -36,47 +36,55 @@ const ADDING: Span = Span::seconds(3600);
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct RecoverArgs {
-    /// Start the stopped members; loses nothing
+    /// Start the stopped members (no data loss)
     #[arg(long, conflicts_with = "from_survivor")]
+    #[arg(help_heading = "Recovery methods")]
     pub start: bool,
-    /// Bring all members back from a backup: its name, or a file, which is taken into the library first (default: the newest verified one of
-    /// this cluster, also from the copies away from this machine)
+    /// Restore all members from a backup or snapshot file (default: the newest verified backup, local or off-site)
     #[arg(long, value_name = "NAME|FILE", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["start", "from_survivor"])]
+    #[arg(help_heading = "Recovery methods")]
     pub from_backup: Option<String>,
-    /// With --from-backup: write the keys into a new database first, which every version of etcd restores: for hosts with an older version than
-    /// the backup. The history of the keys is lost
+    /// Copy the keys into a new database, so that an older etcd can restore them. Drops key history
     #[arg(long, requires = "from_backup")]
+    #[arg(help_heading = "Flags for --from-backup")]
     pub logical: bool,
-    /// With --from-backup: restore only these hosts (comma-separated), and grow later with `add-member`
+    /// Restore only these hosts (comma-separated)
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 1.., requires = "from_backup")]
+    #[arg(help_heading = "Flags for --from-backup")]
     pub members: Vec<String>,
-    /// With --from-backup: restore on host NEW instead of OLD (repeatable)
+    /// Restore on host NEW instead of OLD (repeatable)
     #[arg(long, value_name = "OLD=NEW", requires = "from_backup", conflicts_with = "members")]
+    #[arg(help_heading = "Flags for --from-backup")]
     pub host_map: Vec<String>,
-    /// With --from-backup, if disks cannot hold old and new data: move the old data to this folder of another host first. It is deleted
-    /// from its own host once the copy is complete; nothing is restored before etcd is stopped
+    /// Move the old data to another host first, to free disk space. etcd is stopped before the restore starts
     #[arg(long, value_name = "HOST:PATH", requires = "from_backup")]
+    #[arg(help_heading = "Flags for --from-backup")]
     pub old_data_to: Option<String>,
-    /// With --from-backup or --then-restore: raise the revision by this much, so that watching clients (Kubernetes) start over (default:
-    /// 1000000000, or twice the highest known revision if that is more; automatic with --then-restore if the tools support it)
-    #[arg(long, visible_alias = "bump", value_name = "REVISIONS", num_args = 0..=1, default_missing_value = "0")]
+    /// Raise the revision so that watchers such as Kubernetes resync (default: 1000000000, or twice the highest known
+    /// revision if greater). Automatic with --then-restore where supported
+    #[arg(long, visible_alias = "bump", value_name = "N", num_args = 0..=1, default_missing_value = "0")]
+    #[arg(help_heading = "Flags for --from-backup")]
     pub bump_revision: Option<u64>,
-    /// Make a cluster of one from the copy on HOST (default: the newest copy), then let the others join it
-    #[arg(long, value_name = "HOST", num_args = 0..=1, default_missing_value = "")]
+    /// Rebuild from the surviving member on HOST, then rejoin the others (default: the member with the newest data)
+    #[arg(long, visible_alias = "force-new-cluster", value_name = "HOST", num_args = 0..=1, default_missing_value = "")]
+    #[arg(help_heading = "Recovery methods")]
     pub from_survivor: Option<String>,
-    /// Restore all members from the database of the copy on HOST (default: the most recent one): if the members have new addresses, or if
-    /// only the log of the copy is damaged
+    /// Restore all members from the database on HOST (default: the newest). Use this if addresses changed or only the
+    /// WAL is corrupt
     #[arg(long, value_name = "HOST", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["start", "from_survivor", "from_backup"])]
+    #[arg(help_heading = "Recovery methods")]
     pub from_copy: Option<String>,
-    /// The last way, if no copy and no backup is whole: restore what can still be read of damaged data on these hosts (comma-separated;
-    /// default: all that have data)
+    /// Restore the readable parts of corrupt data, as a last resort (comma-separated; default: all hosts with data)
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 0.., conflicts_with_all = ["start", "from_survivor", "from_backup", "from_copy"])]
+    #[arg(help_heading = "Recovery methods")]
     pub salvage: Option<Vec<String>>,
-    /// Put back data directories that were moved aside on these hosts (comma-separated; default: every host with an intact one)
+    /// Move back data directories that an earlier run set aside (comma-separated; default: all that are intact)
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 0.., conflicts_with_all = ["start", "from_survivor", "from_backup", "from_copy", "salvage"])]
+    #[arg(help_heading = "Recovery methods")]
     pub put_back: Option<Vec<String>>,
-    /// With --from-survivor: keep the survivor alone, back it up, and bring all members back from that backup with a new cluster ID
+    /// Back up the rebuilt survivor, then restore all members from that backup with a new cluster ID
     #[arg(long, requires = "from_survivor")]
+    #[arg(help_heading = "Flags for --from-survivor")]
     pub then_restore: bool,
     #[command(flatten)]
     pub act: ActOptions,

@@ -24,28 +24,28 @@ use crate::ui::text::wrap;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RehearseArgs {
-    /// The backup (default: the one that a recovery takes)
+    /// Backup to restore (default: the backup that recover would use)
     pub backup: Option<String>,
-    /// The etcd program, or the folder that holds it and its tools (default: the `tools` of the inventory, then the one on PATH)
+    /// Use this etcd binary or directory (default: tools in the inventory, then PATH)
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
-    /// The temporary cluster is made in this folder, if the disk of the backups has no room for it
-    #[arg(long, value_name = "FOLDER")]
+    /// Create the temporary cluster in DIR (default: on the disk of the backup store)
+    #[arg(long, value_name = "DIR")]
     pub folder: Option<PathBuf>,
-    /// Let systemd on this machine rehearse at this interval (7d, 1d); shows the units before it writes them
-    #[arg(long, value_name = "TIME", conflicts_with = "backup")]
+    /// Install a systemd timer on this machine that rehearses every INTERVAL (1d, 7d)
+    #[arg(long, value_name = "INTERVAL", conflicts_with = "backup")]
     pub install_timer: Option<Span>,
-    /// Remove that timer
+    /// Remove the rehearsal timer
     #[arg(long, conflicts_with_all = ["backup", "install_timer"])]
     pub remove_timer: bool,
-    /// Show what would be done, and stop
+    /// Show the plan and exit
     #[arg(long)]
     pub plan: bool,
-    /// Install or remove the timer without a question
+    /// Skip confirmation when installing or removing the timer
     #[arg(long, short = 'y')]
     pub yes: bool,
-    /// Clears up behind another process of etcdops.
-    #[arg(long, hide = true, value_name = "FOLDER")]
+    /// Clean up DIR after the parent etcdops process exits
+    #[arg(long, hide = true, value_name = "DIR")]
     pub watch: Option<PathBuf>,
 }
 

@@ -19,21 +19,21 @@ const FEW: usize = 20;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RestoreKeysArgs {
-    /// A single key
+    /// Key to restore (or use --prefix or --namespace)
     #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with_all = ["prefix", "namespace"])]
     pub key: Option<String>,
-    /// The backup
+    /// Restore from this backup
     #[arg(long, value_name = "BACKUP")]
     pub from: String,
     #[command(flatten)]
     pub keys: SelectionArgs,
-    /// Also delete the keys that the backup lacks
+    /// Also delete selected keys that are not in the backup
     #[arg(long)]
     pub delete_extra: bool,
-    /// Also write keys that belong to a lease, such as events and locks; they then stay until they are deleted
+    /// Also restore leased keys, such as events and locks. They will no longer expire
     #[arg(long)]
     pub leased: bool,
-    /// Skip the backup that is taken before values are overwritten or deleted; recorded with the run
+    /// Skip the backup before overwriting or deleting keys
     #[arg(long)]
     pub no_backup: bool,
     #[command(flatten)]

@@ -18,15 +18,15 @@ use crate::session::{Context, Exit, Failure, act, inventory_change, secrets};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ResumeArgs {
-    /// The run: its name, the beginning of it, or its last four characters (default: the newest unfinished run)
+    /// Run ID, a prefix of it, or its last four characters (default: the newest unfinished run)
     pub run: Option<String>,
-    /// Continue from the copy of the run's record on this host (without RUN: its unfinished run)
+    /// Read the run's journal from HOST, if the run started on another machine
     #[arg(long, value_name = "HOST")]
     pub from: Option<String>,
-    /// If members have changed, write the new endpoints to the inventory, even if the run has ended
+    /// Update the endpoints in the inventory, even if the run has finished
     #[arg(long)]
     pub write_inventory: bool,
-    /// Agree to everything that remains, typed names included; overrides no refusal
+    /// Skip confirmation (safety checks still apply)
     #[arg(long, short = 'y')]
     pub yes: bool,
 }

@@ -15,12 +15,12 @@ use crate::session::{Context, Exit, Failure, choose, inventory_change, run_reten
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RunArgs {
-    /// A runbook's name, or the path of a file (default: you choose from a list)
+    /// Runbook name or file (default: prompt)
     pub runbook: Option<String>,
-    /// A parameter; a list as a,b,c (repeatable, for other parameters)
+    /// Set a parameter (repeatable). Write lists as a,b,c
     #[arg(long = "set", value_name = "NAME=VALUE")]
     pub parameters: Vec<String>,
-    /// If members have changed, write the new endpoints to the inventory; otherwise they are only shown
+    /// Update the endpoints in the inventory without asking
     #[arg(long)]
     pub write_inventory: bool,
     #[command(flatten)]
@@ -29,12 +29,12 @@ pub struct RunArgs {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ApplyArgs {
-    /// A file that `plan` or `--plan-out` wrote
+    /// Plan file written by --plan-out
     pub file: PathBuf,
-    /// If members have changed, write the new endpoints to the inventory; otherwise they are only shown
+    /// Update the endpoints in the inventory without asking
     #[arg(long)]
     pub write_inventory: bool,
-    /// Agree to everything that the plan shows, typed names included; overrides no refusal
+    /// Skip confirmation (safety checks still apply)
     #[arg(long, short = 'y')]
     pub yes: bool,
 }

@@ -22,31 +22,31 @@ use crate::ui::text;
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum RunbooksCommand {
-    /// List all runbooks: the built-in ones and yours
+    /// List built-in and custom runbooks
     List,
-    /// Show a runbook: its purpose, its parameters, its text
+    /// Show a runbook's description, parameters and source
     Show {
-        /// Its name, or a file
+        /// Runbook name or file
         runbook: String,
     },
-    /// Find all mistakes, without a cluster
+    /// Validate runbooks without contacting a cluster
     Check {
-        /// Names or files (default: all runbooks)
+        /// Runbook names or files (default: all)
         runbooks: Vec<String>,
     },
-    /// Create a runbook of your own
+    /// Create a custom runbook
     New {
-        /// Its name: lower-case letters, digits and `-`
+        /// Name of the runbook (lowercase letters, digits and hyphens)
         name: String,
         /// Start from a copy of this runbook
         #[arg(long, value_name = "RUNBOOK")]
         from: Option<String>,
     },
-    /// Print the JSON Schema of runbooks, for editors
+    /// Print the JSON Schema for runbooks
     Schema,
-    /// Explain actions and conditions: purpose, parameters, results
+    /// Show the reference for actions and conditions
     Reference {
-        /// Names (default: all)
+        /// Actions or conditions to show (default: all)
         names: Vec<String>,
     },
 }

@@ -28,41 +28,41 @@ pub const SCHEMA: &str = "etcdops/runs/v1";
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum RunsCommand {
-    /// List the runs of this bastion, newest first
+    /// List the runs on this machine, newest first
     List,
-    /// Show what happened in a run
+    /// Show the steps and results of a run
     Show {
-        /// The run: its name, the beginning of it, or its last four characters (default: the newest)
+        /// Run ID, a prefix of it, or its last four characters (default: the newest)
         #[arg(value_name = "RUN")]
         run: Option<String>,
-        /// Show its plan first
+        /// Also show the run's plan
         #[arg(long)]
         plan: bool,
-        /// Show what happens until the run has ended, also one of another session of this machine
+        /// Stream progress until the run finishes
         #[arg(long)]
         follow: bool,
     },
-    /// Write a report for people who were not there: one HTML page, or Markdown
+    /// Write an HTML or Markdown report of a run
     Report {
-        /// The run: its name, the beginning of it, or its last four characters (default: the newest)
+        /// Run ID, a prefix of it, or its last four characters (default: the newest)
         #[arg(value_name = "RUN")]
         run: Option<String>,
-        /// The form: html or markdown
-        #[arg(long = "as", value_name = "FORM", value_enum, default_value_t, hide_possible_values = true)]
+        /// Choose the format: html or markdown
+        #[arg(long = "as", value_name = "FORMAT", value_enum, default_value_t, hide_possible_values = true)]
         form: ReportForm,
-        /// The file (default: RUN.html or RUN.md in this folder; standard output if that is no terminal)
+        /// Write to FILE (default: RUN.html or RUN.md, or stdout if it is not a terminal)
         #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
         to: Option<PathBuf>,
     },
-    /// Abandon a run: clear its markers on the hosts; it can never be resumed
+    /// Abandon a run for good and release its hosts
     Abandon {
-        /// The run: its name, the beginning of it, or its last four characters
+        /// Run ID, a prefix of it, or its last four characters
         #[arg(value_name = "RUN")]
         run: String,
-        /// Read the record from this host, if the run started on another bastion
+        /// Read the run's journal from HOST, if the run started on another machine
         #[arg(long, value_name = "HOST")]
         from: Option<String>,
-        /// Agree without being asked
+        /// Skip confirmation
         #[arg(long, short = 'y')]
         yes: bool,
     },

@@ -23,17 +23,17 @@ const FILE: &str = "snapshot.db";
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct TopArgs {
-    /// Read this backup instead of the cluster
+    /// Read this backup instead of the live cluster
     #[arg(long, value_name = "BACKUP")]
     pub backup: Option<String>,
-    /// Also show how much has been added since this backup
+    /// Also show growth since this backup
     #[arg(long, value_name = "BACKUP")]
     pub since: Option<String>,
-    /// How many parts of a key, separated by slashes, make up a prefix (default: 2, or one more than --prefix has)
-    #[arg(long, value_name = "PARTS")]
+    /// Group keys by this many path segments (default: 2, or one more than --prefix has)
+    #[arg(long, value_name = "N")]
     pub depth: Option<usize>,
-    /// Number of prefixes to show
-    #[arg(long, short = 'n', value_name = "ROWS", default_value_t = 20)]
+    /// Show this many prefixes
+    #[arg(long, short = 'n', value_name = "N", default_value_t = 20)]
     pub rows: usize,
     #[command(flatten)]
     pub keys: SelectionArgs,

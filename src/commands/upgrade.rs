@@ -10,12 +10,12 @@ use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct UpgradeArgs {
-    /// The version: 3.6.16, or 3.6 for the newest available 3.6
+    /// Move to this version: 3.6.16, or 3.6 for the newest available patch release
     #[arg(long, value_name = "VERSION")]
     pub to: String,
     #[command(flatten)]
     pub install: InstallOptions,
-    /// Take no backup first
+    /// Skip the initial backup
     #[arg(long)]
     pub no_backup: bool,
     #[command(flatten)]
@@ -25,13 +25,13 @@ pub struct UpgradeArgs {
 /// How another version gets onto the hosts.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct InstallOptions {
-    /// A folder on this machine with etcd's programs, or with a folder of them for each version, such as 3.6.16
-    #[arg(long, value_name = "FOLDER", group = "how")]
+    /// Install from a local directory that has the etcd binaries, or one subdirectory per version
+    #[arg(long, value_name = "DIR", group = "how")]
     pub binaries: Option<PathBuf>,
-    /// The package of apt that has etcd, such as etcd-server
+    /// Install this apt package, such as etcd-server
     #[arg(long, value_name = "NAME", group = "how")]
     pub package: Option<String>,
-    /// A shell command that installs etcd $VERSION on the host
+    /// Install by running COMMAND on each host, with $VERSION set
     #[arg(long, value_name = "COMMAND", group = "how")]
     pub command: Option<String>,
 }

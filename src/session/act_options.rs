@@ -8,23 +8,23 @@ use serde_json::Value;
 /// Flags of every command that acts.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ActOptions {
-    /// Print the plan and stop
+    /// Show the plan and exit (-v shows every step)
     #[arg(long)]
     pub plan: bool,
-    /// Write the plan to a file, for `etcdops apply`, and stop
+    /// Save the plan for 'etcdops apply' and exit
     #[arg(long, value_name = "FILE")]
     pub plan_out: Option<PathBuf>,
-    /// Print the plan as shell commands to type by hand, and stop
+    /// Print the plan as shell commands and exit
     #[arg(long)]
     pub manual: bool,
-    /// Agree to everything that the plan shows, typed names included; overrides no refusal
+    /// Skip confirmation (safety checks still apply)
     #[arg(long, short = 'y')]
     pub yes: bool,
-    /// Treat HOST as permanently lost, after checking that nothing on it answers (repeatable)
+    /// Declare an unreachable host dead (repeatable)
     #[arg(long, value_name = "HOST")]
     pub dead: Vec<String>,
-    /// Override a failed check by name, after a typed confirmation (repeatable)
-    #[arg(long, value_name = "GUARD")]
+    /// Override a failed safety check (repeatable)
+    #[arg(long, value_name = "CHECK")]
     pub accept: Vec<String>,
 }
 

@@ -28,10 +28,10 @@ const AT_ONCE: usize = 1000;
 /// Which keys are meant, for every command that reads them.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct SelectionArgs {
-    /// Only keys that begin with this
+    /// Select keys with this prefix
     #[arg(long, value_name = "PREFIX", value_parser = key_parser())]
     pub prefix: Option<String>,
-    /// Only what this namespace of Kubernetes consists of
+    /// Select the keys of this Kubernetes namespace
     #[arg(long, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
 }
