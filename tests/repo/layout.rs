@@ -24,8 +24,8 @@ fn a_file_is_named_after_its_action_or_condition() {
         let names = declared(&source);
         count += names.len();
         let file = source.module.rsplit('/').next().unwrap();
-        // `wait`, `confirm` and `note` share a file.
-        if !names.is_empty() && file != "messages" {
+        // `wait`, `confirm` and `note` share a file, and so do the `plan.*` actions.
+        if !names.is_empty() && !["messages", "declarations"].contains(&file) {
             assert_eq!(file, names[0].replace('.', "_"), "{}", source.module);
         }
     }

@@ -7,13 +7,16 @@ mod conditions;
 mod deletions;
 mod facts;
 mod steps;
+mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use serde_json::Value;
 
+use super::phases::{Marker, phases};
 use super::request::{Refusal, Request};
+use super::summary::Summary;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
@@ -108,6 +111,12 @@ struct Builder<'a> {
     held: Vec<(Option<String>, Named)>,
     /// The `if_stuck` of the current step, or of the innermost group that has one.
     stuck: Option<String>,
+    summary: Summary,
+    markers: Vec<Marker>,
+    /// Markers inside a marked step are ignored.
+    in_marked_step: bool,
+    /// The path of the outermost loop around the current step.
+    outer_loop: Option<String>,
 }
 
 impl<'a> Builder<'a> {
@@ -138,6 +147,10 @@ impl<'a> Builder<'a> {
             including: vec![request.name.to_owned()],
             held: Vec::new(),
             stuck: None,
+            summary: Summary::default(),
+            markers: Vec::new(),
+            in_marked_step: false,
+            outer_loop: None,
         }
     }
 
@@ -283,6 +296,7 @@ impl<'a> Builder<'a> {
         let hosts = self.hosts();
         let leases = self.leases();
         self.notes.extend(leases);
+        self.summary.phases = phases(self.markers, &self.steps);
         Plan {
             schema: SCHEMA.to_owned(),
             made_by: env!("CARGO_PKG_VERSION").to_owned(),
@@ -296,7 +310,7 @@ impl<'a> Builder<'a> {
             steps: self.steps,
             accepted: self.accepted.into_iter().collect(),
             dead: self.request.dead.to_vec(),
-            summary: super::summary::Summary::default(),
+            summary: self.summary,
             notes: self.notes,
         }
     }

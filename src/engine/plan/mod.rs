@@ -5,6 +5,7 @@ pub mod build;
 pub mod drift;
 mod hosts;
 pub mod parameters;
+mod phases;
 pub mod quorum;
 mod redescribe;
 pub mod request;

@@ -8,12 +8,15 @@ use crate::step::Risk;
 
 impl Plan {
     /// The plan with all texts that the operator agrees to, made again from its calls: a file, or a host's copy of a journal, can contain any
-    /// text. Titles come from the runbook, and are removed.
+    /// text. Titles come from the runbook, and are removed. So are the phases and the declared downtime, which could hide what the steps do.
+    /// Warnings and declared data loss stay, because they can only add caution.
     ///
     /// # Errors
     /// An action that this program does not know, or that is impossible in such a cluster.
     pub fn redescribed(&self) -> Result<Self, String> {
         let mut redescribed = self.clone();
+        redescribed.summary.phases.clear();
+        redescribed.summary.downtime = None;
         let mut model = self.baseline.model.clone();
         for (step, new) in self.steps.iter().zip(&mut redescribed.steps) {
             let mut actions = Vec::new();

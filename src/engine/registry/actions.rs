@@ -21,9 +21,9 @@ use crate::procedures::upgrade::steps::{
     cluster_downgrade, etcd_raft_snapshot, etcd_send_programs, etcd_upgrade, etcd_upgrade_path,
 };
 use crate::step::actions::{
-    clients_stop, config_freeze, etcd_configure, etcd_swap, file_carry, file_discard, file_move, file_move_aside,
-    file_own, file_put, file_swap, file_write, host_run, http_request, members_compare, messages, service_inspect,
-    service_override, service_restart, service_start, service_stop,
+    clients_stop, config_freeze, declarations, etcd_configure, etcd_swap, file_carry, file_discard, file_move,
+    file_move_aside, file_own, file_put, file_swap, file_write, host_run, http_request, members_compare, messages,
+    service_inspect, service_override, service_restart, service_start, service_stop,
 };
 use crate::step::kind::ActionKind;
 
@@ -100,4 +100,8 @@ pub static ACTIONS: &[ActionKind] = &[
     messages::WAIT,
     messages::CONFIRM,
     messages::NOTE,
+    declarations::WARN,
+    declarations::IMPACT,
+    declarations::RESULT,
+    declarations::NEXT_STEP,
 ];

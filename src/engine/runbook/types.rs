@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::command::CommandHeader;
 use crate::base::duration::Span;
 use crate::step::Risk;
+use crate::step::actions::declarations::is_declaration;
 
 /// One file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -160,6 +161,9 @@ pub struct Step {
     pub id: String,
     #[serde(default)]
     pub title: Option<String>,
+    /// Starts a phase, which lasts until the next step that has one. Plans and progress show phases instead of steps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phase: Option<PhaseMarker>,
     /// A host, or a list of hosts; inherited by the steps inside.
     #[serde(default)]
     pub hosts: Option<Value>,
@@ -214,6 +218,50 @@ pub struct Step {
     /// What to do with hosts that do not answer during planning; applies to the steps inside.
     #[serde(default)]
     pub unreachable: Unreachable,
+}
+
+impl Step {
+    /// Whether this is a `plan.*` action, which adds to the summary and does not become a step.
+    pub fn is_declaration(&self) -> bool {
+        self.action.iter().flat_map(Keyed::keys).any(|name| is_declaration(name))
+    }
+}
+
+/// The maximum number of phases in a plan, and of `phase` markers in a file.
+pub const MOST_PHASES: usize = 7;
+
+/// The name of a phase: one text, or one for each state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum PhaseMarker {
+    Text(String),
+    Texts(PhaseTexts),
+}
+
+/// The name of a phase before, during and after its steps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PhaseTexts {
+    /// Shown in the plan, such as `Remove etcd-3`.
+    pub title: String,
+    /// Shown while the phase runs, such as `Removing etcd-3`. The default is the title.
+    #[serde(default)]
+    pub running: Option<String>,
+    /// Shown afterwards, such as `Removed etcd-3`. The default is the title.
+    #[serde(default)]
+    pub done: Option<String>,
+}
+
+impl PhaseMarker {
+    /// The title, the text while the phase runs, and the text afterwards.
+    pub fn texts(&self) -> [&str; 3] {
+        match self {
+            Self::Text(text) => [text.as_str(); 3],
+            Self::Texts(PhaseTexts { title, running, done }) => {
+                [title.as_str(), running.as_deref().unwrap_or(title), done.as_deref().unwrap_or(title)]
+            }
+        }
+    }
 }
 
 /// A host that does not answer when the plan is made.

@@ -2,6 +2,7 @@
 
 pub mod clients_stop;
 pub mod config_freeze;
+pub mod declarations;
 pub mod etcd_configure;
 pub mod etcd_swap;
 pub mod file_carry;

@@ -138,6 +138,10 @@ mod tests {
         "members.tell",
         "confirm",
         "note",
+        "plan.warn",
+        "plan.impact",
+        "plan.result",
+        "plan.next_step",
         "wait",
     ];
 

@@ -34,21 +34,13 @@ impl<'a> Builder<'a> {
     fn step(&mut self, step: &Step, path: &str, inherited: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
         scope.follow(self.expression_cache());
         if let Some(list) = &step.for_each {
-            let Value::Array(items) = scope.decide(list)? else {
-                return Err(format!("`{list}` is not a list"));
-            };
-            let name = step.item.clone().unwrap_or_else(|| "item".to_owned());
-            for item in items {
-                let key = match plain(item.clone()) {
-                    Value::String(key) => key,
-                    other => other.to_string(),
-                };
-                let mut inner = scope.clone();
-                inner.set(&name, item.into());
-                let once = Step { for_each: None, ..step.clone() };
-                self.step(&once, &format!("{path}[{key}]"), inherited, &mut inner)?;
-            }
-            return Ok(());
+            return self.in_phase(step, inherited, scope, |builder, scope| {
+                let outer = builder.outer_loop.clone();
+                builder.outer_loop.get_or_insert_with(|| path.to_owned());
+                let planned = builder.each(list, step, path, inherited, scope);
+                builder.outer_loop = outer;
+                planned
+            });
         }
         if let Some(text) = &step.if_stuck {
             self.stuck = Some(scope.text(text)?);
@@ -67,21 +59,48 @@ impl<'a> Builder<'a> {
             Unreachable::Skip => self.answering(hosts, path),
         };
         if hosts.is_empty() && step.hosts.is_some() {
-            if step.unreachable == Unreachable::Refuse {
+            if step.unreachable == Unreachable::Refuse && !step.is_declaration() {
                 self.notes.push(format!("{path} {NO_HOST}"));
             }
             return Ok(());
         }
+        self.in_phase(step, &hosts, scope, |builder, scope| builder.body(step, path, &hosts, scope))
+    }
+
+    /// Plans a step once for each item of a list.
+    fn each(&mut self, list: &str, step: &Step, path: &str, hosts: &[String], scope: &Scope<'a>) -> Result<(), String> {
+        let Value::Array(items) = scope.decide(list)? else {
+            return Err(format!("`{list}` is not a list"));
+        };
+        let name = step.item.as_deref().unwrap_or("item");
+        let once = Step { for_each: None, phase: None, ..step.clone() };
+        for item in items {
+            let key = match plain(item.clone()) {
+                Value::String(key) => key,
+                other => other.to_string(),
+            };
+            let mut inner = scope.clone();
+            inner.set(name, item.into());
+            self.step(&once, &format!("{path}[{key}]"), hosts, &mut inner)?;
+        }
+        Ok(())
+    }
+
+    /// Plans the include, action or group of a step that applies.
+    fn body(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
         if let Some(name) = &step.include {
-            return self.include(name, step, path, &hosts, scope);
+            return self.include(name, step, path, hosts, scope);
         }
-        if let Some(action) = &step.action {
-            // An action on the whole cluster has one output, even in a group with hosts.
-            let outputs = if runs_on_hosts(action) { hosts.clone() } else { Vec::new() };
-            scope.earlier.add(&step.id, path, outputs);
-            return self.action(action, step, path, &hosts, scope);
+        let Some(action) = &step.action else {
+            return self.group(step, path, hosts, scope);
+        };
+        if step.is_declaration() {
+            return self.declare(action, hosts, scope);
         }
-        self.group(step, path, &hosts, scope)
+        // An action on the whole cluster has one output, even in a group with hosts.
+        let outputs = if runs_on_hosts(action) { hosts.to_vec() } else { Vec::new() };
+        scope.earlier.add(&step.id, path, outputs);
+        self.action(action, step, path, hosts, scope)
     }
 
     pub(super) fn note_once(&mut self, note: &str) {

@@ -8,7 +8,7 @@ use super::{Checker, gives, identifier, is_identifier};
 use crate::engine::registry::ACTIONS;
 use crate::engine::runbook::place::child;
 use crate::engine::runbook::scope::{RESERVED, Type};
-use crate::engine::runbook::types::Step;
+use crate::engine::runbook::types::{MOST_PHASES, PhaseMarker, Step};
 
 /// Keys that only some kinds of step have.
 const ACTION_ONLY: [&str; 8] = ["guard", "done_when", "expect", "within", "timeout", "at_once", "risk", "allow"];
@@ -53,7 +53,9 @@ impl<'a> Checker<'a> {
     }
 
     fn misplaced(&mut self, step: &Step, pointer: &str) {
-        let (what, wrong): (&str, Vec<&str>) = if step.action.is_some() {
+        let (what, wrong): (&str, Vec<&str>) = if step.is_declaration() {
+            ("a `plan.*` action", ACTION_ONLY.iter().copied().chain(["hold", "with", "phase"]).collect())
+        } else if step.action.is_some() {
             ("an action", GROUP_ONLY.iter().copied().chain(["with"]).collect())
         } else if step.include.is_some() {
             let wrong = ACTION_ONLY.iter().chain(&GROUP_ONLY).copied().chain(["hosts"]);
@@ -70,6 +72,7 @@ impl<'a> Checker<'a> {
             }
             let hint = match (key, what) {
                 ("hosts", _) => "an included runbook takes its hosts as a parameter",
+                ("phase", _) => "move it to the first step that runs in this phase",
                 ("with", _) => "`with` gives an included runbook its parameters",
                 ("for_each" | "as" | "hold", _) => "put the step into a group: `steps:`",
                 (_, "a group") => "give it to the steps inside",
@@ -93,6 +96,8 @@ impl<'a> Checker<'a> {
 
     fn step(&mut self, step: &'a Step, pointer: &str, seen: &mut VisibleNames<'a>, known: &mut BTreeSet<&'a str>) {
         if let Some(text) = &step.for_each {
+            // The marker of a loop is evaluated once, outside the loop.
+            self.phase(step, pointer, seen);
             self.for_each(step, text, pointer, seen);
         }
         if let Some(hosts) = &step.hosts {
@@ -101,6 +106,9 @@ impl<'a> Checker<'a> {
         }
         if let Some(text) = &step.when {
             self.when(text, &child(pointer, "when"), seen);
+        }
+        if step.for_each.is_none() {
+            self.phase(step, pointer, seen);
         }
         if let Some(title) = &step.title {
             seen.template(&child(pointer, "title"), title, Timing::Early, &mut self.found);
@@ -124,6 +132,31 @@ impl<'a> Checker<'a> {
             );
         }
         self.list(&step.steps, &child(pointer, "steps"), seen, known);
+    }
+
+    fn phase(&mut self, step: &Step, pointer: &str, seen: &VisibleNames<'a>) {
+        let at = child(pointer, "phase");
+        let texts = match &step.phase {
+            None => return,
+            Some(PhaseMarker::Text(text)) => vec![(at.clone(), Some(text))],
+            Some(PhaseMarker::Texts(texts)) => vec![
+                (child(&at, "title"), Some(&texts.title)),
+                (child(&at, "running"), texts.running.as_ref()),
+                (child(&at, "done"), texts.done.as_ref()),
+            ],
+        };
+        for (below, text) in texts {
+            let Some(text) = text else { continue };
+            if text.trim().is_empty() {
+                self.wrong_value(&below, "the name of a phase cannot be empty", "write for example `Restart etcd`");
+            }
+            seen.template(&below, text, Timing::Early, &mut self.found);
+        }
+        let mut marked = self.runbook.all_steps().into_iter().filter(|other| other.phase.is_some());
+        if marked.nth(MOST_PHASES).is_some_and(|extra| std::ptr::eq(extra, step)) {
+            let message = format!("a runbook can have at most {MOST_PHASES} `phase` markers");
+            self.wrong_key(&at, message, "remove a marker: its steps then belong to the phase before it");
+        }
     }
 
     fn conditions(&mut self, step: &'a Step, pointer: &str, seen: &VisibleNames<'a>) {

@@ -1,0 +1,100 @@
+//! Collects what a runbook declares for the operator: its `phase` markers and its `plan.*` actions.
+
+use serde_json::Value;
+
+use super::Builder;
+use crate::engine::plan::bind::Scope;
+use crate::engine::plan::phases::Marker;
+use crate::engine::plan::summary::NextStep;
+use crate::engine::runbook::types::{Keyed, Step};
+use crate::step::actions::declarations::Declaration;
+
+impl<'a> Builder<'a> {
+    /// Plans a step with `work`, and starts a phase at its first planned step if it has a marker.
+    pub(super) fn in_phase(
+        &mut self,
+        step: &Step,
+        hosts: &[String],
+        scope: &mut Scope<'a>,
+        work: impl FnOnce(&mut Self, &mut Scope<'a>) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let Some(marker) = step.phase.as_ref().filter(|_| !self.in_marked_step) else {
+            return work(self, scope);
+        };
+        // The texts describe the cluster before the step. An error in them matters only if the marker counts.
+        let here = self.on_only_host(scope, hosts);
+        let [title, running, done] = marker.texts().map(|text| self.phase_text(text, &here));
+        let start = self.steps.len();
+        self.in_marked_step = true;
+        let planned = work(self, scope);
+        self.in_marked_step = false;
+        planned?;
+        if self.steps.len() > start {
+            let texts = [title?, running?, done?];
+            self.markers.push(Marker { texts, start, id: step.id.clone(), in_loop: self.outer_loop.clone() });
+        }
+        Ok(())
+    }
+
+    fn phase_text(&self, template: &str, scope: &Scope<'_>) -> Result<String, String> {
+        let is_null = scope.value(&Value::from(template))?.is_null();
+        let text = self.tidy(&scope.text(template)?).filter(|_| !is_null);
+        text.ok_or_else(|| format!("the phase title `{template}` is empty"))
+    }
+
+    /// Adds a `plan.*` action to the summary, once for each of the hosts.
+    pub(super) fn declare(&mut self, action: &Keyed, hosts: &[String], scope: &Scope<'_>) -> Result<(), String> {
+        let mut scopes: Vec<Scope<'_>> = hosts.iter().map(|host| self.on_host(scope, host)).collect();
+        if scopes.is_empty() {
+            scopes.push(scope.clone());
+        }
+        for here in &scopes {
+            let declaration = Declaration::of(&self.named(action, here)?)?;
+            self.add_to_summary(declaration);
+        }
+        Ok(())
+    }
+
+    fn add_to_summary(&mut self, declaration: Declaration) {
+        match declaration {
+            Declaration::Warn(warn) => {
+                for text in warn.text.into_vec() {
+                    let text = self.tidy(&text).filter(|text| !self.summary.warnings.contains(text));
+                    self.summary.warnings.extend(text);
+                }
+            }
+            Declaration::Impact(impact) => {
+                let (downtime, data_loss) = (self.tidy(&impact.downtime), self.tidy(&impact.data_loss));
+                append(&mut self.summary.downtime, downtime);
+                append(&mut self.summary.data_loss, data_loss);
+            }
+            Declaration::Result(result) => {
+                if let Some(text) = self.tidy(&result.text).filter(|_| self.including.len() == 1) {
+                    self.summary.result = Some(text);
+                }
+            }
+            Declaration::NextStep(next) => {
+                // Member IDs in a command stay as they are.
+                let command = Some(next.command.trim().to_owned()).filter(|command| !command.is_empty());
+                let next = self.tidy(&next.text).map(|text| NextStep { text, command });
+                let next = next.filter(|next| !self.summary.next_steps.contains(next));
+                self.summary.next_steps.extend(next);
+            }
+        }
+    }
+
+    /// The text on one line and with the names of members, or `None` if it is empty.
+    fn tidy(&self, text: &str) -> Option<String> {
+        let words: Vec<&str> = text.split_whitespace().collect();
+        (!words.is_empty()).then(|| self.in_names(&words.join(" ")))
+    }
+}
+
+/// Adds a clause to a row of the summary, unless the row has it already.
+fn append(row: &mut Option<String>, clause: Option<String>) {
+    match (row.as_mut(), clause) {
+        (Some(text), Some(clause)) if !text.contains(&clause) => *text = format!("{text}; {clause}"),
+        (None, clause) => *row = clause,
+        _ => {}
+    }
+}

@@ -1,0 +1,135 @@
+//! The actions `plan.warn`, `plan.impact`, `plan.result` and `plan.next_step`. They add text to the summary of a plan and never
+//! become steps.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::op::Observations;
+use crate::step::kind::build;
+use crate::step::{Action, ActionKind, Named, Probe, Risk, Site};
+
+/// Adds a warning to the plan, before the confirmation prompt.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Warn {
+    /// The warning, or a list of warnings. Empty texts are dropped.
+    pub text: Texts,
+}
+
+pub const WARN: ActionKind = ActionKind::of::<Warn>("plan.warn");
+
+/// One text or several.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum Texts {
+    One(String),
+    Many(Vec<String>),
+}
+
+impl Texts {
+    pub fn into_vec(self) -> Vec<String> {
+        match self {
+            Self::One(text) => vec![text],
+            Self::Many(texts) => texts,
+        }
+    }
+}
+
+/// Fills in the Downtime and Data loss rows of the plan.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Impact {
+    /// When clients cannot use the cluster. By default this is derived from the steps.
+    #[serde(default)]
+    pub downtime: String,
+    /// The client writes that are lost. If this is not empty, the operator must type the cluster name to proceed.
+    #[serde(default)]
+    pub data_loss: String,
+}
+
+pub const IMPACT: ActionKind = ActionKind::of::<Impact>("plan.impact");
+
+/// Sets the sentence that is printed after a successful run. It is ignored in an included runbook.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Outcome {
+    /// The result, in the past tense and without a period.
+    pub text: String,
+}
+
+pub const RESULT: ActionKind = ActionKind::of::<Outcome>("plan.result");
+
+/// Adds an item to the list of next steps that is printed after a successful run.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FollowUp {
+    /// What the operator still has to do. The item is dropped if this is empty.
+    pub text: String,
+    /// A command line that does it.
+    #[serde(default)]
+    pub command: String,
+}
+
+pub const NEXT_STEP: ActionKind = ActionKind::of::<FollowUp>("plan.next_step");
+
+/// One of the four actions, with its parameters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Declaration {
+    Warn(Warn),
+    Impact(Impact),
+    Result(Outcome),
+    NextStep(FollowUp),
+}
+
+/// Whether the action with this name only adds to the summary.
+pub fn is_declaration(name: &str) -> bool {
+    [WARN.name, IMPACT.name, RESULT.name, NEXT_STEP.name].contains(&name)
+}
+
+impl Declaration {
+    /// Reads the parameters. An expression without a value counts as an empty text.
+    ///
+    /// # Errors
+    /// The parameters are invalid, or this is another action.
+    pub fn of(named: &Named) -> Result<Self, String> {
+        let with = &nulls_as_empty(&named.with);
+        let read = match named.name.as_str() {
+            name if name == WARN.name => build(with).map(Self::Warn),
+            name if name == IMPACT.name => build(with).map(Self::Impact),
+            name if name == RESULT.name => build(with).map(Self::Result),
+            name if name == NEXT_STEP.name => build(with).map(Self::NextStep),
+            _ => Err("not a `plan.*` action".to_owned()),
+        };
+        read.map_err(|why| format!("{}: {why}", named.name))
+    }
+}
+
+fn nulls_as_empty(value: &Value) -> Value {
+    match value {
+        Value::Null => json!(""),
+        Value::Array(items) => items.iter().map(nulls_as_empty).collect(),
+        Value::Object(fields) => fields.iter().map(|(name, field)| (name.clone(), nulls_as_empty(field))).collect(),
+        other => other.clone(),
+    }
+}
+
+macro_rules! declares {
+    ($($kind:ty),*) => {$(
+        impl Action for $kind {
+            fn risk(&self) -> Risk {
+                Risk::Look
+            }
+
+            fn describe(&self, _site: &Site<'_>) -> String {
+                "add text to the plan".to_owned()
+            }
+
+            fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
+                Ok(json!({}))
+            }
+        }
+    )*};
+}
+
+declares!(Warn, Impact, Outcome, FollowUp);
