@@ -10,9 +10,11 @@ use minijinja::value::{Serde, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, Expression, UndefinedBehavior, Value as Computed};
 use serde_json::Value;
 
+pub use filters::FILTERS;
 use memory::Memory;
-use names::FUNCTIONS;
+pub use names::{FUNCTIONS, TESTS};
 
+mod filters;
 mod memory;
 mod names;
 
@@ -205,6 +207,19 @@ impl Template {
     }
 }
 
+/// The expression in a field where `${{ }}` is optional, and its position in the text.
+pub fn unwrapped(text: &str) -> (&str, usize) {
+    let Some(inner) = text.trim().strip_prefix(OPEN) else {
+        return (text, 0);
+    };
+    match names::closing(inner) {
+        Some(length) if length + CLOSE.len() == inner.len() => {
+            (inner[..length].trim(), text.trim_end().len() - inner.trim_start().len())
+        }
+        _ => (text, 0),
+    }
+}
+
 fn holds_undefined(value: &Computed, depth: usize) -> bool {
     match value.kind() {
         ValueKind::Undefined => true,
@@ -244,7 +259,7 @@ fn explain(error: &Error, text: &str) -> ExprError {
     let message = match (error.kind(), error.detail()) {
         (ErrorKind::UndefinedError, _) => format!("`{part}` has no value here"),
         (ErrorKind::OutOfFuel, _) => "the expression takes too long".to_owned(),
-        (ErrorKind::SyntaxError, Some(detail)) => format!("not an expression: {detail}"),
+        (ErrorKind::SyntaxError, Some(detail)) => format!("invalid expression: {detail}"),
         (_, Some(detail)) => format!("`{part}`: {detail}"),
         (kind, None) => format!("`{part}`: {kind}"),
     };

@@ -1,7 +1,8 @@
 //! The right name nearest to a wrong one.
 
 /// Words of etcd and etcdctl for what has another name here, which is not the nearest one.
-const OTHER_WORDS: [(&str, &str); 1] = [("cacert", "ca")];
+const OTHER_WORDS: [(&str, &str); 5] =
+    [("cacert", "ca"), ("leader", "leads"), ("is_leader", "leads"), ("is_learner", "learner"), ("is_voter", "voter")];
 
 /// The candidate that `word` was probably meant to be, if one is near: about a third of the
 /// letters may differ. Upper and lower case are the same here. The first of equally near ones.

@@ -19,9 +19,44 @@ pub fn bytes(count: u64) -> String {
     }
 }
 
+/// The bytes in a size with a unit, such as `1GiB`, `1.5 GiB` or `500MB`. Fractions of a byte are dropped.
+pub fn parse(text: &str) -> Option<u64> {
+    let text = text.trim();
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+    let unit: u128 = match unit.trim_start() {
+        "B" => 1,
+        "KiB" | "Ki" => 1 << 10,
+        "MiB" | "Mi" => 1 << 20,
+        "GiB" | "Gi" => 1 << 30,
+        "TiB" | "Ti" => 1 << 40,
+        "kB" | "KB" => 1_000,
+        "MB" => 1_000_000,
+        "GB" => 1_000_000_000,
+        "TB" => 1_000_000_000_000,
+        _ => return None,
+    };
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+    let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    u64::try_from(digits.checked_mul(unit)? / scale).ok()
+}
+
+/// The error for a text that [`parse`] rejects.
+pub fn invalid(text: &str) -> String {
+    format!("invalid size `{text}`: expected a number of bytes, or a size such as `512MiB`, `1GiB` or `2GB`")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sizes_are_parsed_exactly() {
+        assert_eq!(["1GiB", "1.5 GiB", "500MB", "0B"].map(parse), [1 << 30, 3 << 29, 500_000_000, 0].map(Some));
+        for text in ["", "12", "GiB", ".GiB", "-1GiB", "1G", "1.2.3GiB", "99999999999TiB"] {
+            assert_eq!(parse(text), None, "{text}");
+        }
+    }
 
     #[test]
     fn bytes_are_short() {

@@ -43,13 +43,14 @@ fn examples(command: &RunbookCommand) -> Option<String> {
 
 fn described(name: &'static str, command: &'static RunbookCommand) -> Command {
     let header = &command.header;
-    let arguments = header.arguments.iter().map(|one| argument(one, &command.parameters[&one.parameter]));
+    let arguments = header.arguments.iter().map(|one| argument(one, &command.parameters));
     let own = Command::new(name).args(arguments);
     // After the flags, which bring a description of their own.
     if header.only_looks { own } else { ActOptions::augment_args(own) }.about(&header.about).long_about(None)
 }
 
-fn argument(argument: &'static CommandArgument, parameter: &Parameter) -> Arg {
+fn argument(argument: &'static CommandArgument, declared: &std::collections::BTreeMap<String, Parameter>) -> Arg {
+    let parameter = &declared[&argument.parameter];
     let mut arg = Arg::new(argument.parameter.as_str()).help(&argument.help);
     if let Some(flag) = &argument.flag {
         arg = arg.long(flag.as_str());
@@ -66,7 +67,7 @@ fn argument(argument: &'static CommandArgument, parameter: &Parameter) -> Arg {
     if parameter.many {
         return arg.action(ArgAction::Append).num_args(1..);
     }
-    match parameter.default_value() {
+    match parameter.default_value(declared) {
         Some(DefaultValue::Value(Value::String(text))) => arg.default_value(text),
         Some(DefaultValue::Value(other)) => arg.default_value(other.to_string()),
         Some(DefaultValue::Expression(_)) => arg,

@@ -7,14 +7,13 @@ use serde_json::json;
 use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::nearest::nearest;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
-use crate::engine::registry::{ACTIONS, CONDITIONS};
 use crate::engine::runbook::catalogue::{CatalogueEntry, CatalogueError};
 use crate::engine::runbook::check::check;
 use crate::engine::runbook::command::without_header;
 use crate::engine::runbook::parse::parse;
-use crate::engine::runbook::reference::{self, ReferencePage};
 use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
+use crate::engine::runbook::{reference, topics};
 use crate::session::act::catalogue;
 use crate::session::{Context, Exit, Failure, folders};
 use crate::ui::runbook_view::RunbookRow;
@@ -65,10 +64,7 @@ pub fn run(context: &Context, what: &RunbooksCommand) -> Result<Exit, Failure> {
             context.ui.json(&json_schema());
             Ok(Exit::Done)
         }
-        RunbooksCommand::Reference { names } => {
-            context.ui.reference(&pages(names)?);
-            Ok(Exit::Done)
-        }
+        RunbooksCommand::Reference { names } => show_reference(context, names),
     }
 }
 
@@ -76,17 +72,17 @@ impl From<CatalogueError> for Failure {
     fn from(error: CatalogueError) -> Self {
         match error {
             CatalogueError::Unknown { name, near } => {
-                let failure = Self::usage(format!("there is no runbook `{name}`"));
+                let failure = Self::usage(format!("runbook `{name}` not found"));
                 match near {
-                    Some(near) => failure.hint(format!("did you mean `{near}`? `etcdops runbooks list` shows all")),
-                    None => failure.hint("`etcdops runbooks list` shows all"),
+                    Some(near) => failure.hint(format!("did you mean `{near}`? List all runbooks with: etcdops runbooks list")),
+                    None => failure.hint("list all runbooks with: etcdops runbooks list"),
                 }
             }
             CatalogueError::Broken { name, text } => {
-                Self::usage(format!("the runbook `{name}` cannot be read")).exhibit(text)
+                Self::usage(format!("runbook `{name}` is invalid")).exhibit(text)
             }
             CatalogueError::Part { ref name } => Self::usage(error.to_string())
-                .hint(format!("include it in a runbook; its parameters: etcdops runbooks show {name}")),
+                .hint(format!("include it in a runbook. To see its parameters: etcdops runbooks show {name}")),
             CatalogueError::Unreadable { .. } => Self::usage(error.to_string()),
         }
     }
@@ -158,8 +154,8 @@ fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {
     let mistakes: usize = checked.iter().map(|(_, found)| found.len()).sum();
     let runbooks = text::count(checked.len(), "runbook");
     ui.data(&match mistakes {
-        0 => format!("{runbooks} checked, no mistake"),
-        count => format!("{runbooks} checked, {}", text::count(count, "mistake")),
+        0 => format!("{runbooks} checked, no errors"),
+        count => format!("{runbooks} checked, {}", text::count(count, "error")),
     });
 }
 
@@ -168,15 +164,15 @@ const SCHEMA: &str = "schema.json";
 
 /// The initial text of a new runbook.
 const TEMPLATE: &str = "\
-title: Look at ${{ host.name }}
+title: Inspect etcd on ${{ host.name }}
 description: |
-  When to use it, and what it does.
+  Describe what this runbook does and when to use it.
 parameters:
-  host: {type: host, help: The host.}
+  host: {type: host, help: The host to inspect.}
 requires:
   - cluster: {quorum: true}
 steps:
-  - id: look
+  - id: inspect
     hosts: ${{ host }}
     do: {service.inspect: {}}
 ";
@@ -186,8 +182,8 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
     let is_name = name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
     if !is_name {
-        return Err(Failure::usage(format!("`{name}` cannot be the name of a runbook"))
-            .hint("write lower-case letters, digits and `-`"));
+        return Err(Failure::usage(format!("invalid runbook name `{name}`"))
+            .hint("use lower-case letters, digits and `-`, and start with a letter"));
     }
     let folder = folders::runbooks();
     let path = folder.join(format!("{name}.yaml"));
@@ -208,10 +204,10 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
         .map_err(|error| Failure::of(Exit::Usage, &error))?;
     ui.data(&path.display().to_string());
     if crate::engine::runbook::embedded::EMBEDDED.iter().any(|(known, _)| *known == name) {
-        ui.warn(&format!("`{name}` is yours from now on and replaces the built-in one"));
+        ui.warn(&format!("this file overrides the built-in runbook `{name}`"));
     }
     let needed = needed(&text);
-    ui.hint(&format!("edit it, then `etcdops runbooks check {name}` and `etcdops plan {name}{needed}`"));
+    ui.hint(&format!("edit the file, then run `etcdops runbooks check {name}` and `etcdops plan {name}{needed}`"));
     Ok(Exit::Done)
 }
 
@@ -233,23 +229,25 @@ fn without_schema(text: &str) -> String {
     lines.collect()
 }
 
-fn pages(names: &[String]) -> Result<Vec<ReferencePage>, Failure> {
-    let all: Vec<ReferencePage> =
-        ACTIONS.iter().map(reference::of_action).chain(CONDITIONS.iter().map(reference::of_condition)).collect();
+fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> {
+    let (topics, pages) = (topics::all(), reference::all());
     if names.is_empty() {
-        return Ok(all);
+        context.ui.reference(&topics, &pages, true);
+        return Ok(Exit::Done);
     }
-    let mut found = Vec::new();
+    let known: Vec<&str> = topics.iter().map(|topic| topic.name).chain(pages.iter().map(|page| page.name)).collect();
+    let (mut chosen_topics, mut chosen_pages) = (Vec::new(), Vec::new());
     for name in names {
-        let before = found.len();
-        found.extend(all.iter().filter(|page| page.name == name).cloned());
-        if found.len() == before {
-            let failure = Failure::usage(format!("there is no action or condition `{name}`"));
-            return Err(match nearest(name, all.iter().map(|page| page.name)) {
+        if !known.contains(&name.as_str()) {
+            let failure = Failure::usage(format!("`{name}` not found in the runbook reference"));
+            return Err(match nearest(name, known) {
                 Some(near) => failure.hint(format!("did you mean `{near}`?")),
-                None => failure.hint("`etcdops runbooks reference` shows all"),
+                None => failure.hint("see the index: etcdops runbooks reference"),
             });
         }
+        chosen_topics.extend(topics.iter().filter(|topic| topic.name == name).cloned());
+        chosen_pages.extend(pages.iter().filter(|page| page.name == name).cloned());
     }
-    Ok(found)
+    context.ui.reference(&chosen_topics, &chosen_pages, false);
+    Ok(Exit::Done)
 }

@@ -7,6 +7,7 @@ use super::{Ui, text};
 use crate::engine::runbook::catalogue::{CatalogueEntry, RunbookOrigin};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::reference::ReferencePage;
+use crate::engine::runbook::topics::Topic;
 use crate::engine::runbook::types::{Parameter, Runbook};
 
 /// One row of `runbooks list`.
@@ -80,14 +81,14 @@ impl Ui {
             self.json(&serde_json::json!({"schema": "etcdops/runbooks/v1", "runbooks": rows}));
             return;
         }
-        let mut table = Table::new([Column::Name("RUNBOOK"), Column::Name("FROM"), Column::Prose("DOES")]);
+        let mut table = Table::new([Column::Name("RUNBOOK"), Column::Name("SOURCE"), Column::Prose("TITLE")]);
         for row in rows {
             let does =
-                row.title.clone().unwrap_or_else(|| "cannot be read: `etcdops runbooks check` shows why".to_owned());
+                row.title.clone().unwrap_or_else(|| "invalid, see `etcdops runbooks check`".to_owned());
             let from = match (row.built_in, row.shadows) {
-                (true, _) => "built in",
-                (false, false) => "yours",
-                (false, true) => "yours, before the built-in one",
+                (true, _) => "built-in",
+                (false, false) => "user",
+                (false, true) => "user (override)",
             };
             table.row([Cell::new(&row.name), Cell::new(from), Cell::new(does)]);
         }
@@ -119,53 +120,75 @@ impl Ui {
         self.data(entry.source.text.trim_end());
     }
 
-    /// Pages of the reference.
-    pub fn reference(&self, pages: &[ReferencePage]) {
+    /// Entries of the reference, optionally after an index of their names.
+    pub fn reference(&self, topics: &[Topic], pages: &[ReferencePage], with_index: bool) {
         if self.is_json() {
-            self.json(&serde_json::json!({"schema": "etcdops/reference/v1", "pages": pages}));
+            self.json(&serde_json::json!({"schema": "etcdops/reference/v1", "pages": pages, "topics": topics}));
             return;
         }
         let width = self.screen.data_width().min(100);
-        let texts: Vec<String> = pages.iter().map(|page| self.page(page, width)).collect();
+        let mut texts = Vec::new();
+        if with_index {
+            texts.push(index(topics, pages, width));
+        }
+        texts.extend(topics.iter().map(|topic| self.topic(topic, width)));
+        texts.extend(pages.iter().map(|page| self.page(page, width)));
         self.data(&texts.join("\n\n"));
     }
 
-    fn page(&self, page: &ReferencePage, width: usize) -> String {
-        let paint = self.paint();
-        let mut lines = vec![format!("{}  {}", paint.bold(page.name), page.sort)];
-        lines.push(text::wrap("  ", &page.doc, width));
-        if page.on_hosts {
-            lines.push("  Is done on hosts: the step needs `hosts:`.".to_owned());
+    fn topic(&self, topic: &Topic, width: usize) -> String {
+        let mut lines = vec![format!("{}  {}", self.paint().bold(topic.name), topic.sort), text::wrap("  ", &topic.doc, width)];
+        for entry in &topic.entries {
+            let gives = entry.gives.map(|gives| format!("{gives}. ")).unwrap_or_default();
+            lines.push(item(&entry.name, &format!("{gives}{}", entry.doc), width));
         }
-        if page.holds {
-            lines.push("  Allowed under `hold:`.".to_owned());
+        lines.join("\n")
+    }
+
+    fn page(&self, page: &ReferencePage, width: usize) -> String {
+        let mut lines = vec![format!("{}  {}", self.paint().bold(page.name), page.sort), text::wrap("  ", &page.doc, width)];
+        lines.extend(page.usage().iter().map(|note| format!("  {note}")));
+        if !page.parameters.is_empty() {
+            lines.push("  Parameters:".to_owned());
         }
         for parameter in &page.parameters {
-            // A length of time without a text of its own is described by its type.
-            let takes = if parameter.doc.starts_with(&parameter.takes) { "" } else { parameter.takes.as_str() };
-            let words = [
-                takes,
-                if parameter.required { "required" } else { "" },
-                if parameter.late { "may be known late" } else { "" },
-            ];
-            let words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
-            let said = if words.is_empty() { String::new() } else { format!("{}. ", words.join(", ")) };
-            lines.push(text::wrap("    ", &format!("{}: {said}{}", parameter.name, parameter.doc), width));
+            lines.push(item(&parameter.name, &format!("{}. {}", parameter.signature(), parameter.doc), width));
         }
         if !page.output.is_empty() {
             lines.push("  Output:".to_owned());
         }
-        for field in &page.output {
-            lines.push(text::wrap("    ", &format!("{}: {}. {}", field.name, field.gives, field.doc), width));
-        }
+        lines.extend(page.output.iter().map(|field| item(field.name, &format!("{}. {}", field.gives, field.doc), width)));
         lines.join("\n")
     }
+}
+
+/// One entry of a list, with a hanging indent.
+fn item(name: &str, doc: &str, width: usize) -> String {
+    let wrapped = text::wrap("      ", &format!("{name}: {doc}"), width);
+    format!("    {}", wrapped.trim_start())
+}
+
+fn index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> String {
+    let all = topics.iter().map(|topic| (topic.sort, topic.name)).chain(pages.iter().map(|page| (page.sort, page.name)));
+    let groups = [
+        ("language", "Language:    "),
+        ("variable", "Variables:   "),
+        ("type", "Types:       "),
+        ("action", "Actions:     "),
+        ("condition", "Conditions:  "),
+    ];
+    let lines = groups.map(|(group, heading)| {
+        let mut names: Vec<&str> = all.clone().filter(|(sort, _)| *sort == group).map(|(_, name)| name).collect();
+        names.sort_unstable();
+        text::wrap(heading, &names.join(", "), width)
+    });
+    format!("Show one entry with: etcdops runbooks reference NAME\n\n{}", lines.join("\n"))
 }
 
 fn parameter_words(parameter: &Parameter) -> String {
     let mut said = parameter.kind.word();
     if parameter.many {
-        said.push_str(", several separated by commas");
+        said.push_str(", comma-separated list");
     }
     match &parameter.default {
         Some(serde_json::Value::String(text)) => said.push_str(&format!(", default {text}")),

@@ -58,8 +58,60 @@ fn mistakes_are_told_to_the_letter() {
 fn only_what_can_be_given_back_is_held() {
     let text = "title: x\nsteps:\n  - id: a\n    hosts: etcd-1\n    hold: {service.start: {}}\n    steps: [{id: b, do: {wait: {}}}]\n";
     let told = told("held.yaml", text);
-    assert!(told.contains("`service.start` cannot be held: nothing gives it back"), "{told}");
-    assert!(told.contains("help: these can: service.stop"), "{told}");
+    assert!(told.contains("`service.start` cannot be used under `hold`"), "{told}");
+    assert!(told.contains("help: expected one of: service.stop"), "{told}");
+}
+
+/// What an operator writes without having read the reference.
+const FIRST_DRAFT: &str = r#"
+title: Rolling restart
+parameters:
+  command: {type: text, default: uptime}
+  space: {type: text, default: 2GiB}
+requires:
+  - disk: {of: "${{ cluster.hosts }}", free: 1GiB}
+steps:
+  - id: each
+    for_each: ${{ cluster.hosts | sort(attribute='leads') }}
+    hosts: ${{ item }}
+    steps:
+      - id: move
+        when: ${{ host.leads }}
+        do: {leader.move: {away_from: "${{ host }}"}}
+      - id: restart
+        guard: [{disk: {free: "${{ space }}"}}]
+        do: {service.restart: {}}
+      - id: after
+        do: {host.run: {script: "${{ command }}"}}
+"#;
+
+#[test]
+fn a_first_rolling_restart_passes_and_its_typos_are_explained() {
+    assert_eq!(told("draft.yaml", FIRST_DRAFT), "");
+    for (right, wrong, help) in [
+        ("'leads'", "'is_leader'", "did you mean `leads`? Fields: name, "),
+        ("host.leads", "host.leader", "did you mean `leads`? Fields: name, "),
+        ("{service.restart: {}}", "service.restart", "write `{service.restart: {}}`"),
+        ("uptime", "cluster.hsts", "did you mean `hosts`?"),
+        ("1GiB", "1 gig", "invalid size `1 gig`"),
+    ] {
+        let told = told("draft.yaml", &FIRST_DRAFT.replace(right, wrong));
+        assert!(told.contains(help) && told.matches("error:").count() == 1, "{wrong}: {told}");
+    }
+}
+
+#[test]
+fn the_reference_starts_with_an_index_and_covers_the_language() {
+    let cli = Cli::new();
+    let all = cli.run(["runbooks", "reference"]).code(0).stdout;
+    let index: String = all.lines().take(40).collect();
+    for word in ["Actions:", "service.restart", "Conditions:", "expressions", "filters", "variables"] {
+        assert!(index.contains(word), "{word}: {index}");
+    }
+    let _ = cli.run(["runbooks", "reference", "host", "filters"]).code(0).shows(&["leads: true or false", "selectattr:"]);
+    let both: Value = serde_json::from_str(&cli.run(["runbooks", "reference", "member", "-o", "json"]).code(0).stdout).unwrap();
+    assert_eq!(both["pages"][0]["sort"], "condition");
+    assert_eq!(both["topics"][0]["sort"], "type");
 }
 
 #[test]
@@ -246,10 +298,10 @@ fn includes_in_a_circle_are_shown_as_a_chain() {
     write("two.yaml", "three");
     write("three.yaml", "one");
     let _ = cli.run(["runbooks", "check", "one"]).code(2).shows(&[
-        "runbooks include each other in a circle",
+        "includes form a cycle",
         "one → two → three → one",
         "one.yaml:3:22",
-        "1 mistake",
+        "1 error",
     ]);
 }
 
@@ -260,23 +312,23 @@ fn a_runbook_of_ones_own_is_begun_checked_and_wins() {
         .run(["runbooks", "new", "restart", "--from", "restart"])
         .code(0)
         .stdout("$ROOT/config/etcdops/runbooks/restart.yaml\n")
-        .says(&["replaces the built-in one", "etcdops runbooks check restart"]);
+        .says(&["overrides the built-in runbook", "etcdops runbooks check restart"]);
     let text = std::fs::read_to_string(cli.folder("config").join("etcdops/runbooks/restart.yaml")).unwrap();
     assert!(text.starts_with("# yaml-language-server: $schema=./schema.json\ntitle: Restart"), "{text}");
     // Editors read the schema next to it, which an older version may have written.
     let schema = cli.folder("config").join("etcdops/runbooks/schema.json");
     etcdops::base::files::replace(&schema, b"{}").unwrap();
-    let _ = cli.run(["runbooks", "check", "restart"]).code(0).stdout("1 runbook checked, no mistake\n");
+    let _ = cli.run(["runbooks", "check", "restart"]).code(0).stdout("1 runbook checked, no errors\n");
     let current: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(schema).unwrap()).unwrap();
     assert_eq!(current, json_schema());
-    let _ = cli.run(["runbooks", "list"]).code(0).shows(&["yours, before the built-in one", "Stop etcd on HOSTS"]);
-    let _ = cli.run(["runbooks", "show", "restart"]).code(0).says(&["is yours"]).shows(&["leader.move"]);
+    let _ = cli.run(["runbooks", "list"]).code(0).shows(&["user (override)", "Stop etcd on HOSTS"]);
+    let _ = cli.run(["runbooks", "show", "restart"]).code(0).says(&["overrides the built-in runbook"]).shows(&["leader.move"]);
     let _ = cli.run(["runbooks", "new", "restart"]).code(2).says(&["already exists"]);
     let _ = cli
         .run(["runbooks", "new", "mine"])
         .code(0)
         .says(&["etcdops runbooks check mine", "etcdops plan mine --set host=HOST"]);
-    let _ = cli.run(["runbooks", "new", "../x"]).code(2).says(&["cannot be the name of a runbook"]);
+    let _ = cli.run(["runbooks", "new", "../x"]).code(2).says(&["invalid runbook name"]);
 }
 
 #[test]
@@ -295,7 +347,7 @@ fn runbooks_are_told_as_json_and_unknown_ones_with_the_nearest_name() {
     let _ = cli
         .run(["runbooks", "show", "restrat"])
         .code(2)
-        .says(&["there is no runbook `restrat`", "did you mean `restart`?"]);
+        .says(&["runbook `restrat` not found", "did you mean `restart`?"]);
     let _ = cli.run(["runbooks", "show", "/nowhere.yaml"]).code(2).says(&["cannot read /nowhere.yaml"]);
     let _ = cli.run(["runbooks", "reference", "service.stop"]).code(0).shows(&[
         "fence: true or false",

@@ -2,20 +2,14 @@
 
 use std::ops::Range;
 
-use super::{CLOSE, ExprError};
+use super::{CLOSE, ExprError, FILTERS};
 use crate::base::nearest::nearest;
 
 /// The functions that an expression may call.
-pub(super) const FUNCTIONS: &str = "range dict";
-
-/// The filters allowed after `|`: the pure ones of the engine, and `quote` for a word of shell text.
-pub(super) const FILTERS: &str = "\
-    abs attr batch bool capitalize chain count d default dictsort first float format groupby indent int items join \
-    last length lines list lower map max min quote reject rejectattr replace reverse round select selectattr slice \
-    sort split string sum title tojson trim unique upper zip";
+pub const FUNCTIONS: &str = "range dict";
 
 /// The tests allowed after `is`.
-pub(super) const TESTS: &str = "\
+pub const TESTS: &str = "\
     boolean defined divisibleby endingwith eq equalto even false filter float ge greaterthan gt in int integer \
     iterable le lessthan lower lt mapping ne none number odd sameas sequence startingwith string test true undefined \
     upper";
@@ -32,11 +26,11 @@ pub(super) fn check(text: &str) -> Result<(), ExprError> {
         let is_called = tokens.get(place + 1).is_some_and(|next| &text[next.clone()] == "(");
         let is_test = before(1) == "is" || (before(1) == "not" && before(2) == "is");
         if before(1) == "|" {
-            known("filter", word, range, FILTERS)?;
+            known("filter", word, range, FILTERS.iter().map(|(name, _)| *name))?;
         } else if is_test && word != "not" {
-            known("test", word, range, TESTS)?;
+            known("test", word, range, TESTS.split(' '))?;
         } else if is_called && before(1) != "." && !OPERATORS.contains(&word) {
-            known("function", word, range, FUNCTIONS)?;
+            known("function", word, range, FUNCTIONS.split(' '))?;
         }
     }
     Ok(())
@@ -45,14 +39,14 @@ pub(super) fn check(text: &str) -> Result<(), ExprError> {
 /// Words after which a parenthesis calls nothing.
 const OPERATORS: &[&str] = &["and", "or", "not", "in", "is", "if", "else"];
 
-fn known(what: &str, name: &str, range: &Range<usize>, names: &str) -> Result<(), ExprError> {
-    if names.split(' ').any(|known| known == name) {
+fn known(what: &str, name: &str, range: &Range<usize>, names: impl Iterator<Item = &'static str> + Clone) -> Result<(), ExprError> {
+    if names.clone().any(|known| known == name) {
         return Ok(());
     }
     Err(ExprError {
-        message: format!("there is no {what} `{name}`"),
+        message: format!("unknown {what} `{name}`"),
         range: range.clone(),
-        hint: nearest(name, names.split(' ')).map(|near| format!("did you mean `{near}`?")),
+        hint: nearest(name, names).map(|near| format!("did you mean `{near}`?")),
     })
 }
 

@@ -1,4 +1,3 @@
-use super::names::{FILTERS, TESTS};
 use super::*;
 use proptest::prelude::*;
 use serde_json::json;
@@ -111,7 +110,7 @@ fn unknown_names_are_found_when_parsing() {
 
 #[test]
 fn every_listed_name_exists_in_the_engine() {
-    for name in FILTERS.split(' ') {
+    for (name, _) in FILTERS {
         assert_eq!(expr(&format!("'{name}' is filter")), Ok(json!(true)), "{name}");
     }
     for name in TESTS.split(' ') {

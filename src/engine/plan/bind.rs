@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::base::expr::{EngineValue, Expr, Template};
+use crate::base::expr::{EngineValue, Expr, Template, unwrapped};
 use crate::cluster::host::Host;
 use crate::engine::runbook::scope::{plain, plain_of};
 use crate::step::deferred::{LATE, Slot};
@@ -98,7 +98,7 @@ impl<'a> Scope<'a> {
     /// The value of an expression that must be known now.
     pub fn decide(&self, text: &str) -> Result<Value, String> {
         let wrong = |why: String| format!("`{text}`: {why}");
-        let expression = Expr::parse(text).map_err(|error| wrong(error.to_string()))?;
+        let expression = Expr::parse(unwrapped(text).0).map_err(|error| wrong(error.to_string()))?;
         let context = self.context(&expression, 0).map_err(wrong)?;
         match expression.lookup(&context) {
             Some(value) if !value.is_object() && !value.is_array() => Ok(value.clone()),

@@ -41,7 +41,7 @@ pub fn bind(
     let mut open: Vec<(&String, &Parameter)> = declared.iter().collect();
     while !open.is_empty() {
         let waits = |(name, parameter): &(&String, &Parameter)| {
-            !given.contains_key(*name) && reads(parameter).iter().any(|read| open.iter().any(|(name, _)| *name == read))
+            !given.contains_key(*name) && reads(parameter, declared).iter().any(|read| open.iter().any(|(name, _)| *name == read))
         };
         let (mut later, mut now): (Vec<_>, Vec<_>) = open.iter().copied().partition(waits);
         if now.is_empty() {
@@ -50,12 +50,12 @@ pub fn bind(
         }
         for (name, parameter) in now {
             // Not a mistake of its own: its default reads a parameter that has one.
-            if !given.contains_key(name) && reads(parameter).iter().any(|read| missing.contains(read)) {
+            if !given.contains_key(name) && reads(parameter, declared).iter().any(|read| missing.contains(read)) {
                 missing.insert(name.clone());
                 continue;
             }
             let known = |root: &str| seen.get(root).cloned().or_else(|| cache.root(root));
-            match bind_one(name, parameter, given.get(name), cache, &known) {
+            match bind_one(name, parameter, declared, given.get(name), cache, &known) {
                 Ok(value) => {
                     seen.insert(name.clone(), cache.parameter(parameter.kind, &value).into());
                     bound.insert(name.clone(), value);
@@ -80,8 +80,8 @@ fn no_such<'a>(what: String, name: &str, known: impl Iterator<Item = &'a str>, o
 }
 
 /// The parameters (and roots) that a default reads.
-fn reads(parameter: &Parameter) -> Vec<String> {
-    let Some(DefaultValue::Expression(text)) = parameter.default_value() else {
+fn reads(parameter: &Parameter, declared: &BTreeMap<String, Parameter>) -> Vec<String> {
+    let Some(DefaultValue::Expression(text)) = parameter.default_value(declared) else {
         return Vec::new();
     };
     Expr::parse(&text).map(|expression| expression.roots().map(str::to_owned).collect()).unwrap_or_default()
@@ -90,11 +90,12 @@ fn reads(parameter: &Parameter) -> Vec<String> {
 fn bind_one(
     name: &str,
     parameter: &Parameter,
+    declared: &BTreeMap<String, Parameter>,
     given: Option<&Value>,
     cache: &ExpressionCache<'_>,
     known: &dyn Fn(&str) -> Option<EngineValue>,
 ) -> Result<Value, Refusal> {
-    let value = match (given, parameter.default_value()) {
+    let value = match (given, parameter.default_value(declared)) {
         (Some(value), _) => value.clone(),
         (None, Some(DefaultValue::Expression(text))) => {
             let wrong = |error| format!("default of `{name}`: {error}");
@@ -151,7 +152,7 @@ fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCac
         ParameterType::Text | ParameterType::Path => Ok(Value::String(text)),
         ParameterType::Number => match text.parse::<i64>() {
             Ok(number) => Ok(Value::from(number)),
-            Err(_) => wrong("a whole number"),
+            Err(_) => crate::base::size::parse(&text).map_or_else(|| wrong("a whole number"), |bytes| Ok(bytes.into())),
         },
         ParameterType::Bool => match text.as_str() {
             "true" | "yes" => Ok(Value::Bool(true)),

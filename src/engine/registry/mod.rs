@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use schemars::Schema;
 use serde_json::{Value, json};
 
+use crate::base::size;
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
 use crate::step::kind::ActionKind;
@@ -61,15 +62,35 @@ pub fn host_fields(name: &str) -> &'static [String] {
     static FIELDS: LazyLock<BTreeMap<&str, Vec<String>>> = LazyLock::new(|| {
         let actions = ACTIONS.iter().map(|kind| (kind.name, (kind.schema)()));
         let conditions = CONDITIONS.iter().map(|kind| (kind.name, (kind.schema)()));
-        actions.chain(conditions).map(|(name, schema)| (name, marked_fields(&schema))).collect()
+        actions.chain(conditions).map(|(name, schema)| (name, marked_fields(&schema, HOST_MARK))).collect()
     });
     FIELDS.get(name).map_or(&[], Vec::as_slice)
 }
 
-fn marked_fields(schema: &Schema) -> Vec<String> {
+/// Marks in a schema a parameter that counts bytes.
+pub const BYTES_MARK: &str = "x-bytes";
+
+/// Replaces sizes such as `1GiB` with numbers in the parameters that count bytes.
+pub fn convert_sizes(named: &mut Named) -> Result<(), String> {
+    static FIELDS: LazyLock<BTreeMap<&str, Vec<String>>> = LazyLock::new(|| {
+        let actions = ACTIONS.iter().map(|kind| (kind.name, (kind.schema)()));
+        let conditions = CONDITIONS.iter().map(|kind| (kind.name, (kind.schema)()));
+        actions.chain(conditions).map(|(name, schema)| (name, marked_fields(&schema, BYTES_MARK))).collect()
+    });
+    for field in FIELDS.get(named.name.as_str()).into_iter().flatten() {
+        if let Some(text) = named.with.get(field).and_then(Value::as_str) {
+            let bytes = size::parse(text).or_else(|| text.parse().ok());
+            let bytes = bytes.ok_or_else(|| format!("{}: {}", named.name, size::invalid(text)))?;
+            named.with[field] = bytes.into();
+        }
+    }
+    Ok(())
+}
+
+fn marked_fields(schema: &Schema, mark: &str) -> Vec<String> {
     let properties = schema.get("properties").and_then(Value::as_object);
     let named = properties.into_iter().flatten();
-    named.filter(|(_, of)| of.get(HOST_MARK) == Some(&Value::Bool(true))).map(|(name, _)| name.clone()).collect()
+    named.filter(|(_, of)| of.get(mark) == Some(&Value::Bool(true))).map(|(name, _)| name.clone()).collect()
 }
 
 /// The parameter that would name the host that this condition asks, if it names none.

@@ -45,12 +45,12 @@ pub struct CatalogueEntry {
 /// Why a runbook cannot be had.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogueError {
-    #[error("there is no runbook `{name}`{}", near.as_ref().map_or_else(|| "; `etcdops runbooks list` shows them".to_owned(), |near| format!("; did you mean `{near}`?")))]
+    #[error("runbook `{name}` not found{}", near.as_ref().map_or_else(|| "; `etcdops runbooks list` shows them".to_owned(), |near| format!("; did you mean `{near}`?")))]
     Unknown { name: String, near: Option<String> },
     /// The text is made for people, with the place of each mistake.
-    #[error("the runbook `{name}` cannot be read:\n{text}")]
+    #[error("runbook `{name}` is invalid:\n{text}")]
     Broken { name: String, text: String },
-    #[error("`{name}` is a part of other runbooks: it relies on their checks, and cannot be used alone")]
+    #[error("`{name}` cannot be used alone because it relies on the checks of the runbook that includes it")]
     Part { name: String },
     #[error("cannot read {}: {why}", path.display())]
     Unreadable { path: PathBuf, why: String },
@@ -162,7 +162,7 @@ impl Catalogue {
 impl CatalogueEntry {
     /// The note for each use of a runbook that replaces the built-in one.
     pub fn shadow_note(&self) -> Option<String> {
-        self.shadows.then(|| format!("`{}` is yours ({}) and replaces the built-in one", self.name, self.origin))
+        self.shadows.then(|| format!("{} overrides the built-in runbook `{}`", self.origin, self.name))
     }
 }
 

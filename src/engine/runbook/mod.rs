@@ -3,6 +3,7 @@
 pub mod catalogue;
 pub mod check;
 pub mod command;
+mod defaults;
 pub mod embedded;
 pub mod parse;
 pub mod place;
@@ -10,6 +11,7 @@ pub mod reference;
 pub mod schema;
 pub mod scope;
 mod shape;
+pub mod topics;
 pub mod types;
 
 pub use catalogue::Catalogue;

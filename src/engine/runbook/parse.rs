@@ -60,8 +60,8 @@ fn steps(place: &CheckedFile<'_>, around: &Value, pointer: &str, found: &mut Vec
             }
             [_] => {}
             [_, second, ..] => {
-                let message = format!("a step does one thing, this one has `{}`", does.join("` and `"));
-                let hint = "make it a group: put each of them into a step of its own under `steps:`";
+                let message = format!("a step cannot have both `{}`", does.join("` and `"));
+                let hint = "split it into separate steps under `steps:`";
                 found.push(place.at_key(&child(&below, second), message).hint(hint));
             }
         }
@@ -85,7 +85,7 @@ fn one_action(place: &CheckedFile<'_>, around: &Value, key: &str, pointer: &str,
 fn conditions(place: &CheckedFile<'_>, around: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
     let entries = around.get(key).and_then(Value::as_array);
     for (index, entry) in entries.into_iter().flatten().enumerate() {
-        let hint = "write each condition as an entry of its own: `- name: {…}`";
+        let hint = "write one list entry per condition: `- name: {…}`";
         keyed(place, entry, &format!("{pointer}/{key}/{index}"), ("condition", hint), found);
     }
 }
@@ -98,11 +98,17 @@ fn keyed(
     (what, hint): (&str, &str),
     found: &mut Vec<Diagnostic>,
 ) {
+    if let Some(name) = value.as_str() {
+        // Replaces the generic type error at the same position.
+        let better = place.at_value(pointer, format!("the {what} `{name}` needs a map of parameters, even if it is empty"));
+        found.retain(|one| one.span != better.span);
+        found.push(better.hint(format!("write `{{{name}: {{}}}}`")));
+    }
     let Some(fields) = value.as_object() else { return };
     if fields.len() != 1 {
         let message = match fields.len() {
             0 => format!("{what} is missing"),
-            count => format!("one {what} is wanted here, not {count}"),
+            count => format!("expected one {what}, found {count}"),
         };
         found.push(place.at_value(pointer, message).hint(hint));
     }
@@ -111,7 +117,7 @@ fn keyed(
             let message = format!("`{name}` needs its parameters");
             found.push(place.at_key(&child(pointer, name), message).hint(format!("write `{name}: {{}}`")));
         } else if !with.is_object() {
-            let message = format!("the parameters of `{name}` are an object");
+            let message = format!("the parameters of `{name}` must be a map");
             found.push(place.at_value(&child(pointer, name), message).hint(format!("write `{name}: {{…}}`")));
         }
     }

@@ -5,7 +5,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::scope::Type;
-use super::shape::{fixed_texts, is_span, word_for};
+use super::shape::{fixed_texts, is_size, is_span, word_for};
+use crate::engine::registry::{ACTIONS, CONDITIONS};
 use crate::step::condition::kind::ConditionKind;
 use crate::step::kind::ActionKind;
 use crate::step::{Output, OutputType};
@@ -43,6 +44,28 @@ pub struct OutputPage {
     pub name: &'static str,
     pub gives: &'static str,
     pub doc: &'static str,
+}
+
+impl ReferencePage {
+    /// How the action can be used in a step.
+    pub fn usage(&self) -> Vec<&'static str> {
+        let notes = [(self.on_hosts, "Requires `hosts`."), (self.holds, "Can be used under `hold`.")];
+        notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note).collect()
+    }
+}
+
+impl ParameterPage {
+    /// Its type and constraints, such as `text, required`.
+    pub fn signature(&self) -> String {
+        let required = if self.required { ", required" } else { "" };
+        let late = if self.late { ", accepts step output" } else { "" };
+        format!("{}{required}{late}", self.takes)
+    }
+}
+
+/// The pages of all actions, then those of all conditions.
+pub fn all() -> Vec<ReferencePage> {
+    ACTIONS.iter().map(of_action).chain(CONDITIONS.iter().map(of_condition)).collect()
 }
 
 /// The page of an action.
@@ -135,12 +158,13 @@ fn takes(of: &Value, root: &Value, depth: u8) -> String {
     }
     let inner = match name {
         "array" => of.get("items").map(|items| ("a list of", items)),
-        "object" => of.get("additionalProperties").filter(|inner| inner.is_object()).map(|inner| ("names with", inner)),
+        "object" => of.get("additionalProperties").filter(|inner| inner.is_object()).map(|inner| ("a map of", inner)),
         _ => None,
     };
     match inner {
         Some((words, inner)) => format!("{words} {}", takes(inner, root, depth + 1)),
-        None if is_span(of) => "a length of time".to_owned(),
+        None if is_span(of) => "a duration".to_owned(),
+        None if is_size(of) => "bytes, or a size such as `1GiB`".to_owned(),
         None => word_for(name).unwrap_or("a value").to_owned(),
     }
 }
@@ -148,7 +172,7 @@ fn takes(of: &Value, root: &Value, depth: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::registry::{ACTIONS, CONDITIONS, action_kind, condition_kind};
+    use crate::engine::registry::{action_kind, condition_kind};
 
     #[test]
     fn a_page_says_what_is_needed_and_what_may_be_late() {

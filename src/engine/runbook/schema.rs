@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
+use super::shape::is_size;
 use super::types::Runbook;
 use crate::engine::registry::{ACTIONS, CONDITIONS};
 
@@ -123,7 +124,9 @@ fn expressions(schema: &mut Value) {
             continue;
         }
         let doc = of.get("description").cloned();
-        let mut either = json!({"anyOf": [of.take(), {"$ref": "#/$defs/expression"}]});
+        let size = is_size(of).then(|| json!({"type": "string", "pattern": "^[0-9.]+ ?([KMGT]iB?|[kKMGT]?B)$"}));
+        let forms: Vec<Value> = [of.take(), json!({"$ref": "#/$defs/expression"})].into_iter().chain(size).collect();
+        let mut either = json!({"anyOf": forms});
         if let (Some(doc), Some(fields)) = (doc, either.as_object_mut()) {
             fields.insert("description".to_owned(), doc);
         }

@@ -6,6 +6,7 @@ use super::place::{CheckedFile, child};
 use super::scope::Type;
 use crate::base::duration::Span;
 use crate::base::nearest::nearest;
+use crate::base::size;
 use crate::base::yaml::Diagnostic;
 
 /// The result of a text in the value.
@@ -51,7 +52,15 @@ impl<'a> Shape<'a> {
         let branches = self.branches(schema);
         if let Value::String(text) = value {
             let late = branches.iter().any(|branch| branch.get("x-late") == Some(&Value::Bool(true)));
+            let is_size = branches.iter().any(|branch| is_size(branch));
             match (self.read)(pointer, text, late) {
+                Given::Literal if is_size => {
+                    if size::parse(text).is_none() {
+                        self.found.push(self.place.at_value(pointer, size::invalid(text)));
+                    }
+                    return;
+                }
+                Given::Typed(Type::Text) if is_size => return,
                 Given::Literal => {}
                 Given::Unknown => return,
                 Given::Typed(of) => return self.typed(of, &branches, pointer),
@@ -105,7 +114,7 @@ impl<'a> Shape<'a> {
                 if let (Some(least), Some(number)) = (least, number.as_f64())
                     && number < least
                 {
-                    let message = format!("`{number}` is too small: at least {least}");
+                    let message = format!("`{number}` is below the minimum of {least}");
                     self.found.push(self.place.at_value(pointer, message));
                 }
             }
@@ -160,8 +169,8 @@ impl<'a> Shape<'a> {
         let names: Vec<&str> = known.map(|known| known.keys().map(String::as_str).collect()).unwrap_or_default();
         let hint = match nearest(name, names.iter().copied()) {
             Some(near) => format!("did you mean `{near}`?"),
-            None if names.is_empty() => format!("there are no {}s here", self.noun),
-            None => format!("known here: {}", names.join(", ")),
+            None if names.is_empty() => format!("no {}s are allowed here", self.noun),
+            None => format!("expected one of: {}", names.join(", ")),
         };
         let message = format!("unknown {} `{name}`", self.noun);
         self.found.push(self.place.at_key(pointer, message).hint(hint));
@@ -184,8 +193,8 @@ impl<'a> Shape<'a> {
 
     fn not_allowed(&mut self, text: &str, allowed: &[&str], pointer: &str) {
         let hint = nearest(text, allowed.iter().copied())
-            .map_or_else(|| format!("one of: {}", allowed.join(", ")), |near| format!("did you mean `{near}`?"));
-        self.found.push(self.place.at_value(pointer, format!("`{text}` is not known here")).hint(hint));
+            .map_or_else(|| format!("expected one of: {}", allowed.join(", ")), |near| format!("did you mean `{near}`?"));
+        self.found.push(self.place.at_value(pointer, format!("invalid value `{text}`")).hint(hint));
     }
 
     /// Several alternatives have the value's type: texts with a fixed value, or objects that differ in their keys.
@@ -225,7 +234,7 @@ impl<'a> Shape<'a> {
         };
         if !branches.iter().any(fits) {
             let wanted = words(branches);
-            let message = format!("this gives {}, but {wanted} is wanted here", of.words());
+            let message = format!("expected {wanted}, found {}", of.words());
             self.found.push(self.place.at_value(pointer, message));
         }
     }
@@ -245,11 +254,16 @@ impl<'a> Shape<'a> {
             _ if is_secret_wanted => Some("write `${{ NAME }}` with a parameter of the type `secret`".to_owned()),
             _ => None,
         };
-        let message = format!("wrong type: {}, but {wanted} is wanted here", name_of(value));
+        let message = format!("expected {wanted}, found {}", name_of(value));
         let found =
             if value.is_null() { self.place.at_key(pointer, message) } else { self.place.at_value(pointer, message) };
         self.found.push(Diagnostic { hint, ..found });
     }
+}
+
+/// Whether the schema describes a number of bytes.
+pub(super) fn is_size(schema: &Value) -> bool {
+    schema.get(crate::engine::registry::BYTES_MARK).is_some()
 }
 
 /// Whether the schema is that of a length of time.

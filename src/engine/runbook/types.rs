@@ -62,7 +62,7 @@ pub struct Parameter {
     /// A list of them.
     #[serde(default)]
     pub many: bool,
-    /// A bare expression; a length of time, a choice, a number, a bool or a list is taken as written.
+    /// A plain value, or an expression over the cluster and the other parameters.
     #[serde(default)]
     pub default: Option<Value>,
     /// A bare expression: proposed when asked.
@@ -84,26 +84,6 @@ pub enum DefaultValue {
     Value(Value),
     /// A bare expression over the roots and the other parameters.
     Expression(String),
-}
-
-impl Parameter {
-    /// The default. A text is an expression, except for a length of time, a value of a choice, and the source of a secret.
-    pub fn default_value(&self) -> Option<DefaultValue> {
-        let Some(Value::String(text)) = &self.default else {
-            return self.default.clone().map(DefaultValue::Value);
-        };
-        let is_itself = match self.kind {
-            ParameterType::Duration => text.parse::<Span>().is_ok(),
-            ParameterType::Choice => self.values.contains(text),
-            ParameterType::Secret => true,
-            _ => false,
-        };
-        Some(if is_itself {
-            DefaultValue::Value(Value::String(text.clone()))
-        } else {
-            DefaultValue::Expression(text.clone())
-        })
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -30,6 +30,7 @@ impl Builder<'_> {
             }
         }
         let mut named = Named { name: name.clone(), with };
+        crate::engine::registry::convert_sizes(&mut named)?;
         messages::fold(&mut named);
         Ok(named)
     }

@@ -7,7 +7,7 @@ use super::seen::VisibleNames;
 use super::texts::Timing;
 use crate::base::nearest::nearest;
 use crate::engine::registry::{
-    ACTIONS, CONDITIONS, action, action_kind, asks_steps_host, condition, condition_kind, is_literal,
+    ACTIONS, CONDITIONS, action, action_kind, asks_steps_host, condition, condition_kind, convert_sizes, is_literal,
 };
 use crate::engine::runbook::place::child;
 use crate::engine::runbook::shape::misfits;
@@ -17,6 +17,13 @@ use crate::step::kind::ActionKind;
 
 /// Actions and conditions of which one of these parameters says what to do, and only one.
 const EITHER: [(&str, [&str; 2]); 2] = [("host.run", ["argv", "script"]), ("command", ["argv", "script"])];
+
+/// The action or condition as the planner passes it on.
+fn with_sizes(name: &str, with: &Value) -> Result<Named, String> {
+    let mut named = Named { name: name.to_owned(), with: with.clone() };
+    convert_sizes(&mut named)?;
+    Ok(named)
+}
 
 impl<'a> Checker<'a> {
     /// An action with its parameters; returns its kind if known.
@@ -39,15 +46,15 @@ impl<'a> Checker<'a> {
         let before = self.found.len();
         self.with(with, &(kind.schema)().to_value(), &below, seen, known);
         if self.found.len() == before && is_literal(with) {
-            let built = action(&Named { name: name.clone(), with: with.clone() });
+            let built = with_sizes(name, with).and_then(|named| action(&named));
             self.found.extend(built.err().map(|why| self.place.at_value(&below, why)));
         }
         self.either(name, with, &below);
         if kind.on_hosts && !seen.on_hosts {
             self.wrong_key(
                 &below,
-                format!("`{name}` is done on hosts, and the step has none"),
-                "give the step, or a group around it, `hosts:`",
+                format!("`{name}` runs on hosts, but the step has no `hosts`"),
+                "add `hosts:` to the step or to an enclosing group",
             );
         }
         Some(kind)
@@ -67,13 +74,13 @@ impl<'a> Checker<'a> {
             return;
         };
         if let Some(parameter) = asks_steps_host(name, with).filter(|_| !seen.on_hosts) {
-            let message = format!("`{name}` asks a host, and this place has none");
-            self.wrong_key(&below, message, format!("name it, `{parameter}: …`, or give the step `hosts:`"));
+            let message = format!("`{name}` needs a host");
+            self.wrong_key(&below, message, format!("set `{parameter}: HOST`, or add `hosts:` to the step"));
         }
         let before = self.found.len();
         self.with(with, &(kind.schema)().to_value(), &below, seen, known);
         if self.found.len() == before && is_literal(with) {
-            let built = condition(&Named { name: name.clone(), with: with.clone() });
+            let built = with_sizes(name, with).and_then(|named| condition(&named));
             self.found.extend(built.err().map(|why| self.place.at_value(&below, why)));
         }
         self.either(name, with, &below);
@@ -88,7 +95,7 @@ impl<'a> Checker<'a> {
             (None, None) => format!("`{name}` has neither `{one}` nor `{other}`"),
             _ => return,
         };
-        self.wrong_key(pointer, text, "give it one of them");
+        self.wrong_key(pointer, text, "set exactly one of them");
     }
 
     fn unknown(&mut self, pointer: &str, what: &str, name: &str, known: &[&'static str], is_other: bool) {
@@ -98,9 +105,9 @@ impl<'a> Checker<'a> {
             }
             (_, true, _) => format!("`{name}` is an action: use it under do or hold"),
             (Some(near), ..) => format!("did you mean `{near}`?"),
-            (None, ..) => format!("known: {}", known.join(", ")),
+            (None, ..) => format!("list all {what}s with: etcdops runbooks reference"),
         };
-        self.wrong_key(pointer, format!("there is no {what} `{name}`"), hint);
+        self.wrong_key(pointer, format!("unknown {what} `{name}`"), hint);
     }
 
     /// Parameters of something unknown: their expressions may still be wrong.

@@ -19,20 +19,20 @@ impl<'a> Checker<'a> {
             Err(CatalogueError::Unknown { near, .. }) => {
                 let near = near.map(|near| format!("did you mean `{near}`?"));
                 let hint = near.unwrap_or_else(|| "`etcdops runbooks list` shows them".to_owned());
-                self.wrong_value(at, format!("there is no runbook `{name}`"), hint);
+                self.wrong_value(at, format!("runbook `{name}` not found"), hint);
                 return;
             }
             Err(_) => {
                 self.wrong_value(
                     at,
-                    format!("the runbook `{name}` cannot be read"),
+                    format!("runbook `{name}` is invalid"),
                     format!("`etcdops runbooks check {name}` shows why"),
                 );
                 return;
             }
         };
         if let Some(chain) = self.circle(name) {
-            self.wrong_value(at, "runbooks include each other in a circle", chain);
+            self.wrong_value(at, "includes form a cycle", chain);
             return;
         }
         self.given(with, included, with_at, seen);

@@ -99,12 +99,12 @@ impl<'a> Checker<'a> {
     /// A `let` alone: what it can mean at the best of places.
     fn named(&mut self, name: &'a str, text: &'a str) {
         let pointer = child("/let", name);
-        self.new_name(&pointer, name, "name");
+        self.new_name(&pointer, name, "variable");
         if reaches(self.runbook, name, name) {
             self.wrong_key(
                 &pointer,
-                format!("`{name}` needs itself"),
-                "a `let` may use other names, but not in a circle",
+                format!("`{name}` refers to itself"),
+                "names under `let` must not form a cycle",
             );
             return;
         }
@@ -136,7 +136,7 @@ impl<'a> Checker<'a> {
         {
             self.wrong_key(
                 &child(&below, name),
-                format!("`{name}` changes something, a fact only looks"),
+                format!("`{name}` makes changes, but facts must be read-only"),
                 "make it a step",
             );
         }
@@ -149,11 +149,11 @@ impl<'a> Checker<'a> {
                 let Given::Typed(of) = seen.template(pointer, text, Timing::Early, &mut self.found) else { return };
                 let hint = match of {
                     Type::Host | Type::Text | Type::Any | Type::List(Type::Host | Type::Text | Type::Any) => return,
-                    Type::Member => "write `.host` behind it",
+                    Type::Member => "append `.host`",
                     Type::List(Type::Member) => "write `… | map(attribute='host')`, or use `cluster.hosts`",
                     _ => "give a host or a list of hosts",
                 };
-                self.wrong_value(pointer, format!("this gives {}, but hosts are wanted here", of.words()), hint);
+                self.wrong_value(pointer, format!("expected hosts, found {}", of.words()), hint);
             }
             Value::Array(items) => {
                 for (index, item) in items.iter().enumerate() {
@@ -161,14 +161,14 @@ impl<'a> Checker<'a> {
                     if item.is_string() {
                         self.hosts(item, &below, seen);
                     } else {
-                        self.found.push(self.place.at_value(&below, "a host is named by text"));
+                        self.found.push(self.place.at_value(&below, "expected a host name"));
                     }
                 }
             }
             _ => {
                 self.wrong_value(
                     pointer,
-                    "hosts are a name, a list of names or an expression",
+                    "expected a host name, a list of names or an expression",
                     "write for example `hosts: ${{ members }}`",
                 );
             }
@@ -182,18 +182,18 @@ impl<'a> Checker<'a> {
         } else if RESERVED.contains(&name) {
             self.wrong_key(
                 pointer,
-                format!("the name `{name}` is taken"),
-                "expressions mean something else by it: choose another",
+                format!("the name `{name}` is reserved"),
+                "choose another name",
             );
         } else if pointer.starts_with("/let/") && self.runbook.parameters.contains_key(name) {
-            self.wrong_key(pointer, format!("`{name}` is a parameter already"), "choose another name");
+            self.wrong_key(pointer, format!("`{name}` is already a parameter"), "choose another name");
         }
     }
 
     fn bad_name(&mut self, pointer: &str, name: &str, what: &str) {
         self.wrong_key(
             pointer,
-            format!("`{name}` cannot be the name of a {what}"),
+            format!("invalid {what} name `{name}`"),
             format!("write `{}`: letters, digits and `_`", identifier(name)),
         );
     }

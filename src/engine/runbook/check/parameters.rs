@@ -15,30 +15,30 @@ impl Checker<'_> {
         self.new_name(&pointer, name, "parameter");
         let is_choice = parameter.kind == ParameterType::Choice;
         if is_choice && parameter.values.is_empty() {
-            self.wrong_key(&pointer, format!("the choice `{name}` has no values"), "name them: `values: [a, b]`");
+            self.wrong_key(&pointer, format!("the choice `{name}` has no values"), "list them: `values: [a, b]`");
         }
         if !is_choice && !parameter.values.is_empty() {
             self.wrong_key(
                 &child(&pointer, "values"),
                 "only a choice has values",
-                "write `type: choice`, or leave `values` away",
+                "write `type: choice`, or remove `values`",
             );
         }
         if parameter.many && parameter.kind == ParameterType::Secret {
             self.wrong_key(
                 &child(&pointer, "many"),
-                "a secret is one value",
-                "give each secret a parameter of its own",
+                "a secret cannot be a list",
+                "declare one parameter per secret",
             );
         }
         if name == "host" && (parameter.many || parameter.kind != ParameterType::Host) {
             self.wrong_key(
                 &pointer,
                 "a parameter called `host` must be one host",
-                "in a step on hosts `host` is that step's host: choose another name",
+                "steps use `host` for their current host, so rename the parameter",
             );
         }
-        match parameter.default_value() {
+        match parameter.default_value(&self.runbook.parameters) {
             None => {}
             Some(DefaultValue::Value(value)) => self.default_value(parameter, &value, &child(&pointer, "default")),
             Some(DefaultValue::Expression(text)) => self.computed(name, parameter, &text, &child(&pointer, "default")),
@@ -82,14 +82,16 @@ impl Checker<'_> {
         let before = self.found.len();
         let of = seen.bare(pointer, text, &mut self.found);
         if self.found.len() > before && parameter.kind.is_text() {
+            let literal = format!("for literal text, write \"'{text}'\"");
             for one in &mut self.found[before..] {
-                if one.hint.is_none() || one.hint_is_generic {
-                    one.hint = Some(format!("it is an expression: for the text itself write \"'{text}'\""));
-                }
+                one.hint = Some(match one.hint.take().filter(|_| !one.hint_is_generic) {
+                    Some(hint) => format!("{hint} ({literal})"),
+                    None => literal.clone(),
+                });
             }
         }
         if Expr::parse(text).is_ok_and(|expr| expr.roots().any(|root| root == name)) {
-            self.found.push(self.place.at_value(pointer, format!("the default of `{name}` needs `{name}` itself")));
+            self.found.push(self.place.at_value(pointer, format!("the default of `{name}` refers to itself")));
         }
         let wanted = Type::of_parameter(parameter.kind, parameter.many);
         let fits = match (wanted, of) {
@@ -100,7 +102,7 @@ impl Checker<'_> {
             (wanted, of) => wanted == of,
         };
         if !fits {
-            let message = format!("this gives {}, but `{name}` is {}", of.words(), wanted.words());
+            let message = format!("expected {} for `{name}`, found {}", wanted.words(), of.words());
             self.found.push(self.place.at_value(pointer, message));
         }
     }

@@ -62,11 +62,19 @@ impl NoReference {
         self
     }
 
+    /// Always lists the fields, because the closest spelling may have another meaning.
+    fn near_field(self, name: &str, known: &[&str]) -> Self {
+        match nearest(name, known.iter().copied()) {
+            Some(near) => self.hint(format!("did you mean `{near}`? Fields: {}", known.join(", "))),
+            None => self.near(name, known),
+        }
+    }
+
     fn near(self, name: &str, known: &[&str]) -> Self {
         match nearest(name, known.iter().copied()) {
             Some(near) => self.hint(format!("did you mean `{near}`?")),
             None if known.is_empty() => self,
-            None => Self { hint_is_generic: true, ..self.hint(format!("known here: {}", known.join(", "))) },
+            None => Self { hint_is_generic: true, ..self.hint(format!("expected one of: {}", known.join(", "))) },
         }
     }
 }
@@ -104,8 +112,8 @@ impl VisibleNames<'_> {
             return self.named(name, text);
         }
         if name == "host" {
-            return Err(NoReference::new("`host` is known only in a step on hosts")
-                .hint("give the step, or a group around it, `hosts:`"));
+            return Err(NoReference::new("`host` is undefined because the step has no `hosts`")
+                .hint("add `hosts:` to the step or to an enclosing group"));
         }
         let mut known: Vec<&str> = ROOTS.iter().map(|root| root.name).chain(["facts", "steps"]).collect();
         known.extend(self.runbook.parameters.keys().map(String::as_str));
@@ -113,7 +121,7 @@ impl VisibleNames<'_> {
         if self.names {
             known.extend(self.runbook.names.keys().map(String::as_str));
         }
-        Err(NoReference::new(format!("there is no `{name}` here")).near(name, &known))
+        Err(NoReference::new(format!("unknown variable `{name}`")).near(name, &known))
     }
 
     /// A `let` is evaluated at each use: its references must be known there. Deferred, if it reads an output.
@@ -144,18 +152,18 @@ impl VisibleNames<'_> {
         };
         let Some((_, gives)) = self.steps.iter().rev().find(|(known, _)| known == id) else {
             if self.all_steps.contains_key(id) {
-                return Err(NoReference::new(format!("the step `{id}` has not ended when this is reached"))
-                    .hint("only earlier steps can be read, and none inside a `for_each` that has ended"));
+                return Err(NoReference::new(format!("the output of step `{id}` is not available here"))
+                    .hint("a step can read only earlier steps, and cannot read into a `for_each` from outside"));
             }
             let known: Vec<&str> = self.steps.iter().map(|(id, _)| *id).collect();
-            return Err(NoReference::new(format!("there is no step `{id}` before this one")).near(id, &known));
+            return Err(NoReference::new(format!("unknown step `{id}`")).near(id, &known));
         };
         let of = match gives {
             Gives::Output(kind) => output_field(kind, rest, path)?,
             Gives::Unknown => Type::Any,
             Gives::Nothing => {
                 return Err(NoReference::new(format!("`{id}` is not a single action and has no output"))
-                    .hint("name a step that does an action"));
+                    .hint("refer to a step that has `do`"));
             }
         };
         Ok(Resolved { of, late: true })
@@ -164,7 +172,7 @@ impl VisibleNames<'_> {
     fn fact(&self, below: &[&str], path: &str) -> Result<Resolved, NoReference> {
         if !self.facts {
             return Err(
-                NoReference::new("facts are not known here").hint("they are looked at when the parameters are known")
+                NoReference::new("facts are not available here").hint("facts are gathered after the parameters are resolved")
             );
         }
         let known: Vec<&str> = self.runbook.facts.keys().map(String::as_str).collect();
@@ -172,7 +180,7 @@ impl VisibleNames<'_> {
             return Err(NoReference::new("name a fact and a field of it").hint("write `facts.NAME.FIELD`"));
         };
         let Some(fact) = self.runbook.facts.get(*name) else {
-            return Err(NoReference::new(format!("there is no fact `{name}`")).near(name, &known));
+            return Err(NoReference::new(format!("unknown fact `{name}`")).near(name, &known));
         };
         let kind = fact.action.keys().next().and_then(|name| crate::engine::registry::action_kind(name));
         let of = match (rest, kind) {
@@ -250,7 +258,7 @@ fn output_field(kind: &'static ActionKind, rest: &[&str], path: &str) -> Result<
         let message = if names.is_empty() {
             format!("`{}` has no output", kind.name)
         } else {
-            format!("the output of `{}` has no `{field}`", kind.name)
+            format!("the output of `{}` has no field `{field}`", kind.name)
         };
         return Err(NoReference::new(message).near(field, &names));
     };
@@ -266,9 +274,9 @@ fn fields(mut of: Type, below: &[&str], mut owner: String) -> Result<Type, NoRef
             let message = if names.is_empty() {
                 format!("{owner} is {} and has no `{name}`", of.words())
             } else {
-                format!("{owner} has no `{name}`")
+                format!("{owner} has no field `{name}`")
             };
-            return Err(NoReference::new(message).near(name, &names));
+            return Err(NoReference::new(message).near_field(name, &names));
         };
         owner = format!("`{name}`");
         of = field.of;

@@ -40,14 +40,14 @@ impl<'a> Checker<'a> {
     fn id(&mut self, step: &'a Step, pointer: &str, known: &mut BTreeSet<&'a str>) {
         let at = child(pointer, "id");
         if !is_identifier(&step.id) {
-            let message = format!("`{}` cannot be the ID of a step", step.id);
+            let message = format!("invalid step ID `{}`", step.id);
             let hint = format!("write `{}`: lower-case letters, digits and `_`", identifier(&step.id));
             self.wrong_value(&at, message, hint);
         } else if !known.insert(&step.id) {
             self.wrong_value(
                 &at,
-                format!("an earlier step is already called `{}`", step.id),
-                "each step of a file has an ID of its own",
+                format!("duplicate step ID `{}`", step.id),
+                "step IDs must be unique within a file",
             );
         }
     }
@@ -75,21 +75,21 @@ impl<'a> Checker<'a> {
                 ("phase", _) => "move it to the first step that runs in this phase",
                 ("with", _) => "`with` gives an included runbook its parameters",
                 ("for_each" | "as" | "hold", _) => "put the step into a group: `steps:`",
-                (_, "a group") => "give it to the steps inside",
-                _ => "it belongs to a step that does an action",
+                (_, "a group") => "move it to the steps inside the group",
+                _ => "move it to a step that has `do`",
             };
-            self.wrong_key(&at, format!("{what} has no `{key}`"), hint);
+            self.wrong_key(&at, format!("{what} cannot have `{key}`"), hint);
         }
         if step.item.is_some() && step.for_each.is_none() {
             let one =
-                self.place.at_key(&child(pointer, "as"), "`as` names the item of a `for_each`, and there is none");
+                self.place.at_key(&child(pointer, "as"), "`as` requires `for_each`");
             self.found.push(one);
         }
         if step.at_once == Some(0) {
             self.wrong_value(
                 &child(pointer, "at_once"),
-                "at least one host is done at once",
-                "leave `at_once` away for all hosts at once",
+                "`at_once` must be at least 1",
+                "remove `at_once` to run on all hosts in parallel",
             );
         }
     }
@@ -179,7 +179,7 @@ impl<'a> Checker<'a> {
             Type::List(item) => *item,
             Type::Any => Type::Any,
             other => {
-                let message = format!("this gives {}, but `for_each` needs a list", other.words());
+                let message = format!("expected a list for `for_each`, found {}", other.words());
                 self.found.push(self.place.at_value(&at, message));
                 Type::Any
             }
@@ -188,7 +188,7 @@ impl<'a> Checker<'a> {
         let is_taken = RESERVED.contains(&name) || name == "host" || self.runbook.parameters.contains_key(name);
         if step.item.is_some() && (is_taken || !is_identifier(name)) {
             let hint =
-                if is_taken { "it means something else already" } else { "write lower-case letters, digits and `_`" };
+                if is_taken { "this name is already in use" } else { "write lower-case letters, digits and `_`" };
             self.wrong_value(&child(pointer, "as"), format!("`{name}` cannot be the name of the item"), hint);
         }
         seen.items.push((name, item));
@@ -199,7 +199,7 @@ impl<'a> Checker<'a> {
         if !matches!(of, Type::Bool | Type::Any) {
             let hint =
                 if matches!(of, Type::List(_)) { "write `… | length > 0`" } else { "compare it with something" };
-            self.wrong_value(pointer, format!("this gives {}, but `when` needs true or false", of.words()), hint);
+            self.wrong_value(pointer, format!("expected true or false for `when`, found {}", of.words()), hint);
         }
     }
 
@@ -209,8 +209,8 @@ impl<'a> Checker<'a> {
         };
         if !kind.holds {
             let others: Vec<&str> = ACTIONS.iter().filter(|kind| kind.holds).map(|kind| kind.name).collect();
-            let message = format!("`{}` cannot be held: nothing gives it back", kind.name);
-            self.wrong_key(&child(pointer, kind.name), message, format!("these can: {}", others.join(", ")));
+            let message = format!("`{}` cannot be used under `hold` because it cannot be reverted", kind.name);
+            self.wrong_key(&child(pointer, kind.name), message, format!("expected one of: {}", others.join(", ")));
         }
     }
 }

@@ -3,13 +3,13 @@
 use std::ops::Range;
 
 use super::seen::{VisibleNames, is_path, single};
-use crate::base::expr::{Expr, ExprError, Template};
+use crate::base::expr::{Expr, ExprError, Template, unwrapped};
 use crate::base::yaml::Diagnostic;
 use crate::engine::runbook::scope::Type;
 use crate::engine::runbook::shape::Given;
 
 /// The places that allow a secret.
-const SECRET: &str = "give it to a command as a variable: `secrets: {NAME: \"${{ … }}\"}`, then `$NAME` in its script";
+const SECRET: &str = "pass it to a command as an environment variable: `secrets: {NAME: \"${{ … }}\"}`, then `$NAME` in its script";
 
 /// May the value come from an earlier step?
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,22 +53,22 @@ impl VisibleNames<'_> {
 
     /// A field that is an expression: its type.
     pub(super) fn bare(&self, pointer: &str, text: &str, found: &mut Vec<Diagnostic>) -> Type {
-        let trimmed = text.trim();
-        if trimmed.starts_with("${{") {
-            let inner = trimmed.trim_start_matches("${{").trim_end_matches("}}").trim();
-            let one = self.place.within(pointer, text, 0..text.len(), "this field is an expression already");
-            found.push(one.hint(format!("write `{inner}`, without `${{{{ }}}}`")));
+        let (inner, start) = unwrapped(text);
+        if inner.trim_start().starts_with("${{") {
+            let one = self.place.within(pointer, text, 0..text.len(), "expected a single expression");
+            found.push(one.hint("put the whole value inside one `${{ }}`, and concatenate text with `~`"));
             return Type::Any;
         }
-        match Expr::parse(text) {
+        match Expr::parse(inner) {
             Ok(expr) => {
-                let wrong = self.references(pointer, text, (&expr, 0), Timing::Early);
-                let of = if wrong.is_empty() { self.infer(text) } else { Type::Any };
+                let wrong = self.references(pointer, text, (&expr, start), Timing::Early);
+                let of = if wrong.is_empty() { self.infer(inner) } else { Type::Any };
                 found.extend(wrong);
                 of
             }
             Err(error) => {
-                found.push(self.no_expression(pointer, text, error));
+                let range = start + error.range.start..start + error.range.end;
+                found.push(self.no_expression(pointer, text, ExprError { range, ..error }));
                 Type::Any
             }
         }
@@ -88,15 +88,15 @@ impl VisibleNames<'_> {
             let (message, hint) = match resolved {
                 Err(why) => (why.message, why.hint),
                 Ok(resolved) if resolved.late && known == Timing::Early => {
-                    let hint = "an output of an earlier step is allowed only if the reference says `may be known late`";
-                    (format!("`{path}` cannot be known when the plan is made"), Some(hint.to_owned()))
+                    let hint = "step output is allowed only in parameters that the reference marks `accepts step output`";
+                    (format!("`{path}` is not available during planning"), Some(hint.to_owned()))
                 }
                 Ok(resolved) if resolved.late && !is_path(written) => {
                     let hint = "write `${{ steps.ID.FIELD }}` with nothing else between the braces";
-                    (format!("`{path}` is known late: it can be used, not computed with"), Some(hint.to_owned()))
+                    (format!("`{path}` is step output and cannot be part of a larger expression"), Some(hint.to_owned()))
                 }
                 Ok(resolved) if resolved.of == Type::Secret && written != path => {
-                    let message = format!("`{path}` is a secret: it can be passed on, not computed with");
+                    let message = format!("`{path}` is a secret and cannot be part of a larger expression");
                     (message, Some(SECRET.to_owned()))
                 }
                 Ok(_) => continue,

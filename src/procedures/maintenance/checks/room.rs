@@ -16,6 +16,7 @@ use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 pub struct Room {
     /// The bytes to be written.
     #[serde(rename = "for")]
+    #[schemars(extend("x-bytes" = true))]
     pub more: u64,
 }
 

@@ -25,14 +25,19 @@ pub struct DiskSpace {
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
     /// Bytes on the file system of etcd's data.
+    #[schemars(extend("x-bytes" = true))]
     pub free: f64,
     /// Bytes on the file system of etcd's log; added to the data's if both share one.
+    #[schemars(extend("x-bytes" = true))]
     pub log: f64,
     /// Bytes in etcdops' own folder on the host, for uploads and copies.
+    #[schemars(extend("x-bytes" = true))]
     pub own: f64,
     /// Bytes on the file system of etcd's programs.
+    #[schemars(extend("x-bytes" = true))]
     pub programs: f64,
     /// Bytes on this machine, for backups.
+    #[schemars(extend("x-bytes" = true))]
     pub library: f64,
     /// Default: the host's data directory.
     pub path: Option<String>,
@@ -47,6 +52,7 @@ pub struct DiskSpace {
     /// The host that makes data directories for others, one after another, and so needs more room in etcdops' own folder.
     pub helper: Option<String>,
     /// Bytes for what it has there of one of them.
+    #[schemars(extend("x-bytes" = true))]
     pub helping: f64,
     /// Advice if there is too little space.
     pub hint: Option<String>,

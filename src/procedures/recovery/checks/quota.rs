@@ -18,6 +18,7 @@ pub struct Quota {
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
     /// Bytes of the database.
+    #[schemars(extend("x-bytes" = true))]
     pub above: u64,
 }
 

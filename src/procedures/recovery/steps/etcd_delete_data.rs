@@ -29,6 +29,7 @@ pub struct EtcdDeleteData {
     /// Its SHA-256, 64 hex digits.
     pub sha256: Deferred<String>,
     /// Its size in bytes.
+    #[schemars(extend("x-bytes" = true))]
     pub size: Deferred<u64>,
 }
 

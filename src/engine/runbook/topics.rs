@@ -1,0 +1,83 @@
+//! The reference of the expression language, generated from the tables that the checker uses.
+
+use serde::Serialize;
+
+use super::scope::{BACKUP, Field, HOST, MEMBER, ROOTS};
+use crate::base::expr::{FILTERS, FUNCTIONS, TESTS};
+
+/// A part of the reference that is neither an action nor a condition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Topic {
+    pub name: &'static str,
+    /// `language`, `variable` or `type`.
+    pub sort: &'static str,
+    pub doc: String,
+    pub entries: Vec<TopicEntry>,
+}
+
+/// A field, a filter or a piece of syntax.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct TopicEntry {
+    pub name: String,
+    /// The type of a field.
+    pub gives: Option<&'static str>,
+    pub doc: String,
+}
+
+const LANGUAGE: &str = "Expressions use Jinja syntax (MiniJinja) and are written `${{ EXPRESSION }}`. The braces are optional in \
+    `when`, `for_each` and `default`. Expressions are evaluated during planning and cannot read files, the environment or the \
+    clock. An undefined name is an error.";
+
+const SYNTAX: &[(&str, &str)] = &[
+    ("'text', 42, true, none, [1, 2]", "Literals."),
+    ("a.b, a[0], a[1:]", "Field, index and slice."),
+    ("==, !=, <, <=, >, >=, in, not in", "Comparisons."),
+    ("and, or, not", "Logical operators."),
+    ("+, -, *, /, //, %", "Arithmetic."),
+    ("a ~ b", "Concatenates text."),
+    ("a if condition else b", "Chooses between two values."),
+    ("a | filter(arguments)", "Applies a filter. See `filters`."),
+];
+
+const LOCALS: &[(&str, &str)] = &[
+    ("host", "The current host, in a step that has `hosts`."),
+    ("item", "The current element of `for_each`. Rename it with `as`."),
+    ("NAME", "A parameter, or a name defined under `let`."),
+    ("facts.NAME.FIELD", "The output of a fact, for the current host or for the only host that was queried."),
+    ("facts.NAME.all", "The outputs of a fact from all hosts. Each has the additional field `host`."),
+    ("steps.ID.FIELD", "The output of an earlier step. Allowed only in parameters marked `accepts step output`."),
+];
+
+/// All topics, in reading order.
+pub fn all() -> Vec<Topic> {
+    let names = |list: &str| list.split(' ').map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+    let mut syntax = entries(SYNTAX);
+    syntax.push(entry("a is test", &format!("Applies a test: {}.", names(TESTS))));
+    syntax.push(entry("function(arguments)", &format!("Calls a function: {}.", names(FUNCTIONS))));
+    let variables = ROOTS.iter().map(|root| entry(root.name, root.doc)).chain(entries(LOCALS)).collect();
+    let topic = |name, sort, doc: &str, entries| Topic { name, sort, doc: doc.to_owned(), entries };
+    let mut topics = vec![
+        topic("expressions", "language", LANGUAGE, syntax),
+        topic("variables", "language", "The names that an expression can read.", variables),
+        topic("filters", "language", "Filters transform a value, as in `cluster.hosts | sort(attribute='leads')`.", entries(FILTERS)),
+    ];
+    topics.extend(ROOTS.iter().map(|root| topic(root.name, "variable", root.doc, fields(root.of.fields().unwrap_or_default()))));
+    topics.extend([
+        topic("host", "type", "A host of the inventory. Used as text, it is the host's name.", fields(HOST)),
+        topic("member", "type", "A member of the cluster. Used as text, it is the member's ID.", fields(MEMBER)),
+        topic("backup", "type", "A backup in the backup store. Used as text, it is the backup's name.", fields(BACKUP)),
+    ]);
+    topics
+}
+
+fn entry(name: &str, doc: &str) -> TopicEntry {
+    TopicEntry { name: name.to_owned(), gives: None, doc: doc.to_owned() }
+}
+
+fn entries(table: &[(&str, &str)]) -> Vec<TopicEntry> {
+    table.iter().map(|(name, doc)| entry(name, doc)).collect()
+}
+
+fn fields(table: &[Field]) -> Vec<TopicEntry> {
+    table.iter().map(|field| TopicEntry { gives: Some(field.of.words()), ..entry(field.name, field.doc) }).collect()
+}
