@@ -74,13 +74,13 @@ impl From<CatalogueError> for Failure {
             CatalogueError::Unknown { name, near } => {
                 let failure = Self::usage(format!("runbook `{name}` not found"));
                 match near {
-                    Some(near) => failure.hint(format!("did you mean `{near}`? List all runbooks with: etcdops runbooks list")),
+                    Some(near) => {
+                        failure.hint(format!("did you mean `{near}`? List all runbooks with: etcdops runbooks list"))
+                    }
                     None => failure.hint("list all runbooks with: etcdops runbooks list"),
                 }
             }
-            CatalogueError::Broken { name, text } => {
-                Self::usage(format!("runbook `{name}` is invalid")).exhibit(text)
-            }
+            CatalogueError::Broken { name, text } => Self::usage(format!("runbook `{name}` is invalid")).exhibit(text),
             CatalogueError::Part { ref name } => Self::usage(error.to_string())
                 .hint(format!("include it in a runbook. To see its parameters: etcdops runbooks show {name}")),
             CatalogueError::Unreadable { .. } => Self::usage(error.to_string()),

@@ -83,8 +83,7 @@ impl Ui {
         }
         let mut table = Table::new([Column::Name("RUNBOOK"), Column::Name("SOURCE"), Column::Prose("TITLE")]);
         for row in rows {
-            let does =
-                row.title.clone().unwrap_or_else(|| "invalid, see `etcdops runbooks check`".to_owned());
+            let does = row.title.clone().unwrap_or_else(|| "invalid, see `etcdops runbooks check`".to_owned());
             let from = match (row.built_in, row.shadows) {
                 (true, _) => "built-in",
                 (false, false) => "user",
@@ -137,7 +136,8 @@ impl Ui {
     }
 
     fn topic(&self, topic: &Topic, width: usize) -> String {
-        let mut lines = vec![format!("{}  {}", self.paint().bold(topic.name), topic.sort), text::wrap("  ", &topic.doc, width)];
+        let mut lines =
+            vec![format!("{}  {}", self.paint().bold(topic.name), topic.sort), text::wrap("  ", &topic.doc, width)];
         for entry in &topic.entries {
             let gives = entry.gives.map(|gives| format!("{gives}. ")).unwrap_or_default();
             lines.push(item(&entry.name, &format!("{gives}{}", entry.doc), width));
@@ -146,7 +146,8 @@ impl Ui {
     }
 
     fn page(&self, page: &ReferencePage, width: usize) -> String {
-        let mut lines = vec![format!("{}  {}", self.paint().bold(page.name), page.sort), text::wrap("  ", &page.doc, width)];
+        let mut lines =
+            vec![format!("{}  {}", self.paint().bold(page.name), page.sort), text::wrap("  ", &page.doc, width)];
         lines.extend(page.usage().iter().map(|note| format!("  {note}")));
         if !page.parameters.is_empty() {
             lines.push("  Parameters:".to_owned());
@@ -157,7 +158,9 @@ impl Ui {
         if !page.output.is_empty() {
             lines.push("  Output:".to_owned());
         }
-        lines.extend(page.output.iter().map(|field| item(field.name, &format!("{}. {}", field.gives, field.doc), width)));
+        lines.extend(
+            page.output.iter().map(|field| item(field.name, &format!("{}. {}", field.gives, field.doc), width)),
+        );
         lines.join("\n")
     }
 }
@@ -169,7 +172,8 @@ fn item(name: &str, doc: &str, width: usize) -> String {
 }
 
 fn index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> String {
-    let all = topics.iter().map(|topic| (topic.sort, topic.name)).chain(pages.iter().map(|page| (page.sort, page.name)));
+    let all =
+        topics.iter().map(|topic| (topic.sort, topic.name)).chain(pages.iter().map(|page| (page.sort, page.name)));
     let groups = [
         ("language", "Language:    "),
         ("variable", "Variables:   "),

@@ -108,8 +108,10 @@ fn the_reference_starts_with_an_index_and_covers_the_language() {
     for word in ["Actions:", "service.restart", "Conditions:", "expressions", "filters", "variables"] {
         assert!(index.contains(word), "{word}: {index}");
     }
-    let _ = cli.run(["runbooks", "reference", "host", "filters"]).code(0).shows(&["leads: true or false", "selectattr:"]);
-    let both: Value = serde_json::from_str(&cli.run(["runbooks", "reference", "member", "-o", "json"]).code(0).stdout).unwrap();
+    let _ =
+        cli.run(["runbooks", "reference", "host", "filters"]).code(0).shows(&["leads: true or false", "selectattr:"]);
+    let both: Value =
+        serde_json::from_str(&cli.run(["runbooks", "reference", "member", "-o", "json"]).code(0).stdout).unwrap();
     assert_eq!(both["pages"][0]["sort"], "condition");
     assert_eq!(both["topics"][0]["sort"], "type");
 }
@@ -322,7 +324,11 @@ fn a_runbook_of_ones_own_is_begun_checked_and_wins() {
     let current: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(schema).unwrap()).unwrap();
     assert_eq!(current, json_schema());
     let _ = cli.run(["runbooks", "list"]).code(0).shows(&["user (override)", "Stop etcd on HOSTS"]);
-    let _ = cli.run(["runbooks", "show", "restart"]).code(0).says(&["overrides the built-in runbook"]).shows(&["leader.move"]);
+    let _ = cli
+        .run(["runbooks", "show", "restart"])
+        .code(0)
+        .says(&["overrides the built-in runbook"])
+        .shows(&["leader.move"]);
     let _ = cli.run(["runbooks", "new", "restart"]).code(2).says(&["already exists"]);
     let _ = cli
         .run(["runbooks", "new", "mine"])

@@ -10,12 +10,12 @@ use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::check::check;
 use etcdops::engine::runbook::parse::parse;
 
-struct Page {
-    path: PathBuf,
-    text: String,
+pub(super) struct Page {
+    pub(super) path: PathBuf,
+    pub(super) text: String,
 }
 
-fn top() -> &'static Path {
+pub(super) fn top() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
@@ -26,7 +26,7 @@ fn page(path: &str) -> Page {
 }
 
 /// The README first.
-fn pages() -> Vec<Page> {
+pub(super) fn pages() -> Vec<Page> {
     let mut names: Vec<String> = std::fs::read_dir(top().join("docs"))
         .unwrap()
         .map(|entry| format!("docs/{}", entry.unwrap().file_name().into_string().unwrap()))
@@ -37,20 +37,31 @@ fn pages() -> Vec<Page> {
 }
 
 impl Page {
-    /// The indented block whose first line begins with `first`.
-    fn block(&self, first: &str) -> SourceFile {
-        let lines = self.text.lines();
-        let lines = lines.skip_while(|line| !line.starts_with(&format!("    {first}")));
-        let block = lines.take_while(|line| line.is_empty() || line.starts_with("    "));
-        let text: Vec<&str> = block.map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
-        assert!(!text.is_empty(), "{}: no block `{first}`", self.path.display());
-        SourceFile::new(self.path.display().to_string(), text.join("\n"))
+    /// The fenced YAML blocks whose first line begins with `first`.
+    fn blocks(&self, first: &str) -> Vec<SourceFile> {
+        let blocks = self.text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
+        let blocks = blocks.filter(|block| block.starts_with(first));
+        let blocks: Vec<_> = blocks.map(|block| SourceFile::new(self.path.display().to_string(), block)).collect();
+        assert!(!blocks.is_empty(), "{}: no block `{first}`", self.path.display());
+        blocks
+    }
+
+    /// Each line, and the language of its code block if it is in one.
+    fn lines(&self) -> Vec<(&str, Option<&str>)> {
+        let (mut language, mut lines) = (None, Vec::new());
+        for line in self.text.lines() {
+            match line.strip_prefix("```") {
+                Some(name) => language = language.is_none().then_some(name),
+                None => lines.push((line, language)),
+            }
+        }
+        lines
     }
 
     /// Targets of links to other files of this repository.
     fn links(&self) -> Vec<&str> {
         let targets = self.text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-        targets.filter(|target| !target.contains("://")).collect()
+        targets.filter(|target| !target.contains("://") && !target.starts_with('#')).collect()
     }
 
     /// Everything that begins with a command: lines of blocks, and text between backquotes.
@@ -58,9 +69,10 @@ impl Page {
         let program = etcdops::cli::command();
         let known = |word: &str| program.get_subcommands().any(|command| command.get_name() == word);
         let mut found = Vec::new();
-        for line in self.text.lines() {
-            let spans: Vec<&str> = match line.strip_prefix("    ") {
-                Some(code) => code.trim_start_matches("$ ").split(" && ").collect(),
+        for (line, language) in self.lines() {
+            let spans: Vec<&str> = match language {
+                Some("sh") => line.split(" && ").collect(),
+                Some(_) => line.strip_prefix("$ ").into_iter().collect(),
                 None => line.split('`').skip(1).step_by(2).collect(),
             };
             for span in spans {
@@ -72,7 +84,7 @@ impl Page {
                 // `etcdops COMMAND` represents any command.
                 if named && words.get(1).is_some_and(|word| word != "COMMAND") {
                     found.push(words);
-                } else if words.first().is_some_and(|word| known(word)) && !line.starts_with("    ") {
+                } else if words.first().is_some_and(|word| known(word)) && language.is_none() {
                     found.push([vec!["etcdops".to_owned()], words].concat());
                 }
             }
@@ -110,38 +122,53 @@ fn links_lead_somewhere_and_every_page_is_found_from_the_readme() {
 
 #[test]
 fn inventories_are_read() {
-    for (name, hosts) in [("README.md", 3), ("docs/inventory.md", 3)] {
-        let source = page(name).block("clusters:");
+    for (name, hosts) in [("docs/setup.md", 3), ("docs/inventory.md", 3)] {
+        let source = page(name).blocks("clusters:").remove(0);
         let inventory =
             Inventory::load(&source).unwrap_or_else(|found| panic!("{}", render(&found, &source, false, None)));
-        let cluster = inventory.cluster("tools-k8s").unwrap();
+        let cluster = inventory.cluster("prod").unwrap();
         assert_eq!(cluster.config.hosts.len(), hosts, "{name}");
     }
 }
 
 #[test]
-fn the_runbook_is_right() {
-    let source = page("docs/runbooks.md").block("title:");
-    let found = match parse(source.clone()) {
-        Err(found) => found,
-        Ok(document) => check(&document, &Catalogue::embedded()),
-    };
-    assert!(found.is_empty(), "{}", render(&found, &source, false, None));
+fn the_runbooks_of_the_guide_are_valid() {
+    for source in page("docs/runbooks.md").blocks("title:") {
+        let found = match parse(source.clone()) {
+            Err(found) => found,
+            Ok(document) => check(&document, &Catalogue::embedded()),
+        };
+        assert!(found.is_empty(), "{}", render(&found, &source, false, None));
+    }
+}
+
+/// Rows of tables and lines of code cannot be wrapped.
+#[test]
+fn prose_is_wrapped_at_100_columns() {
+    for page in pages().into_iter().chain([page("CHANGELOG.md")]) {
+        let lines = page.lines();
+        let prose = lines.iter().filter(|(line, language)| language.is_none() && !line.starts_with(['|', '<']));
+        let long: Vec<_> = prose.filter(|(line, _)| line.chars().count() > 100).collect();
+        assert!(long.is_empty(), "{}: {long:#?}", page.path.display());
+    }
 }
 
 /// Missing values are not a mistake: prose names a command by its first words.
 #[test]
 fn commands_and_flags_are_known() {
-    let mut count = 0;
-    for page in pages() {
+    let (mut count, mut wrong) = (0, Vec::new());
+    // The generated reference names actions and fields, some of which are also names of commands.
+    for page in pages().iter().filter(|page| !page.path.ends_with("runbook-reference.md")) {
         for words in page.commands() {
             count += 1;
             let Err(error) = etcdops::cli::command().try_get_matches_from(&words) else {
                 continue;
             };
-            let wrong = matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand);
-            assert!(!wrong, "{}: `{}`: {error}", page.path.display(), words.join(" "));
+            if matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand) {
+                wrong.push(format!("{}: `{}`", page.path.display(), words.join(" ")));
+            }
         }
     }
+    assert!(wrong.is_empty(), "{wrong:#?}");
     assert!(count > 80, "{count} commands were found");
 }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::docs::{pages, top};
 use crate::support::cli::Cli;
 
 #[test]
@@ -26,4 +27,48 @@ fn the_completion_scripts_are_current() {
         assert_eq!(made, current, "run `etcdops generate completions completions`");
         let _ = cli.run(["completions", shell]).code(0).stdout(&made);
     }
+}
+
+/// Whether the file has this text. With `ETCDOPS_BLESS=1` the file is rewritten first.
+fn is_current(path: &Path, text: &str) -> bool {
+    let matches = || std::fs::read_to_string(path).is_ok_and(|current| current == text);
+    if std::env::var_os("ETCDOPS_BLESS").is_some() && !matches() {
+        etcdops::base::files::write_private(path, text.as_bytes()).unwrap();
+    }
+    matches()
+}
+
+#[test]
+fn the_runbook_reference_is_current() {
+    let path = top().join("docs/runbook-reference.md");
+    assert!(
+        is_current(&path, &super::reference::markdown()),
+        "run: ETCDOPS_BLESS=1 cargo test --test main repo::generated"
+    );
+}
+
+/// Replaces the fenced block after each `<!-- screen: STEM -->` with the body of that golden file.
+fn with_screens(page: &str) -> String {
+    let (mut lines, mut text) = (page.lines(), String::new());
+    while let Some(line) = lines.next() {
+        text.push_str(&format!("{line}\n"));
+        let Some(stem) = line.strip_prefix("<!-- screen: ").and_then(|rest| rest.strip_suffix(" -->")) else {
+            continue;
+        };
+        let path = top().join(format!("tests/screens/snapshots/{stem}.snap"));
+        let snapshot = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        let (_, body) = snapshot.split_once("\n---\n").unwrap();
+        let fence = lines.next().filter(|line| line.starts_with("```"));
+        let fence = fence.unwrap_or_else(|| panic!("expected a fenced block after the marker of {stem}"));
+        assert!(lines.any(|line| line == "```"), "the block of {stem} is not closed");
+        text.push_str(&format!("{fence}\n{}\n```\n", body.trim_start_matches('\n').trim_end()));
+    }
+    text
+}
+
+#[test]
+fn the_screens_in_the_docs_match_the_golden_files() {
+    let stale = pages().into_iter().filter(|page| !is_current(&page.path, &with_screens(&page.text)));
+    let stale: Vec<_> = stale.map(|page| page.path).collect();
+    assert!(stale.is_empty(), "{stale:?}: run: ETCDOPS_BLESS=1 cargo test --test main repo::generated");
 }

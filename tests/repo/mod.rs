@@ -4,4 +4,5 @@ mod docs;
 mod generated;
 mod layering;
 mod layout;
+mod reference;
 mod sources;

@@ -39,7 +39,12 @@ pub(super) fn check(text: &str) -> Result<(), ExprError> {
 /// Words after which a parenthesis calls nothing.
 const OPERATORS: &[&str] = &["and", "or", "not", "in", "is", "if", "else"];
 
-fn known(what: &str, name: &str, range: &Range<usize>, names: impl Iterator<Item = &'static str> + Clone) -> Result<(), ExprError> {
+fn known(
+    what: &str,
+    name: &str,
+    range: &Range<usize>,
+    names: impl Iterator<Item = &'static str> + Clone,
+) -> Result<(), ExprError> {
     if names.clone().any(|known| known == name) {
         return Ok(());
     }

@@ -41,7 +41,8 @@ pub fn bind(
     let mut open: Vec<(&String, &Parameter)> = declared.iter().collect();
     while !open.is_empty() {
         let waits = |(name, parameter): &(&String, &Parameter)| {
-            !given.contains_key(*name) && reads(parameter, declared).iter().any(|read| open.iter().any(|(name, _)| *name == read))
+            !given.contains_key(*name)
+                && reads(parameter, declared).iter().any(|read| open.iter().any(|(name, _)| *name == read))
         };
         let (mut later, mut now): (Vec<_>, Vec<_>) = open.iter().copied().partition(waits);
         if now.is_empty() {

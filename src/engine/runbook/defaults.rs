@@ -25,7 +25,11 @@ impl Parameter {
             ParameterType::Duration => text.parse::<Span>().is_ok(),
             ParameterType::Choice => self.values.contains(text),
             ParameterType::Secret => true,
-            ParameterType::Text | ParameterType::Path | ParameterType::Url | ParameterType::Host | ParameterType::Member => {
+            ParameterType::Text
+            | ParameterType::Path
+            | ParameterType::Url
+            | ParameterType::Host
+            | ParameterType::Member => {
                 let others = declared.iter().filter(|(_, other)| !std::ptr::eq(*other, self));
                 let others: Vec<&str> = others.map(|(name, _)| name.as_str()).collect();
                 !is_expression(text, &others) && !resembles_expression(text, &others)
@@ -56,7 +60,8 @@ fn resembles_expression(text: &str, parameters: &[&str]) -> bool {
     if rest.is_empty() {
         return nearest(first, parameters.iter().copied()).is_some();
     }
-    let continues = rest.starts_with(['.', '[']) || [" |", "|", " ~ ", " if ", " or "].iter().any(|next| rest.starts_with(next));
+    let continues =
+        rest.starts_with(['.', '[']) || [" |", "|", " ~ ", " if ", " or "].iter().any(|next| rest.starts_with(next));
     let variables = ROOTS.iter().map(|root| root.name).chain(["facts", "steps", "host"]);
     let mut names: Vec<&str> = parameters.to_vec();
     for name in variables {
@@ -79,7 +84,17 @@ mod tests {
 
     #[test]
     fn plain_text_is_taken_literally() {
-        let texts = ["uptime", "command", "df -h /var", "/var/lib/etcd", "https://example.org/", "cluster-a", "ps ax | head", "1GiB", ""];
+        let texts = [
+            "uptime",
+            "command",
+            "df -h /var",
+            "/var/lib/etcd",
+            "https://example.org/",
+            "cluster-a",
+            "ps ax | head",
+            "1GiB",
+            "",
+        ];
         for text in texts {
             assert_eq!(default_of("text", text), DefaultValue::Value(text.into()), "{text}");
         }
@@ -89,8 +104,18 @@ mod tests {
 
     #[test]
     fn expressions_and_their_typos_stay_expressions() {
-        let valid = ["none", "'uptime'", "\"uptime\"", "[]", "1 + 2", "target", "cluster.name ~ '-x'", "not cluster.has_quorum"];
-        let typos = ["cluster.hsts", "clustr.name", "traget", "target.nme", "cluster.name | uper", "'open", "facts.disk.free"];
+        let valid = [
+            "none",
+            "'uptime'",
+            "\"uptime\"",
+            "[]",
+            "1 + 2",
+            "target",
+            "cluster.name ~ '-x'",
+            "not cluster.has_quorum",
+        ];
+        let typos =
+            ["cluster.hsts", "clustr.name", "traget", "target.nme", "cluster.name | uper", "'open", "facts.disk.free"];
         for text in valid.into_iter().chain(typos) {
             assert_eq!(default_of("text", text), DefaultValue::Expression(text.to_owned()), "{text}");
         }

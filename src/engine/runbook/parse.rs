@@ -100,7 +100,8 @@ fn keyed(
 ) {
     if let Some(name) = value.as_str() {
         // Replaces the generic type error at the same position.
-        let better = place.at_value(pointer, format!("the {what} `{name}` needs a map of parameters, even if it is empty"));
+        let better =
+            place.at_value(pointer, format!("the {what} `{name}` needs a map of parameters, even if it is empty"));
         found.retain(|one| one.span != better.span);
         found.push(better.hint(format!("write `{{{name}: {{}}}}`")));
     }

@@ -192,8 +192,10 @@ impl<'a> Shape<'a> {
     }
 
     fn not_allowed(&mut self, text: &str, allowed: &[&str], pointer: &str) {
-        let hint = nearest(text, allowed.iter().copied())
-            .map_or_else(|| format!("expected one of: {}", allowed.join(", ")), |near| format!("did you mean `{near}`?"));
+        let hint = nearest(text, allowed.iter().copied()).map_or_else(
+            || format!("expected one of: {}", allowed.join(", ")),
+            |near| format!("did you mean `{near}`?"),
+        );
         self.found.push(self.place.at_value(pointer, format!("invalid value `{text}`")).hint(hint));
     }
 

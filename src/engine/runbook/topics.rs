@@ -59,9 +59,16 @@ pub fn all() -> Vec<Topic> {
     let mut topics = vec![
         topic("expressions", "language", LANGUAGE, syntax),
         topic("variables", "language", "The names that an expression can read.", variables),
-        topic("filters", "language", "Filters transform a value, as in `cluster.hosts | sort(attribute='leads')`.", entries(FILTERS)),
+        topic(
+            "filters",
+            "language",
+            "Filters transform a value, as in `cluster.hosts | sort(attribute='leads')`.",
+            entries(FILTERS),
+        ),
     ];
-    topics.extend(ROOTS.iter().map(|root| topic(root.name, "variable", root.doc, fields(root.of.fields().unwrap_or_default()))));
+    topics.extend(
+        ROOTS.iter().map(|root| topic(root.name, "variable", root.doc, fields(root.of.fields().unwrap_or_default()))),
+    );
     topics.extend([
         topic("host", "type", "A host of the inventory. Used as text, it is the host's name.", fields(HOST)),
         topic("member", "type", "A member of the cluster. Used as text, it is the member's ID.", fields(MEMBER)),

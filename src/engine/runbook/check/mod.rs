@@ -101,11 +101,7 @@ impl<'a> Checker<'a> {
         let pointer = child("/let", name);
         self.new_name(&pointer, name, "variable");
         if reaches(self.runbook, name, name) {
-            self.wrong_key(
-                &pointer,
-                format!("`{name}` refers to itself"),
-                "names under `let` must not form a cycle",
-            );
+            self.wrong_key(&pointer, format!("`{name}` refers to itself"), "names under `let` must not form a cycle");
             return;
         }
         let mut best = self.seen();
@@ -180,11 +176,7 @@ impl<'a> Checker<'a> {
         if !is_identifier(name) {
             self.bad_name(pointer, name, what);
         } else if RESERVED.contains(&name) {
-            self.wrong_key(
-                pointer,
-                format!("the name `{name}` is reserved"),
-                "choose another name",
-            );
+            self.wrong_key(pointer, format!("the name `{name}` is reserved"), "choose another name");
         } else if pointer.starts_with("/let/") && self.runbook.parameters.contains_key(name) {
             self.wrong_key(pointer, format!("`{name}` is already a parameter"), "choose another name");
         }

@@ -25,11 +25,7 @@ impl Checker<'_> {
             );
         }
         if parameter.many && parameter.kind == ParameterType::Secret {
-            self.wrong_key(
-                &child(&pointer, "many"),
-                "a secret cannot be a list",
-                "declare one parameter per secret",
-            );
+            self.wrong_key(&child(&pointer, "many"), "a secret cannot be a list", "declare one parameter per secret");
         }
         if name == "host" && (parameter.many || parameter.kind != ParameterType::Host) {
             self.wrong_key(

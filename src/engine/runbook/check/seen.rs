@@ -171,9 +171,8 @@ impl VisibleNames<'_> {
 
     fn fact(&self, below: &[&str], path: &str) -> Result<Resolved, NoReference> {
         if !self.facts {
-            return Err(
-                NoReference::new("facts are not available here").hint("facts are gathered after the parameters are resolved")
-            );
+            return Err(NoReference::new("facts are not available here")
+                .hint("facts are gathered after the parameters are resolved"));
         }
         let known: Vec<&str> = self.runbook.facts.keys().map(String::as_str).collect();
         let [name, rest @ ..] = below else {

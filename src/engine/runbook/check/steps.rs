@@ -44,11 +44,7 @@ impl<'a> Checker<'a> {
             let hint = format!("write `{}`: lower-case letters, digits and `_`", identifier(&step.id));
             self.wrong_value(&at, message, hint);
         } else if !known.insert(&step.id) {
-            self.wrong_value(
-                &at,
-                format!("duplicate step ID `{}`", step.id),
-                "step IDs must be unique within a file",
-            );
+            self.wrong_value(&at, format!("duplicate step ID `{}`", step.id), "step IDs must be unique within a file");
         }
     }
 
@@ -81,8 +77,7 @@ impl<'a> Checker<'a> {
             self.wrong_key(&at, format!("{what} cannot have `{key}`"), hint);
         }
         if step.item.is_some() && step.for_each.is_none() {
-            let one =
-                self.place.at_key(&child(pointer, "as"), "`as` requires `for_each`");
+            let one = self.place.at_key(&child(pointer, "as"), "`as` requires `for_each`");
             self.found.push(one);
         }
         if step.at_once == Some(0) {

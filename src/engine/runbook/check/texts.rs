@@ -9,7 +9,8 @@ use crate::engine::runbook::scope::Type;
 use crate::engine::runbook::shape::Given;
 
 /// The places that allow a secret.
-const SECRET: &str = "pass it to a command as an environment variable: `secrets: {NAME: \"${{ … }}\"}`, then `$NAME` in its script";
+const SECRET: &str =
+    "pass it to a command as an environment variable: `secrets: {NAME: \"${{ … }}\"}`, then `$NAME` in its script";
 
 /// May the value come from an earlier step?
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,12 +89,16 @@ impl VisibleNames<'_> {
             let (message, hint) = match resolved {
                 Err(why) => (why.message, why.hint),
                 Ok(resolved) if resolved.late && known == Timing::Early => {
-                    let hint = "step output is allowed only in parameters that the reference marks `accepts step output`";
+                    let hint =
+                        "step output is allowed only in parameters that the reference marks `accepts step output`";
                     (format!("`{path}` is not available during planning"), Some(hint.to_owned()))
                 }
                 Ok(resolved) if resolved.late && !is_path(written) => {
                     let hint = "write `${{ steps.ID.FIELD }}` with nothing else between the braces";
-                    (format!("`{path}` is step output and cannot be part of a larger expression"), Some(hint.to_owned()))
+                    (
+                        format!("`{path}` is step output and cannot be part of a larger expression"),
+                        Some(hint.to_owned()),
+                    )
                 }
                 Ok(resolved) if resolved.of == Type::Secret && written != path => {
                     let message = format!("`{path}` is a secret and cannot be part of a larger expression");

@@ -55,11 +55,7 @@ pub(super) static CLUSTER: &[Field] = &[
     field("client_urls", TEXTS, "The client URLs of all members before the first step."),
     field("peer_urls", TEXTS, "The peer URLs of all members before the first step."),
     field("named_peers", TEXTS, "`NAME=PEER_URL` for each member, as in `initial-cluster`."),
-    field(
-        "revision",
-        Type::Number,
-        "The highest revision that is reported now or was seen earlier, or 0.",
-    ),
+    field("revision", Type::Number, "The highest revision that is reported now or was seen earlier, or 0."),
     field("db_size", Type::Number, "The size in bytes of the largest database among responding members."),
     field("alarms", TEXTS, "The active alarms: `NOSPACE`, `CORRUPT`."),
 ];
@@ -110,7 +106,11 @@ pub static HOST: &[Field] = &[
     field("peer_url", Type::Text, "The peer URL from the inventory or the member list, or none."),
     field("client_url", Type::Text, "The client URL from the inventory or the member list, or none."),
     field("as_member", Type::Text, "`NAME=PEER_URL`, for the `initial-cluster` of a new cluster."),
-    field("data_dir", Type::Text, "The data directory in the inventory, or none. `service.inspect` reads it from the host."),
+    field(
+        "data_dir",
+        Type::Text,
+        "The data directory in the inventory, or none. `service.inspect` reads it from the host.",
+    ),
     field("wal_dir", Type::Text, "The WAL directory in the inventory, or none."),
     field("unit", Type::Text, "The name of etcd's unit, without `.service`."),
     field("service_kind", Type::Text, "`systemd`, `container`, `static-pod`, `k3s` or `process`."),
@@ -160,7 +160,11 @@ pub static BACKUP: &[Field] = &[
     ),
     field("size", Type::Number, "The size in bytes."),
     field("sha256", Type::Text, "The SHA-256 of the file, in hex."),
-    field("revision", Type::Number, "The revision of the last entry, as etcd's tools print it. A restore bumps this revision."),
+    field(
+        "revision",
+        Type::Number,
+        "The revision of the last entry, as etcd's tools print it. A restore bumps this revision.",
+    ),
     field(
         "store_revision",
         Type::Number,
@@ -192,16 +196,16 @@ pub static BACKUP: &[Field] = &[
         "A warning if the key count fell by more than 20% since the previous backup. Otherwise empty.",
     ),
     field("suspect", Type::Text, "A warning if the backup may come from a corrupt member. Otherwise empty."),
-    field("lacks", Type::Text, "What the backup lacks compared with the data directory it was extracted from. Otherwise empty."),
+    field(
+        "lacks",
+        Type::Text,
+        "What the backup lacks compared with the data directory it was extracted from. Otherwise empty.",
+    ),
     field(
         "dead_quorum",
         Type::Bool,
         "Whether the hosts declared dead had a majority of the voters recorded in the backup.",
     ),
-    field(
-        "forced_member",
-        Type::Text,
-        "The member ID used to restore v2 data, in hex. Empty without v2 data.",
-    ),
+    field("forced_member", Type::Text, "The member ID used to restore v2 data, in hex. Empty without v2 data."),
     field("forced_cluster", Type::Text, "The cluster ID used to restore v2 data, in hex."),
 ];
