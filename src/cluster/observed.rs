@@ -42,6 +42,12 @@ pub enum Symptom {
     ClockSkew,
     /// The server certificate is not valid for the name in the URL.
     NameMismatch,
+    /// The port requires TLS, and the URL has the scheme `http`.
+    TlsRequired,
+    /// No trusted CA has signed the server certificate.
+    UnknownCa,
+    /// The server requires a client certificate, or rejects the one that was sent.
+    ClientCertificateRejected,
     /// sshd rejects the login, as opposed to etcd.
     SshDenied,
 }

@@ -76,6 +76,11 @@ pub fn read(files: &TlsFiles) -> Result<TlsMaterial, PemError> {
     Ok(TlsMaterial { authorities, identity, warnings })
 }
 
+/// Checks that the file contains a certificate, before its key is known.
+pub fn check_certificate(path: &Path) -> Result<(), PemError> {
+    certificates("certificate", path).map(|_| ())
+}
+
 fn half(given: &Path, missing: &str) -> PemError {
     let given = given.display();
     PemError(format!("a certificate and its key belong together: {given} is given, the {missing} is not"))

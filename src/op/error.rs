@@ -52,7 +52,7 @@ impl Fault {
 pub const THIS_MACHINE: &str = "this machine";
 
 /// The advice if the other side cannot be reached, or does not answer.
-pub const FIND_OUT: &str = "find out why: etcdops config check";
+pub const FIND_OUT: &str = "test the connections: etcdops config check";
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what} on {place}: {message}")]
@@ -116,10 +116,10 @@ impl CallError {
         Some(match self.fault {
             Fault::Tls => "check --cacert, --cert and --key, or `tls:` in the inventory".to_owned(),
             Fault::Auth if self.symptom != Some(Symptom::SshDenied) => "check --user and --password-file".to_owned(),
-            Fault::Sudo => "give the ssh user sudo on the host, or let etcdops ask for the password: -K; \
-                a user that needs no sudo: `ssh: {become: none}` in the inventory"
+            Fault::Sudo => "grant the SSH user sudo, or use -K to enter the password\n\
+                if the user does not need sudo, set `ssh: {become: none}` in the inventory"
                 .to_owned(),
-            Fault::DiskFull => format!("make room on {place}"),
+            Fault::DiskFull => format!("free up disk space on {place}"),
             // `Auth` is from ssh here, whose message already ends with advice.
             Fault::Auth
             | Fault::Name

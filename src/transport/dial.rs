@@ -79,19 +79,21 @@ pub fn timeout_error(notes: &SharedNotes, bound: Duration) -> DialError {
     let length = in_seconds(bound);
     with_notes(notes, |notes| match notes.stage {
         Stage::Nothing | Stage::Resolving => {
-            DialError::new(Fault::Name, format!("its name was not resolved within {length}"))
+            DialError::new(Fault::Name, format!("DNS lookup timed out after {length}"))
         }
-        Stage::Connecting => DialError::new(
-            Fault::Timeout,
-            format!("no answer to the connection attempt within {length} (host down, or a firewall drops it)"),
-        ),
+        Stage::Connecting => DialError::new(Fault::Timeout, "connection timed out (host down or blocked by a firewall)"),
         Stage::Accepted | Stage::Secured if notes.first_bytes.is_empty() => {
-            DialError::new(Fault::Silent, format!("the connection is accepted, then nothing comes within {length}"))
+            DialError::new(Fault::Silent, format!("connection accepted, but no response within {length}"))
         }
         Stage::Accepted | Stage::Secured => {
-            DialError::new(Fault::Timeout, format!("connected, but no answer within {length}"))
+            DialError::new(Fault::Timeout, format!("request timed out after {length}"))
         }
     })
+}
+
+/// The error of a plain connection to a port that requires TLS.
+pub fn tls_required() -> DialError {
+    DialError::new(Fault::Tls, "this port speaks TLS (use https://)").with_symptom(Symptom::TlsRequired)
 }
 
 /// Makes connections for one cluster.
@@ -150,9 +152,7 @@ impl Dialer {
         })
         .await;
         with_notes(&notes, |notes| match notes.first_bytes.as_slice() {
-            [0x15 | 0x16, 0x03, ..] if looks_plain => {
-                Some(DialError::new(Fault::Tls, "this port speaks TLS: write https://"))
-            }
+            [0x15 | 0x16, 0x03, ..] if looks_plain => Some(tls_required()),
             _ if looks_refused => notes.broke.clone().filter(|broke| broke.fault == Fault::Tls),
             _ => None,
         })
@@ -166,9 +166,9 @@ impl Dialer {
             return Ok(Stream { inner: Box::new(plain), notes: notes.clone(), tls: None });
         }
         let tls = self.tls_for(target);
-        let config = tls.config(protocol).map_err(|error| DialError::new(Fault::Tls, error.to_string()))?;
+        let config = tls.config(protocol).map_err(|error| DialError::new(Fault::Tls, error.to_string()).with_symptom(Symptom::UnknownCa))?;
         let name = ServerName::try_from(target.host.clone())
-            .map_err(|_| DialError::new(Fault::Tls, format!("`{}` is not a name that TLS can check", target.host)))?;
+            .map_err(|_| DialError::new(Fault::Tls, format!("`{}` is not a valid TLS server name", target.host)))?;
         let stream = TlsConnector::from(config)
             .connect(name, plain)
             .await
@@ -199,7 +199,7 @@ impl Dialer {
         let bound = self.silent.patience(&authority, ATTEMPT_BOUND);
         let attempt = tokio::time::timeout(bound, connect(&addresses)).await;
         let ended =
-            attempt.unwrap_or_else(|_| Err(timeout_error(notes, self.silent.silent_for(&authority).max(bound))));
+            attempt.unwrap_or_else(|_| Err(timeout_error(notes, bound)));
         match &ended {
             Err(error) if error.symptom != Some(Symptom::ConnectionRefused) => self.silent.attempt_failed(&authority),
             _ => self.silent.answered(&authority),
@@ -266,11 +266,11 @@ async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, DialError> {
 
 fn connect_error(address: &SocketAddr, error: &io::Error) -> DialError {
     let message = match error.kind() {
-        io::ErrorKind::ConnectionRefused => format!("connection refused ({address}): nothing listens there"),
+        io::ErrorKind::ConnectionRefused => format!("connection refused ({address})"),
         io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {
             format!("no route to host ({address})")
         }
-        io::ErrorKind::TimedOut => format!("no answer to the connection attempt ({address})"),
+        io::ErrorKind::TimedOut => format!("connection timed out ({address})"),
         _ => format!("cannot connect to {address}: {error}"),
     };
     let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
@@ -285,8 +285,8 @@ fn tls_failure(error: &io::Error, target: &Address, notes: &SharedNotes, tls: &T
     if nothing_came {
         return DialError::new(
             Fault::Tls,
-            format!("the connection was closed when TLS began ({error}); is this port plain http://?"),
+            format!("connection closed during the TLS handshake: {error} (try http://)"),
         );
     }
-    DialError::new(Fault::Tls, format!("the TLS handshake broke: {error}"))
+    DialError::new(Fault::Tls, format!("TLS handshake failed: {error}"))
 }

@@ -142,9 +142,9 @@ fn in_words(url: &str, error: &reqwest::Error) -> DialError {
     }
     let text = root.to_string();
     if root.is::<std::io::Error>() || text.starts_with("connection closed") {
-        return DialError::new(Fault::Lost, format!("the connection broke: {text}"));
+        return DialError::new(Fault::Lost, format!("connection lost: {text}"));
     }
-    DialError::new(Fault::Garbage, "what answers here is not an HTTP server")
+    DialError::new(Fault::Garbage, "this server does not speak HTTP")
 }
 
 #[cfg(test)]
@@ -198,12 +198,12 @@ mod tests {
     #[tokio::test]
     async fn each_failure_has_its_cause() {
         for (says, scheme, fault, words) in [
-            (Some("SSH-2.0-OpenSSH_9.2\r\n"), "http", Fault::Garbage, "not an HTTP server"),
-            (Some("SSH-2.0-OpenSSH_9.2\r\n"), "https", Fault::Tls, "is it plain http://?"),
+            (Some("SSH-2.0-OpenSSH_9.2\r\n"), "http", Fault::Garbage, "does not speak HTTP"),
+            (Some("SSH-2.0-OpenSSH_9.2\r\n"), "https", Fault::Tls, "(try http://)"),
             (Some("\u{15}\u{3}\u{1}"), "http", Fault::Tls, "this port speaks TLS"),
-            (Some(""), "http", Fault::Lost, "the connection broke"),
-            (None, "http", Fault::Silent, "accepted, then nothing comes within 2 s"),
-            (None, "https", Fault::Silent, "accepted, then nothing comes within 2 s"),
+            (Some(""), "http", Fault::Lost, "connection lost"),
+            (None, "http", Fault::Silent, "accepted, but no response within 2 s"),
+            (None, "https", Fault::Silent, "accepted, but no response within 2 s"),
         ] {
             let error = asked(says, scheme).await.unwrap_err();
             assert_eq!(error.fault, fault, "{says:?} {scheme}: {error:?}");

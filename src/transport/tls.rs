@@ -20,9 +20,9 @@ use crate::op::Fault;
 pub enum TlsError {
     #[error(transparent)]
     Files(#[from] tls::PemError),
-    #[error("the CA bundle {} cannot be used: {why}", path.display())]
+    #[error("cannot use the CA bundle {}: {why}", path.display())]
     Authority { path: PathBuf, why: String },
-    #[error("this machine has no certificate authorities; name the cluster's with `--cacert`")]
+    #[error("no CA certificates are installed on this machine (use --cacert)")]
     NoRoots,
 }
 
@@ -141,9 +141,9 @@ pub fn explain(error: &rustls::Error, name: &str, own: Option<&Certificate>) -> 
         rustls::Error::InvalidCertificate(certificate) => certificate_problem(certificate, name),
         rustls::Error::AlertReceived(alert) => alert_problem(*alert, own),
         rustls::Error::InvalidMessage(_) | rustls::Error::InappropriateMessage { .. } => {
-            "this port does not speak TLS; is it plain http://?".to_owned()
+            "this port does not speak TLS (try http://)".to_owned()
         }
-        rustls::Error::NoApplicationProtocol => "the server offers no HTTP/2: no etcd?".to_owned(),
+        rustls::Error::NoApplicationProtocol => "the server does not support HTTP/2, so it is not etcd".to_owned(),
         other => format!("TLS failed: {other}"),
     };
     DialError::new(Fault::Tls, text).with_symptom(symptom(error, own))
@@ -157,12 +157,14 @@ fn symptom(error: &rustls::Error, own: Option<&Certificate>) -> Option<Symptom> 
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
                 Some(Symptom::NameMismatch)
             }
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => Some(Symptom::UnknownCa),
             _ => None,
         },
         rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
             let has_expired = own.is_some_and(|own| clock::now() > own.not_after);
             Some(if has_expired { Symptom::ClientCertificateExpired } else { Symptom::ClockSkew })
         }
+        rustls::Error::AlertReceived(alert) if rejects_client(*alert) => Some(Symptom::ClientCertificateRejected),
         _ => None,
     }
 }
@@ -170,27 +172,27 @@ fn symptom(error: &rustls::Error, own: Option<&Certificate>) -> Option<Symptom> 
 fn certificate_problem(error: &CertificateError, name: &str) -> String {
     match error {
         CertificateError::UnknownIssuer => {
-            "its certificate is signed by an unknown authority; is the right CA given (`--cacert`)?".to_owned()
+            "server certificate is signed by an unknown authority (check --cacert)".to_owned()
         }
         CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => format!(
-            "its certificate names no host at all (only a common name, which is not enough): not valid for any names; issue it again with {name} among its subject alternative names"
+            "server certificate is not valid for any names (reissue it with {name} among its subject alternative names)"
         ),
         CertificateError::NotValidForNameContext { presented, .. } => {
-            format!("its certificate is not valid for {name}, only for {}", presented.join(", "))
+            format!("server certificate is not valid for {name}, only for {}", presented.join(", "))
         }
-        CertificateError::NotValidForName => format!("its certificate is not valid for {name}"),
+        CertificateError::NotValidForName => format!("server certificate is not valid for {name}"),
         CertificateError::ExpiredContext { not_after, .. } => match moment(not_after.as_secs()) {
-            Some(when) => format!("its certificate has expired ({when})"),
-            None => "its certificate has expired".to_owned(),
+            Some(when) => format!("server certificate has expired ({when})"),
+            None => "server certificate has expired".to_owned(),
         },
-        CertificateError::Expired => "its certificate has expired".to_owned(),
+        CertificateError::Expired => "server certificate has expired".to_owned(),
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "its certificate is not valid yet; compare the clocks".to_owned()
+            "server certificate is not valid yet (compare the clocks)".to_owned()
         }
         CertificateError::BadSignature => {
-            "its certificate is not signed by the given authority (same name, other key)".to_owned()
+            "server certificate is not signed by the given CA (same name, different key)".to_owned()
         }
-        other => format!("its certificate is refused: {other}"),
+        other => format!("server certificate is invalid: {other}"),
     }
 }
 
@@ -199,29 +201,38 @@ fn moment(seconds: u64) -> Option<String> {
     Some(crate::base::clock::rfc3339(moment))
 }
 
+/// Whether the alert means that the client certificate is missing or not trusted.
+fn rejects_client(alert: AlertDescription) -> bool {
+    matches!(
+        alert,
+        AlertDescription::CertificateRequired
+            | AlertDescription::BadCertificate
+            | AlertDescription::UnknownCA
+            | AlertDescription::CertificateUnknown
+            | AlertDescription::UnsupportedCertificate
+            | AlertDescription::AccessDenied
+            | AlertDescription::CertificateRevoked
+    )
+}
+
 fn alert_problem(alert: AlertDescription, own: Option<&Certificate>) -> String {
     match alert {
-        AlertDescription::CertificateRequired => "it wants a client certificate; give `--cert` and `--key`".to_owned(),
-        AlertDescription::BadCertificate
-        | AlertDescription::UnknownCA
-        | AlertDescription::CertificateUnknown
-        | AlertDescription::UnsupportedCertificate
-        | AlertDescription::AccessDenied
-        | AlertDescription::CertificateRevoked => {
-            format!("it refuses our client certificate, or wants one ({alert:?}); check `--cert` and `--key`")
+        _ if rejects_client(alert) && own.is_none() => {
+            "server requires a client certificate (use --cert and --key)".to_owned()
         }
+        _ if rejects_client(alert) => format!("server rejected the client certificate ({alert:?})"),
         // etcd says the same of a certificate that is not valid yet.
         AlertDescription::CertificateExpired => match own.and_then(|own| own.why_not_valid(clock::now())) {
-            Some(why) => format!("it refuses our client certificate, which {why}"),
+            Some(why) => format!("server rejected the client certificate, which {why}"),
             None => {
-                "it refuses our client certificate as expired or not valid yet, and here it is valid: its clock differs"
+                "server rejected a valid client certificate as expired or not valid yet, so its clock differs"
                     .to_owned()
             }
         },
         AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure => {
             format!("no common TLS version or cipher ({alert:?})")
         }
-        other => format!("it ended the TLS connection ({other:?})"),
+        other => format!("server closed the TLS connection ({other:?})"),
     }
 }
 
@@ -243,7 +254,7 @@ mod tests {
         assert_eq!(explained(2020, 2021).symptom, Some(Symptom::ClientCertificateExpired));
         assert_eq!(explained(2090, 2091).symptom, Some(Symptom::ClockSkew));
         assert_eq!(explained(2020, 2090).symptom, Some(Symptom::ClockSkew));
-        assert!(said(2020, 2021).ends_with("our client certificate, which has expired (2021-01-01T00:00:00Z)"));
+        assert!(said(2020, 2021).ends_with("the client certificate, which has expired (2021-01-01T00:00:00Z)"));
         let early = said(2090, 2091);
         assert!(early.ends_with("which is valid only from 2090-01-01T00:00:00Z on: is a clock wrong?"), "{early}");
         assert!(said(2020, 2090).ends_with("its clock differs"));

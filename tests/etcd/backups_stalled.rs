@@ -78,7 +78,7 @@ fn a_stream_that_stalls_is_given_up_and_another_member_asked() {
     assert!(silenced.load(Ordering::Relaxed) > 0, "one fell silent: {taken:?}");
     let said = format!("{}{}", taken.stdout, taken.stderr);
     assert!(said.contains("next call of this step"), "{said}");
-    assert!(said.contains("the connection broke in the middle"), "{said}");
+    assert!(said.contains("connection lost or stalled"), "{said}");
     let listed: Value = serde_json::from_str(&cli.run(["backups", "list", "-o", "json"]).stdout).unwrap();
     assert_eq!(
         (&listed["backups"][0]["keys"], listed["backups"].as_array().unwrap().len()),

@@ -250,7 +250,7 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
     };
     // The first failing call depends on the speed of the machine; each one reports its cause.
     let misfortunes: [(&str, Hand, Hand, &[&str]); 3] = [
-        ("the disk is full", |lab, host| lab.fill(host), |lab, host| lab.unfill(host), &["hint: make room on etcd-4"]),
+        ("the disk is full", |lab, host| lab.fill(host), |lab, host| lab.unfill(host), &["hint: free up disk space on etcd-4"]),
         (
             "sudo refuses",
             // A shell that is already root continues: it ends with its login.
@@ -258,14 +258,14 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
             |lab, host| drop(lab.exec(host, "mv /etc/sudoers.gone /etc/sudoers.d")),
             &[
                 "sudo: a password is required",
-                "hint: find out why: etcdops config check|hint: give the ssh user sudo on the host",
+                "hint: test the connections: etcdops config check|hint: grant the SSH user sudo",
             ],
         ),
         (
             "the bastion is cut off",
             |lab, host| lab.cut(host, &["--from", "bastion"]),
             |lab, host| lab.heal(host),
-            &["ssh: Connection timed out|ssh: connect to host", "hint: find out why: etcdops config check"],
+            &["ssh: Connection timed out|ssh: connect to host", "hint: test the connections: etcdops config check"],
         ),
     ];
     let (mut old, mut new) = ("etcd-3", "etcd-4");

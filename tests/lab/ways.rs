@@ -260,7 +260,7 @@ fn who_is_not_who_was_known_is_not_worked_on(lab: &Lab) {
     let changed = whole.replace(key("etcd-2"), key("etcd-1"));
     let unknown: String = whole.replace(of("etcd-2"), "");
     let before = invocation(lab, "etcd-2");
-    for (known, means) in [(changed, "not the known ED25519 key in"), (unknown, "compare the key's fingerprint")] {
+    for (known, means) in [(changed, "not the known ED25519 key in"), (unknown, "verify the fingerprint")] {
         write_private(&path, known.as_bytes()).unwrap();
         let refused = lab.etcdops(&["restart", "etcd-2", "--yes"]);
         assert_eq!(refused.code, Some(3), "{refused:#?}");

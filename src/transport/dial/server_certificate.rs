@@ -25,7 +25,7 @@ impl Dialer {
     /// The certificate at this URL. `host`: the host with the port, whose ssh is used if there is no other way.
     pub async fn server_certificate(&self, url: &str, host: &str) -> Result<CertificateDer<'static>, DialError> {
         let target = target_of(url)?;
-        let late = || DialError::new(Fault::Timeout, "no answer in time");
+        let late = || DialError::new(Fault::Timeout, "TLS handshake timed out");
         let attempt = tokio::time::timeout(BOUND, self.handshake(&target, host));
         attempt.await.unwrap_or_else(|_| Err(late()))
     }
@@ -69,7 +69,7 @@ impl Dialer {
         let ended = TlsConnector::from(Arc::new(config)).connect(name, socket).await;
         let certificate = lock(&seen.certificate).take();
         certificate.ok_or_else(|| match ended {
-            Ok(_) => wrong(&"it showed no certificate"),
+            Ok(_) => wrong(&"server sent no certificate"),
             Err(error) => match inner_tls(&error) {
                 Some(tls) => wrong(&tls),
                 // Closed without a TLS message: behind a forward through ssh nothing may listen, or sshd may forbid it.

@@ -10,46 +10,46 @@ use crate::cluster::observed::Symptom;
 use crate::op::etcd::COMPACTED;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault};
 use crate::transport::causes;
-use crate::transport::dial::{SharedNotes, Stage, with_notes};
+use crate::transport::dial::{SharedNotes, Stage, tls_required, with_notes};
 use crate::transport::target::DialError;
 
 /// One kind of error: the code (`None`: any), a part of etcd's message, the fault, and an explanation.
 struct KnownError(Option<Code>, &'static str, Fault, &'static str);
 
-const AUTH_CHANGED: &str = "users or roles were changed since the log-in";
-const UNKNOWN_USER: &str = "the client certificate's common name is not a user of etcd";
+const AUTH_CHANGED: &str = "users or roles changed after login";
+const UNKNOWN_USER: &str = "the client certificate's common name is not an etcd user";
 
 /// The first matching row counts. The explanation follows etcd's own message, unless it is empty.
 const TABLE: &[KnownError] = &[
     // Up to 3.5 calls of the maintenance API return this with the code Unknown.
-    KnownError(None, "invalid auth token", Fault::Auth, "the log-in has expired"),
+    KnownError(None, "invalid auth token", Fault::Auth, "the login has expired"),
     KnownError(None, "revision of auth store is old", Fault::Auth, AUTH_CHANGED),
     KnownError(None, "revision in header is old", Fault::Auth, AUTH_CHANGED),
     KnownError(
         None,
         "corrupt cluster",
         Fault::Refused,
-        "alarm CORRUPT: etcd accepts no writes, for the data of a member differs; `etcdops health` says whose",
+        "alarm CORRUPT: etcd accepts no writes; `etcdops health` shows the affected member",
     ),
     KnownError(
         None,
         "user name is empty",
         Fault::Auth,
-        "etcd wants a user: give `--user` and a password, or a client certificate whose common name is a user",
+        "authentication required: use --user, or a client certificate whose common name is an etcd user",
     ),
     KnownError(None, "invalid user ID or password", Fault::Auth, "wrong user name or password"),
     KnownError(None, "user name not found", Fault::Auth, UNKNOWN_USER),
     KnownError(None, "auth: user not found", Fault::Auth, UNKNOWN_USER),
-    KnownError(None, "permission denied", Fault::Auth, "this user may not do that"),
+    KnownError(None, "permission denied", Fault::Auth, "the etcd user lacks the required role"),
     KnownError(Some(Code::Unauthenticated), "", Fault::Auth, ""),
-    KnownError(None, "etcdserver: request timed out", Fault::Timeout, "etcd itself waited for the quorum in vain"),
+    KnownError(None, "etcdserver: request timed out", Fault::Timeout, "etcd timed out waiting for quorum"),
     KnownError(None, "etcdserver: no leader", Fault::Refused, "no quorum right now"),
-    KnownError(None, "leader changed", Fault::Lost, "it may have been carried out"),
-    KnownError(None, "server stopped", Fault::Lost, "it may have been carried out"),
+    KnownError(None, "leader changed", Fault::Lost, "the request may have been applied"),
+    KnownError(None, "server stopped", Fault::Lost, "the request may have been applied"),
     KnownError(None, "member not found", Fault::Missing, ""),
     KnownError(None, "database space exceeded", Fault::Refused, "alarm NOSPACE: etcd accepts no writes"),
     KnownError(None, "not supported for learner", Fault::Refused, ""),
-    KnownError(Some(Code::Unimplemented), "", Fault::Missing, "this etcd does not know the call"),
+    KnownError(Some(Code::Unimplemented), "", Fault::Missing, "not supported by this etcd version"),
     KnownError(Some(Code::NotFound), "", Fault::Missing, ""),
     KnownError(Some(Code::DeadlineExceeded), "", Fault::Timeout, ""),
     KnownError(Some(Code::Cancelled), "", Fault::Timeout, ""),
@@ -58,8 +58,8 @@ const TABLE: &[KnownError] = &[
 
 /// Messages of the gRPC client about a server that is not etcd, each with its explanation.
 const NOT_ETCD: [(&str, &str); 2] = [
-    ("grpc-status header missing", "the HTTP server that answers here is not etcd"),
-    ("protocol error: received message with invalid compression flag", "no etcd answers here"),
+    ("grpc-status header missing", "this HTTP server is not etcd"),
+    ("protocol error: received message with invalid compression flag", "this server is not etcd"),
 ];
 
 /// The error of a call, or an answer if the message proves one: a read can be denied after it went through the quorum.
@@ -109,7 +109,7 @@ pub(super) fn auth_is_off(error: &Error) -> bool {
 pub(super) fn not_logged_in(mut error: CallError) -> CallError {
     if error.fault == Fault::Auth {
         error.message = format!(
-            "{}; the password is not sent there: this URL has no TLS and is not among the configured ones (if it is meant: `--endpoints`)",
+            "{}; the password is not sent to a plain HTTP URL unless it is listed in the inventory or in --endpoints",
             error.message
         );
     }
@@ -119,9 +119,9 @@ pub(super) fn not_logged_in(mut error: CallError) -> CallError {
 pub(super) fn login_failure(error: &Error, what: &str, link: &Link) -> CallError {
     let error = failure(error, what, link);
     let message = if error.fault == Fault::Timeout {
-        format!("the log-in was not answered ({}); a log-in with a password needs the quorum", error.message)
+        format!("login timed out ({}); password authentication requires quorum", error.message)
     } else {
-        format!("log-in failed: {}", error.message)
+        format!("login failed: {}", error.message)
     };
     // The login failed, so the call itself was never sent.
     CallError { message, maybe_done: false, ..error }
@@ -190,36 +190,36 @@ fn connection_error(text: &str, notes: &SharedNotes) -> DialError {
         return broke;
     }
     if text.contains("KeepAliveTimedOut") || text.contains("keep-alive timed out") {
-        return DialError::new(Fault::Timeout, "connected, but it no longer answers");
+        return DialError::new(Fault::Timeout, "server stopped responding");
     }
     if stage == Stage::Accepted {
         if first.is_empty() {
-            return DialError::new(Fault::Lost, "it closed the connection without a word");
+            return DialError::new(Fault::Lost, "server closed the connection without a response");
         }
         if let Some(found) = other_protocol(&first) {
             return found;
         }
     }
     if stage == Stage::Secured && text.contains("FRAME_SIZE") {
-        return not_etcd("the TLS server that answers here is not etcd");
+        return not_etcd("this TLS server is not etcd");
     }
     if text.contains("stream closed because of a broken pipe") {
-        return DialError::new(Fault::Lost, "the connection broke in the middle, or nothing came over it any more");
+        return DialError::new(Fault::Lost, "connection lost or stalled during the transfer");
     }
-    DialError::new(Fault::Lost, format!("the connection broke: {text}"))
+    DialError::new(Fault::Lost, format!("connection lost: {text}"))
 }
 
 /// The error if the first bytes of a plain connection are not HTTP/2.
 fn other_protocol(first: &[u8]) -> Option<DialError> {
     match first {
         // A TLS alert or handshake record.
-        [0x15 | 0x16, 0x03, ..] => Some(DialError::new(Fault::Tls, "this port speaks TLS: write https://")),
+        [0x15 | 0x16, 0x03, ..] => Some(tls_required()),
         [b'H', b'T', b'T', b'P', b'/', b'1', ..] => {
-            Some(not_etcd("an HTTP/1 server answers here: no etcd, or etcd behind https://"))
+            Some(not_etcd("this HTTP/1 server is not etcd, or requires https://"))
         }
         // HTTP/2 begins with an empty or small SETTINGS frame.
         [0, 0, _, 4, ..] => None,
-        _ => Some(not_etcd("the server that answers here is not etcd")),
+        _ => Some(not_etcd("this server is not etcd")),
     }
 }
 

@@ -21,7 +21,6 @@ use self::forwards::Forwards;
 use self::messages::{chain, classify, shortened};
 use self::session_cache::{Availability, CachedSession, FRESH};
 use super::wire::Pipes;
-use crate::base::duration::in_seconds;
 use crate::base::quote;
 use crate::op::{CallError, Fault};
 use crate::transport::dial::silent::Silent;
@@ -51,7 +50,7 @@ impl SshTarget {
         let destination = &self.destination;
         let odd = |c: char| c.is_whitespace() || c.is_control();
         if destination.is_empty() || destination.starts_with('-') || destination.contains(odd) {
-            return Err(format!("`{destination}` is not a host name: ssh would read it as something else"));
+            return Err(format!("`{destination}` is not a host name"));
         }
         match &self.user {
             Some(user) if user.starts_with('-') || user.contains(odd) => {
@@ -167,7 +166,6 @@ impl Connection {
     async fn session(&self, what: &str, bound: Duration) -> Result<Arc<Session>, CallError> {
         let going_on = self.cached.try_lock().is_err();
         let patience = self.availability().patience(bound.min(CONTACT), going_on);
-        let begun = Instant::now();
         let ended = tokio::select! {
             biased;
             ended = tokio::time::timeout(patience, self.connected(what, patience)) => ended.ok(),
@@ -176,14 +174,9 @@ impl Connection {
         if let Some(ended) = ended {
             return ended;
         }
-        let owed = {
-            let mut availability = self.availability();
-            availability.attempt_failed();
-            availability.silent_for().max(begun.elapsed().min(patience))
-        };
-        let etcd = if self.is_unreachable() { ", nor from its etcd" } else { "" };
-        let said = format!("Connection timed out: no answer within {}{etcd}", in_seconds(owed));
-        Err(self.failed(what, &said))
+        self.availability().attempt_failed();
+        // No duration: the limit depends on earlier attempts, and one dead host must always read the same.
+        Err(self.failed(what, "Connection timed out"))
     }
 
     /// Returns when neither ssh nor etcd of the host answers: such a host is given up sooner than one whose login is slow.
@@ -306,10 +299,11 @@ mod tests {
                     Host key verification failed.";
         assert_eq!(
             shortened(said),
-            "Host key verification failed: it sent the key SHA256:v5kd, not the known ED25519 key in /s/known_hosts:2"
+            "Host key verification failed: the host sent the key SHA256:v5kd, not the known ED25519 key in /s/known_hosts:2"
         );
         assert_eq!(classify(said).0, Fault::HostKey);
         assert_eq!(shortened("Connection refused"), "Connection refused");
+        assert_eq!(shortened("No key is known.; Verification failed."), "No key is known. Verification failed");
     }
 
     #[tokio::test]

@@ -11,16 +11,16 @@ pub(super) fn refusal(said: &str) -> Option<String> {
 /// `password`: sudo was given one.
 pub(super) fn hint(said: &str, password: bool) -> &'static str {
     if said.contains("must have a tty") {
-        "`Defaults:USER !requiretty` in sudoers on the host lets that user in without one"
+        "add `Defaults:USER !requiretty` to sudoers on the host"
     } else if ["is not allowed to execute", "not in the sudoers", "I'm afraid I can't do that"]
         .iter()
         .any(|words| said.contains(words))
     {
-        "`USER ALL=(ALL) ALL` in sudoers on the host allows it: single commands are not enough"
+        "add `USER ALL=(ALL) ALL` to sudoers on the host (a list of commands is not enough)"
     } else if password {
-        "the password may be wrong, or the user may not run everything"
+        "the password may be wrong, or sudo restricts this user to certain commands"
     } else {
-        "allow it without a password, or type the command again with -K to be asked for one"
+        "use -K to enter the password, or configure passwordless sudo"
     }
 }
 

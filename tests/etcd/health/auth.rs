@@ -94,7 +94,7 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
             all_denied(&evidence, "etcdserver: user name is empty");
             let wrong = transport(&cluster, Some(user("guessed")));
             let denied = observe_with_evidence(&cluster, &wrong, Span::seconds(10), Depth::Thorough).await;
-            all_denied(&denied, "log-in failed: etcdserver: authentication failed");
+            all_denied(&denied, "login failed: etcdserver: authentication failed");
         }
 
         etcds.freeze(1);

@@ -44,7 +44,7 @@ async fn what_is_no_etcd_has_a_cause_and_ends_in_time() {
     let hole = Fake::black_hole().await;
     let (kind, message) = only_cause(hole.url("http"), none(), Some(Symptom::Silent)).await;
     assert_eq!(kind, CauseKind::Timeout, "{message}");
-    assert!(message.contains("accepted, then nothing comes"), "{message}");
+    assert!(message.contains("accepted, but no response"), "{message}");
 
     let garbage = Fake::saying(b"\x00\xff\x13garbage that is nothing\n").await;
     let (kind, message) = only_cause(garbage.url("http"), none(), Some(Symptom::NotEtcd)).await;
@@ -84,7 +84,7 @@ async fn each_tls_check_that_fails_has_its_own_words() {
     authority.issue_until(folder.path(), "old", &["127.0.0.1"], "old", (2021, 1, 1));
     let mut cases = Vec::new();
     for (file, tls, words, symptom) in [
-        ("good", trusting(&stranger), "unknown authority", None),
+        ("good", trusting(&stranger), "unknown authority", Some(Symptom::UnknownCa)),
         ("cn-only", trusting(&authority), "not valid for any names", Some(Symptom::NameMismatch)),
         ("elsewhere", trusting(&authority), "not valid for 127.0.0.1, only for", Some(Symptom::NameMismatch)),
         ("old", trusting(&authority), "has expired (2021-01-01", Some(Symptom::CertificateExpired)),
@@ -93,7 +93,7 @@ async fn each_tls_check_that_fails_has_its_own_words() {
         cases.push((only_cause(server.url("https"), tls, symptom).await, words));
     }
     let plain = Fake::web().await;
-    cases.push((only_cause(plain.url("https"), trusting(&authority), None).await, "plain http://"));
+    cases.push((only_cause(plain.url("https"), trusting(&authority), None).await, "try http://"));
     for ((kind, message), words) in cases {
         assert_eq!(kind, CauseKind::Tls, "{message}");
         assert!(message.contains(words), "no `{words}` in: {message}");
@@ -106,10 +106,10 @@ async fn a_member_that_wants_a_client_certificate_says_so() {
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let without = TlsFiles { ca: cluster.tls.ca.clone(), ..TlsFiles::default() };
-    let (kind, message) = only_cause(etcds.url(0), without, None).await;
+    let (kind, message) = only_cause(etcds.url(0), without, Some(Symptom::ClientCertificateRejected)).await;
     assert_eq!(kind, CauseKind::Tls, "{message}");
     assert!(message.contains("client certificate"), "{message}");
-    let (kind, message) = only_cause(etcds.url(0).replace("https", "http"), TlsFiles::default(), None).await;
+    let (kind, message) = only_cause(etcds.url(0).replace("https", "http"), TlsFiles::default(), Some(Symptom::TlsRequired)).await;
     assert_eq!(kind, CauseKind::Tls, "{message}");
     assert!(message.contains("https://"), "{message}");
 }

@@ -75,7 +75,7 @@ const UNREACHABLE: &str = r#"      "id": <id>,
       "alarms": null,
       "cause": {
         "kind": "connect",
-        "message": "connection refused (<at e3>): nothing listens there"
+        "message": "connection refused (<at e3>)"
       }"#;
 
 /// A healthy member, one that has fallen silent, and an address that has never answered.

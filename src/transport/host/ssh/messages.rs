@@ -19,10 +19,10 @@ pub(super) fn chain(error: &openssh::Error) -> String {
     if text.is_empty() { error.to_string() } else { text }
 }
 
-/// Shortens ssh's long warning about a changed key to the two keys; other messages stay as they are.
+/// Shortens ssh's long warning about a changed key to the two keys; other messages only lose their final period.
 pub(super) fn shortened(said: &str) -> String {
     if !said.contains("HOST IDENTIFICATION HAS CHANGED") {
-        return said.to_owned();
+        return said.replace(".; ", ". ").trim_end_matches('.').to_owned();
     }
     let telling = |line: &&str| line.starts_with("SHA256:") || line.starts_with("Offending");
     let (mut sent, mut known) = (String::new(), String::new());
@@ -33,20 +33,20 @@ pub(super) fn shortened(said: &str) -> String {
             None => sent = format!(" {line}"),
         }
     }
-    format!("Host key verification failed: it sent the key{sent}{known}")
+    format!("Host key verification failed: the host sent the key{sent}{known}")
 }
 
 /// The fault behind a message of ssh, and advice. `{}` in the advice is replaced by the arguments of ssh.
 pub(super) fn classify(said: &str) -> (Fault, &'static str) {
     let has = |words: &[&str]| words.iter().any(|word| said.contains(word));
     if has(&["HOST IDENTIFICATION HAS CHANGED", "Offending"]) {
-        (Fault::HostKey, "; find out why it has another key before you connect")
+        (Fault::HostKey, ". Find out why the host key changed before you connect")
     } else if has(&["Host key verification failed", "No ED25519 host key is known", "host key is known"]) {
-        (Fault::HostKey, "; connect once with `ssh {}` and compare the key's fingerprint")
+        (Fault::HostKey, ". Connect once with `ssh {}` and verify the fingerprint")
     } else if has(&["Permission denied", "Too many authentication failures"]) {
         (
             Fault::Auth,
-            "; is `ssh: {user: …}` of the inventory right? Only keys without a passphrase, or those in the agent, can be used (see `ssh-add -l`)",
+            ". Check `ssh: {user: …}` in the inventory. A key with a passphrase must be in the agent (`ssh-add -l`)",
         )
     } else if has(&["Could not resolve", "not known", "Name or service"]) {
         (Fault::Name, "")

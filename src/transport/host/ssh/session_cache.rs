@@ -82,11 +82,6 @@ impl Availability {
         self.probe = if answered { PortState::Answered } else { PortState::Unanswered(Instant::now()) };
     }
 
-    /// For how long the host has not answered.
-    pub(super) fn silent_for(&self) -> Duration {
-        self.silence.silent_for(Instant::now())
-    }
-
     /// A connection is being made.
     pub(super) fn attempt_started(&mut self) {
         self.silence.attempt_started(Instant::now());
