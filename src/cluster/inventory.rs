@@ -17,6 +17,7 @@ mod backups;
 mod cluster_keys;
 mod copies;
 pub mod edit;
+mod example;
 mod host_keys;
 mod keep;
 mod keys;

@@ -8,11 +8,11 @@ use super::diagnostic::{Diagnostic, SourceFile};
 /// The name of an invisible character.
 fn unseen(letter: char) -> Option<&'static str> {
     match letter {
-        '\u{a0}' | '\u{2007}' | '\u{202f}' => Some("a no-break space"),
-        '\u{200b}' | '\u{2060}' | '\u{feff}' => Some("a space without width"),
-        '\u{ad}' => Some("a soft hyphen"),
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => Some("no-break space"),
+        '\u{200b}' | '\u{2060}' | '\u{feff}' => Some("zero-width space"),
+        '\u{ad}' => Some("soft hyphen"),
         '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-            Some("a mark for the direction of text")
+            Some("text direction mark")
         }
         _ => None,
     }
@@ -48,9 +48,9 @@ pub(super) fn in_lines(source: &SourceFile, lines: Range<usize>) -> Option<Diagn
 
 fn at(source: &SourceFile, byte: usize) -> Option<Diagnostic> {
     let letter = source.part(byte..source.text.len()).chars().next()?;
-    let message = format!("there is an invisible {} here", unseen(letter)?);
+    let message = format!("invisible character: {}", unseen(letter)?);
     let hint = format!(
-        "remove it, or type a space; if it belongs to the text, write \\u{:04x} between double quotes",
+        "remove it or replace it with a space; to keep it, write \\u{:04x} in double quotes",
         u32::from(letter)
     );
     Some(Diagnostic::at(source, byte..byte + letter.len_utf8(), message).hint(hint))

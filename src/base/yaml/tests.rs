@@ -112,14 +112,14 @@ fn a_tab_is_named() {
 #[test]
 fn what_looks_like_a_space_or_a_quote_is_named() {
     for (text, message, part) in [
-        ("title: a\u{a0}b\n", "a no-break space", "\u{a0}"),
-        ("title: a\u{a0}\n", "a no-break space", "\u{a0}"),
-        ("title: 'a\u{200b}'\n", "a space without width", "\u{200b}"),
-        ("title\u{ad}: a\n", "a soft hyphen", "\u{ad}"),
-        ("title: |\n  a\n  \u{202e}b\n", "the direction of text", "\u{202e}"),
+        ("title: a\u{a0}b\n", "invisible character: no-break space", "\u{a0}"),
+        ("title: a\u{a0}\n", "invisible character: no-break space", "\u{a0}"),
+        ("title: 'a\u{200b}'\n", "zero-width space", "\u{200b}"),
+        ("title\u{ad}: a\n", "soft hyphen", "\u{ad}"),
+        ("title: |\n  a\n  \u{202e}b\n", "text direction mark", "\u{202e}"),
         ("title: \u{201c}a b\u{201d}\n", "not a YAML quote", "\u{201c}"),
-        ("title: a\nnames:\u{a0}\n  a: 1\n", "a no-break space", "\u{a0}"),
-        ("title: a\nnames:\n\u{a0}\u{a0}a: 1\n  b: 2\n", "a no-break space", "\u{a0}"),
+        ("title: a\nnames:\u{a0}\n  a: 1\n", "invisible character: no-break space", "\u{a0}"),
+        ("title: a\nnames:\n\u{a0}\u{a0}a: 1\n  b: 2\n", "invisible character: no-break space", "\u{a0}"),
     ] {
         let all = problems(text);
         let is_it = |one: &Diagnostic| one.message.contains(message) && text[one.span.clone()] == *part;

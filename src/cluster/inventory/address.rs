@@ -61,10 +61,10 @@ impl Address {
 pub fn address(text: &str, bare_is_https: bool) -> Result<Address, AddressError> {
     plain_word("URL", text)?;
     let (is_https, rest) = match text.split_once("://") {
-        Some(("http", rest)) => (false, rest),
-        Some(("https", rest)) => (true, rest),
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, rest),
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => (true, rest),
         Some((scheme, _)) => {
-            let message = format!("`{text}` has the scheme `{scheme}`, etcd has http and https");
+            let message = format!("unsupported scheme `{scheme}` in `{text}`: use http or https");
             return Err(AddressError::new(message));
         }
         None => (bare_is_https, text),
@@ -72,7 +72,7 @@ pub fn address(text: &str, bare_is_https: bool) -> Result<Address, AddressError>
     let example = format!("write for example `https://{}:2379`", example_host(rest));
     let rest = rest.strip_suffix('/').unwrap_or(rest);
     if rest.contains('@') {
-        return Err(AddressError::new("a URL may not hold a user or password")
+        return Err(AddressError::new("a URL must not contain a user or password")
             .hint("use `auth: {user: …, password_file: …}` or `--user`"));
     }
     if rest.contains(['/', '?', '#']) {
@@ -147,7 +147,7 @@ pub fn name(what: &str, text: &str) -> Result<(), AddressError> {
     }
     let is_wrong = |letter: &char| matches!(letter, '/' | '\\' | '\'' | '"' | '`' | '$' | ';' | '&' | '|' | '<' | '>');
     match text.chars().find(is_wrong) {
-        Some(wrong) => Err(AddressError::new(format!("the {what} `{text}` may not hold `{wrong}`"))),
+        Some(wrong) => Err(AddressError::new(format!("the {what} `{text}` must not contain `{wrong}`"))),
         None => Ok(()),
     }
 }
@@ -179,7 +179,7 @@ pub fn destination(text: &str) -> Result<Destination, AddressError> {
     if let Some(user) = user {
         name("ssh user", user)?;
         if user.contains(':') {
-            return Err(AddressError::new("an ssh destination may not hold a password"));
+            return Err(AddressError::new("an ssh destination must not contain a password"));
         }
     }
     let (host, port) = match split_port(host) {
@@ -206,11 +206,11 @@ pub fn plain_word(what: &str, text: &str) -> Result<(), AddressError> {
     }
     if text.starts_with('-') {
         let message =
-            format!("the {what} `{}` begins with `-`, which programs take for an option", text.escape_debug());
+            format!("the {what} `{}` begins with `-` and could be mistaken for an option", text.escape_debug());
         return Err(AddressError::new(message));
     }
     if text.contains(|letter: char| letter.is_whitespace() || letter.is_control()) {
-        let message = format!("the {what} `{}` holds white space or control characters", text.escape_debug());
+        let message = format!("the {what} `{}` contains white space or control characters", text.escape_debug());
         return Err(AddressError::new(message));
     }
     Ok(())
@@ -226,6 +226,7 @@ mod tests {
             ("https://etcd-1:2379", "https://etcd-1:2379"),
             ("http://etcd-1:2379/", "http://etcd-1:2379"),
             ("https://[2001:db8::1]:2379", "https://[2001:db8::1]:2379"),
+            ("HTTP://etcd-1:2379", "http://etcd-1:2379"),
             ("[::1]:2379", "http://[::1]:2379"),
             ("10.0.0.1:2379", "http://10.0.0.1:2379"),
         ] {

@@ -82,10 +82,30 @@ pub(super) fn endpoints<'a>(
     let Some(node) = fields.get("endpoints") else {
         return Vec::new();
     };
-    let items = reader.list(node);
+    let items = if node.value.is_string() { vec![node.clone()] } else { reader.list(node) };
     if items.is_empty() && node.value.is_array() {
         reader.refuse(node, "the list of endpoints is empty", None);
     }
-    let url = |item: Node<'a>| Some((reader.url(&item, is_https)?, item));
-    items.into_iter().filter_map(url).collect()
+    let mut found = Vec::new();
+    for item in items {
+        let urls = reader.checked(&item, |text| {
+            let texts = if node.value.is_string() { text.split(',').map(str::trim).collect() } else { vec![text] };
+            texts.into_iter().map(|text| endpoint(text, is_https)).collect::<Result<Vec<_>, _>>()
+        });
+        found.extend(urls.into_iter().flatten().map(|url| (url, item.clone())));
+    }
+    found
+}
+
+/// One endpoint as a URL. The error for several URLs without commas shows the corrected list.
+fn endpoint(text: &str, is_https: bool) -> Result<String, address::AddressError> {
+    let words: Vec<&str> = text.split_whitespace().collect();
+    // A URL with `@` may contain a password, which must not be repeated.
+    if words.len() > 1 && !text.contains('@') {
+        return Err(address::AddressError {
+            message: "endpoints must be separated by commas".to_owned(),
+            hint: Some(format!("write `endpoints: [{}]`", words.join(", "))),
+        });
+    }
+    address::address(text, is_https).map(|address| address.url())
 }

@@ -11,6 +11,9 @@ use crate::base::yaml::edit::{add_behind, pointer, remove, set};
 pub fn endpoints(text: &str, cluster: &str, old: &[String], new: &[String]) -> Result<String, String> {
     let list = pointer(["clusters", cluster, "endpoints"]);
     let listed = value(text, &list).unwrap_or_default();
+    if let Some(joined) = listed.as_str() {
+        return joined_endpoints(text, &list, joined, old, new);
+    }
     let Some(listed) = listed.as_array().filter(|listed| !listed.is_empty()) else {
         return Ok(text.to_owned());
     };
@@ -39,6 +42,21 @@ pub fn endpoints(text: &str, cluster: &str, old: &[String], new: &[String]) -> R
         count += 1;
     }
     Ok(changed)
+}
+
+/// [`endpoints`] for URLs that are written as one string, separated by commas.
+fn joined_endpoints(text: &str, place: &str, joined: &str, old: &[String], new: &[String]) -> Result<String, String> {
+    let listed: Vec<&str> = joined.split(',').map(str::trim).collect();
+    let staying = listed.iter().copied().filter(|url| !old.iter().any(|old| same(old, url)));
+    let joining = new.iter().map(String::as_str).filter(|url| !listed.iter().any(|known| same(known, url)));
+    let urls: Vec<&str> = staying.chain(joining).collect();
+    if urls.is_empty() {
+        return Err("the list of endpoints would be empty".to_owned());
+    }
+    if urls == listed {
+        return Ok(text.to_owned());
+    }
+    set(text, place, &urls.join(",")).ok_or_else(|| unclear(joined))
 }
 
 /// The text with another peer URL of a host, if it has one there.
@@ -74,7 +92,7 @@ fn value(text: &str, pointer: &str) -> Option<Value> {
 }
 
 fn same(one: &str, other: &str) -> bool {
-    one.trim_end_matches('/') == other.trim_end_matches('/')
+    one.trim_end_matches('/').eq_ignore_ascii_case(other.trim_end_matches('/'))
 }
 
 fn unclear(what: &str) -> String {

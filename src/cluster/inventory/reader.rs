@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::address::{AddressError, address};
+use super::example::mapping_example;
 use super::keys::Key;
 use super::origin::{Origin, Origins};
 use crate::base::nearest::nearest;
@@ -110,10 +111,10 @@ impl<'a> InventoryReader<'a> {
             if !is_known {
                 let hint = match nearest(key, known.iter().copied()) {
                     _ if key == "<<" => {
-                        "keys are not merged: what holds for all hosts belongs to the cluster".to_owned()
+                        "merge keys are not supported; a setting for all hosts belongs to the cluster".to_owned()
                     }
                     Some(near) => format!("did you mean `{near}`?"),
-                    None => format!("known here: {}", known.join(", ")),
+                    None => format!("valid keys: {}", known.join(", ")),
                 };
                 self.refuse_key(entry, format!("unknown key `{key}`"), Some(hint));
             }
@@ -204,7 +205,7 @@ impl<'a> InventoryReader<'a> {
         if found.is_none() {
             let words: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
             let hint = nearest(&text, words.iter().copied()).map(|near| format!("did you mean `{near}`?"));
-            self.refuse(node, format!("`{text}` is none of {}", words.join(", ")), hint);
+            self.refuse(node, format!("`{text}` is not one of {}", words.join(", ")), hint);
         }
         found.map(|(_, value)| *value)
     }
@@ -258,7 +259,7 @@ impl<'a> InventoryReader<'a> {
     pub(super) fn local_path(&self, node: &Node<'a>) -> Option<PathBuf> {
         let text = self.text(node)?;
         if text.contains(char::is_control) {
-            self.refuse(node, "a path may not hold control characters", None);
+            self.refuse(node, "a path must not contain control characters", None);
             return None;
         }
         if let Some(rest) = text.strip_prefix("~/") {
@@ -269,8 +270,8 @@ impl<'a> InventoryReader<'a> {
         }
         // Otherwise a folder of this name would be created next to the inventory, with the backups in it.
         if text.starts_with(['~', '$']) {
-            let hint = "write `~/` for your home folder, or the whole path";
-            self.refuse(node, "only `~/` is followed in a path, no variable and no other user", Some(hint.into()));
+            let hint = "use `~/` for your home directory, or an absolute path";
+            self.refuse(node, "variables and `~user` are not expanded in paths", Some(hint.into()));
             return None;
         }
         let folder = Path::new(&self.source.name).parent().unwrap_or(Path::new(""));
@@ -284,11 +285,11 @@ impl<'a> InventoryReader<'a> {
         let problem = if !text.starts_with('/') {
             "a path on a host must be absolute"
         } else if path.is_empty() {
-            "the root folder cannot be used"
+            "the root directory cannot be used"
         } else if text.contains(char::is_control) {
-            "a path may not hold control characters"
+            "a path must not contain control characters"
         } else if path.split('/').any(|part| matches!(part, "." | "..")) {
-            "a path on a host may not hold `.` or `..`"
+            "a path on a host must not contain `.` or `..`"
         } else {
             return Some(path.to_owned());
         };
@@ -298,7 +299,7 @@ impl<'a> InventoryReader<'a> {
 
     fn wrong_type(&self, node: &Node, expected: Expected, found: &Value) {
         let (kind, hint) = match found {
-            Value::Null => ("nothing", Some("take the key out, or give it a value".to_owned())),
+            Value::Null => ("nothing", Some("remove the key, or give it a value".to_owned())),
             Value::Bool(_) => ("true or false", None),
             // The hint quotes the source, because YAML reads `3.10` as the number 3.1.
             Value::Number(_) if expected == Expected::Text => {
@@ -314,6 +315,8 @@ impl<'a> InventoryReader<'a> {
             Value::Object(_) => ("a mapping", None),
         };
         let name = node.pointer.rsplit('/').next().unwrap_or_default();
+        let example = (expected == Expected::Mapping).then(|| mapping_example(&node.pointer, found)).flatten();
+        let hint = example.map(|example| format!("write for example `{example}`")).or(hint);
         let subject = if name.is_empty() { "the file".to_owned() } else { format!("`{name}`") };
         self.refuse(node, format!("{subject} must be {}, found {kind}", expected.name()), hint);
     }

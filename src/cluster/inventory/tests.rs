@@ -193,8 +193,8 @@ clusters:
     assert!(has(4, 33, "has no port"), "{told:#?}");
     assert!(has(4, 46, "must be text, found a number"), "{told:#?}");
     assert!(
-        has(5, 10, "`directly` is none of / did you mean `direct`?")
-            || has(5, 10, "`directly` is none of direct, ssh, auto")
+        has(5, 10, "`directly` is not one of / did you mean `direct`?")
+            || has(5, 10, "`directly` is not one of direct, ssh, auto")
     );
     assert!(has(7, 5, "the key `tls` appears twice"), "{told:#?}");
     assert!(has(8, 15, "must be absolute"), "{told:#?}");
@@ -223,20 +223,20 @@ fn each_invalid_value_is_reported() {
         ("ssh: host", "must be a mapping"),
         ("ssh: {local: maybe}", "must be true or false"),
         ("discovery_srv: a.example", "both given"),
-        ("service: {kind: openrc}", "none of systemd, container, static-pod, k3s, process"),
+        ("service: {kind: openrc}", "not one of systemd, container, static-pod, k3s, process"),
         ("service: {unit: '-x'}", "`-`"),
-        ("service: {unit: 'a/b'}", "may not hold"),
+        ("service: {unit: 'a/b'}", "must not contain"),
         ("auth: {user: 'root:secret'}", "password"),
         ("auth: {password: secret}", "must not contain a password"),
-        ("data_dir: /", "root folder"),
+        ("data_dir: /", "root directory"),
         ("data_dir: /a/../b", "`.` or `..`"),
         ("data_dir: \"/a\\nb\"", "control"),
         ("freeze: {on: x}", "`off` is missing"),
         ("freeze: {on: '${{ run.id', off: x}", "never closed"),
         ("freeze: {on: '${{ steps.a.b }}', off: x}", "`steps.a.b` has no value here"),
         ("tls: {cert: a.pem}", "belong together"),
-        ("tls: {ca: ~ops/ca.pem}", "only `~/` is followed"),
-        ("backups: {store: $HOME/backups}", "only `~/` is followed"),
+        ("tls: {ca: ~ops/ca.pem}", "not expanded"),
+        ("backups: {store: $HOME/backups}", "not expanded"),
         ("tls:", "nothing"),
         ("timeout: soon", "not a length of time"),
         ("timeout: 5", "it has no unit"),
@@ -244,7 +244,7 @@ fn each_invalid_value_is_reported() {
         ("discovery_srv: {name: x}", "`domain` is missing"),
         ("discovery_srv: {domain: 'a b'}", "white space"),
         ("discovery_srv: {domain: '-x'}", "`-`"),
-        ("api: 'yes'", "none of direct"),
+        ("api: 'yes'", "not one of direct"),
         ("freeze: {on: \"puppet agent \u{2013}enable\", off: x}", "another dash than `-`"),
     ] {
         let found = problems(&with(line));
@@ -264,6 +264,9 @@ fn each_problem_is_reported_once() {
 fn a_value_of_the_wrong_type_gets_a_hint() {
     for (line, hint) in [
         ("service: {unit: 3.10}", "write it in quotes: '3.10'"),
+        ("hosts: [a, b]", "`hosts: {a: {}, b: {}}`"),
+        ("ssh: ops", "`ssh: {user: ops}`"),
+        ("service: etcd.service", "`service: {unit: etcd.service}`"),
         ("ssh: {local: No}", "write `false`"),
         ("ssh: {port: '22'}", "write it without quotes: 22"),
         ("hosts: {a: &a {data_dir: /a}, b: {<<: *a}}", "belongs to the cluster"),
@@ -301,7 +304,7 @@ fn invalid_inventories_are_reported() {
         ("clusters: {c: }", "must be a mapping"),
         ("clusters: {c: {api: ssh}}", "has no endpoints"),
         ("clusters: {-x: {endpoints: ['http://a:1']}}", "`-`"),
-        ("clusters: {c/d: {endpoints: ['http://a:1']}}", "may not hold"),
+        ("clusters: {c/d: {endpoints: ['http://a:1']}}", "must not contain"),
         ("clusters: {c: {endpoints: []}}", "list of endpoints is empty"),
         ("clusters: {c: {endpoints: ['http://a:1', 'http://a:1/']}}", "appears twice"),
         ("- a", "must be a mapping"),
@@ -318,6 +321,21 @@ fn a_bare_endpoint_gets_the_scheme_of_the_certificates() {
     assert_eq!(plain.clusters[0].config.endpoints, ["http://a:2379"]);
     let tls = load("clusters: {c: {endpoints: ['a:2379'], tls: {ca: x}}}").unwrap();
     assert_eq!(tls.clusters[0].config.endpoints, ["https://a:2379"]);
+}
+
+#[test]
+fn endpoints_may_be_one_string_with_commas() {
+    let file = |endpoints: &str| format!("clusters:\n  c:\n    endpoints: {endpoints}\n");
+    let read = |text: &str| load(text).unwrap().clusters.remove(0).config.endpoints;
+    for endpoints in ["a:1,b:1", "HTTP://a:1, http://b:1"] {
+        assert_eq!(read(&file(endpoints)), ["http://a:1", "http://b:1"]);
+    }
+    for endpoints in ["a:1 b:1", "[a:1 b:1]"] {
+        assert_eq!(problems(&file(endpoints))[0].hint.as_deref(), Some("write `endpoints: [a:1, b:1]`"));
+    }
+    let (old, new) = (["http://a:1".to_owned()], ["http://c:1".to_owned()]);
+    let edited = edit::endpoints(&file("HTTP://a:1,http://b:1"), "c", &old, &new).unwrap();
+    assert_eq!(read(&edited), ["http://b:1", "http://c:1"]);
 }
 
 #[test]
