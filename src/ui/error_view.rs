@@ -29,7 +29,7 @@ impl Ui {
         self.error(ErrorView {
             what: &format!("this is a bug in etcdops {version}: {what}"),
             causes: &[],
-            hint: Some("run the same command with `-v -v` and report what it says; `etcdops runs list` shows what was under way"),
+            hint: Some("run the command again with -vv and report the output\nto find interrupted runs: etcdops runs list"),
             exhibit: None,
         });
     }

@@ -25,10 +25,6 @@ use crate::engine::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
 pub const PATIENCE: Duration = Duration::from_secs(600);
 /// Wrong answers before a question counts as declined.
 const TRIES: usize = 3;
-const KEYS: &str = "Type to filter, Enter to select, Esc to cancel:";
-const KEYS_SHORT: &str = "Esc to cancel:";
-/// From this width on, `KEYS` fits together with typed text.
-const WIDE: usize = 70;
 
 /// There is no terminal, so no question can be asked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -126,14 +122,12 @@ impl Prompt {
     pub async fn choose(&self, question: &str, options: &[(String, String)]) -> Result<Option<usize>, NoTerminal> {
         let terminal = self.terminal()?;
         let columns = self.ui.screen.talk_width();
-        self.ui.talk(&format!("\n{}", paragraph("", question, columns)));
-        let how = if columns < WIDE { KEYS_SHORT } else { KEYS };
-        let menu = Menu::new(how, options, columns);
+        let menu = Menu::new(question, options, columns);
         let chosen = terminal.ask(self.patience, move |term| Ok(menu.interact(term)?));
         let Some(chosen) = self.closed(chosen.await).answer().flatten() else {
             return Ok(None);
         };
-        self.ui.talk(&format!("  {}", text::one_line(&options[chosen].0)));
+        self.ui.talk(&menu::answered(question, &options[chosen].0, columns));
         Ok(Some(chosen))
     }
 

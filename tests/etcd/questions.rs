@@ -201,7 +201,7 @@ fn a_digit_selects_the_member_whose_name_ends_with_it(world: &World) {
         assert_eq!(first.trim(), ">", "a row starts with its name");
         menu.types(&format!("{digit}\r"));
         menu.sees(&format!("{digit}|"));
-        menu.sees(&format!("  etcd-{digit}\r\n"));
+        menu.sees(&format!(" etcd-{digit}\r\n"));
         if digit == "3" {
             assert!(menu.sees("p: full plan] ").contains("Replace etcd-3 by"));
             menu.types("n\r");

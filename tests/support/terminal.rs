@@ -13,8 +13,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 /// Leaves a menu.
 pub const ESC: &str = "\x1b";
-/// The text before the cursor of a menu that has just been drawn.
-pub const MENU: &str = "Esc to cancel: |";
+/// Follows the question of a menu until something is typed.
+pub const MENU: &str = "(type to filter, Esc to cancel)";
 
 /// The typed text for this answer.
 pub fn keys(answer: &str) -> String {

@@ -8,10 +8,12 @@ use crate::ui::text;
 
 /// The width of the marker before a row, and one free column.
 const MARKER: usize = 3;
+const KEYS: &str = "(type to filter, Esc to cancel)";
 
 /// The options, the typed filter and the selection.
 pub(super) struct Menu {
-    prompt: &'static str,
+    question: String,
+    columns: usize,
     /// In lower case.
     names: Vec<String>,
     rows: Vec<String>,
@@ -22,9 +24,10 @@ pub(super) struct Menu {
 
 impl Menu {
     /// `options`: name and description. Rows are cut to `columns`, but names are not.
-    pub(super) fn new(prompt: &'static str, options: &[(String, String)], columns: usize) -> Self {
+    pub(super) fn new(question: &str, options: &[(String, String)], columns: usize) -> Self {
         let names = options.iter().map(|(name, _)| text::one_line(name).to_lowercase()).collect();
-        Self { prompt, names, rows: rows(options, columns.saturating_sub(MARKER)), typed: String::new(), selected: 0 }
+        let rows = rows(options, columns.saturating_sub(MARKER));
+        Self { question: question.to_owned(), columns, names, rows, typed: String::new(), selected: 0 }
     }
 
     /// Returns the index of the chosen option. `None`: the menu was canceled.
@@ -32,7 +35,7 @@ impl Menu {
         term.hide_cursor()?;
         loop {
             let (height, width) = term.size();
-            let lines = self.lines(usize::from(height).saturating_sub(2).max(1));
+            let lines = self.lines(usize::from(height).saturating_sub(1));
             term.write_line(&lines.join("\n"))?;
             term.flush()?;
             let key = term.read_key()?;
@@ -74,15 +77,41 @@ impl Menu {
         found
     }
 
-    /// The prompt, and at most `height` rows that include the selected one.
+    /// The question, followed by the filter or by the usable keys.
+    fn head(&self) -> Vec<String> {
+        let columns = self.columns.saturating_sub(1);
+        let head = if self.typed.is_empty() {
+            let question = text::wrap("? ", &text::one_line(&self.question), columns);
+            let used = question.lines().last().map_or(0, text::width);
+            let gap = if used + 2 + KEYS.len() <= columns { "" } else { "\n" };
+            format!("{question}{gap}  {KEYS}")
+        } else {
+            answered(&self.question, &format!("{}|", self.typed), columns)
+        };
+        head.lines().map(str::to_owned).collect()
+    }
+
+    /// The question and the rows that fit in `height` lines. The selected row is always among them.
     fn lines(&self, height: usize) -> Vec<String> {
+        let mut lines = self.head();
+        let height = height.saturating_sub(lines.len()).max(1);
         let hidden = (self.selected + 1).saturating_sub(height);
-        let rows = self.matches().into_iter().enumerate().skip(hidden).take(height).map(|(position, index)| {
+        let matches = self.matches();
+        if matches.is_empty() {
+            lines.push("  (no match)".to_owned());
+        }
+        lines.extend(matches.into_iter().enumerate().skip(hidden).take(height).map(|(position, index)| {
             let marker = if position == self.selected { '>' } else { ' ' };
             format!("{marker} {}", self.rows[index])
-        });
-        std::iter::once(format!("{} {}|", self.prompt, self.typed)).chain(rows).collect()
+        }));
+        lines
     }
+}
+
+/// The line that remains on the screen after a choice.
+pub(super) fn answered(question: &str, answer: &str, columns: usize) -> String {
+    let separator = if question.ends_with(['?', ':']) { "" } else { ":" };
+    text::wrap("? ", &text::one_line(&format!("{question}{separator} {answer}")), columns)
 }
 
 /// Where a name contains the typed text, from the best match to the worst.
@@ -138,7 +167,7 @@ mod tests {
     /// A menu after typing. Every description contains all digits.
     fn menu(names: &[&str], typed: &str) -> Menu {
         let options: Vec<_> = names.iter().map(|name| ((*name).to_owned(), "1.2.3.4:567890".to_owned())).collect();
-        let mut menu = Menu::new("Filter:", &options, 80);
+        let mut menu = Menu::new("Host", &options, 80);
         typed.chars().for_each(|letter| menu.press(&Key::Char(letter)));
         menu
     }
@@ -165,10 +194,23 @@ mod tests {
     fn the_selection_wraps_around_and_stays_visible() {
         let mut menu = menu(&["a", "b", "c"], "x");
         menu.press(&Key::ArrowDown);
-        assert_eq!(menu.lines(2), ["Filter: x|"]);
+        assert_eq!(menu.lines(3), ["? Host: x|", "  (no match)"]);
         menu.press(&Key::Backspace);
         menu.press(&Key::ArrowUp);
-        assert_eq!(menu.lines(2), ["Filter: |", "  b  1.2.3.4:567890", "> c  1.2.3.4:567890"]);
+        assert_eq!(
+            menu.lines(3),
+            ["? Host  (type to filter, Esc to cancel)", "  b  1.2.3.4:567890", "> c  1.2.3.4:567890"]
+        );
+    }
+
+    #[test]
+    fn a_long_question_is_wrapped_and_the_answer_follows_it() {
+        let question = "Which of the members of the cluster do you want to replace?";
+        let lines = Menu::new(question, &[("etcd-1".to_owned(), "healthy".repeat(9))], 40).lines(24);
+        assert!(lines.iter().all(|line| text::width(line) < 40), "{lines:?}");
+        assert_eq!(lines[2], format!("  {KEYS}"));
+        assert_eq!(answered("Member to replace", "etcd-3", 80), "? Member to replace: etcd-3");
+        assert_eq!(answered("Which host?", "etcd-3", 80), "? Which host? etcd-3");
     }
 
     #[test]
