@@ -81,13 +81,13 @@ pub fn timeout_error(notes: &SharedNotes, bound: Duration) -> DialError {
         Stage::Nothing | Stage::Resolving => {
             DialError::new(Fault::Name, format!("DNS lookup timed out after {length}"))
         }
-        Stage::Connecting => DialError::new(Fault::Timeout, "connection timed out (host down or blocked by a firewall)"),
+        Stage::Connecting => {
+            DialError::new(Fault::Timeout, "connection timed out (host down or blocked by a firewall)")
+        }
         Stage::Accepted | Stage::Secured if notes.first_bytes.is_empty() => {
             DialError::new(Fault::Silent, format!("connection accepted, but no response within {length}"))
         }
-        Stage::Accepted | Stage::Secured => {
-            DialError::new(Fault::Timeout, format!("request timed out after {length}"))
-        }
+        Stage::Accepted | Stage::Secured => DialError::new(Fault::Timeout, format!("request timed out after {length}")),
     })
 }
 
@@ -166,7 +166,9 @@ impl Dialer {
             return Ok(Stream { inner: Box::new(plain), notes: notes.clone(), tls: None });
         }
         let tls = self.tls_for(target);
-        let config = tls.config(protocol).map_err(|error| DialError::new(Fault::Tls, error.to_string()).with_symptom(Symptom::UnknownCa))?;
+        let config = tls
+            .config(protocol)
+            .map_err(|error| DialError::new(Fault::Tls, error.to_string()).with_symptom(Symptom::UnknownCa))?;
         let name = ServerName::try_from(target.host.clone())
             .map_err(|_| DialError::new(Fault::Tls, format!("`{}` is not a valid TLS server name", target.host)))?;
         let stream = TlsConnector::from(config)
@@ -198,8 +200,7 @@ impl Dialer {
         let authority = target.host_and_port();
         let bound = self.silent.patience(&authority, ATTEMPT_BOUND);
         let attempt = tokio::time::timeout(bound, connect(&addresses)).await;
-        let ended =
-            attempt.unwrap_or_else(|_| Err(timeout_error(notes, bound)));
+        let ended = attempt.unwrap_or_else(|_| Err(timeout_error(notes, bound)));
         match &ended {
             Err(error) if error.symptom != Some(Symptom::ConnectionRefused) => self.silent.attempt_failed(&authority),
             _ => self.silent.answered(&authority),

@@ -224,10 +224,8 @@ fn alert_problem(alert: AlertDescription, own: Option<&Certificate>) -> String {
         // etcd says the same of a certificate that is not valid yet.
         AlertDescription::CertificateExpired => match own.and_then(|own| own.why_not_valid(clock::now())) {
             Some(why) => format!("server rejected the client certificate, which {why}"),
-            None => {
-                "server rejected a valid client certificate as expired or not valid yet, so its clock differs"
-                    .to_owned()
-            }
+            None => "server rejected a valid client certificate as expired or not valid yet, so its clock differs"
+                .to_owned(),
         },
         AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure => {
             format!("no common TLS version or cipher ({alert:?})")

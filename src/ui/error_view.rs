@@ -29,7 +29,9 @@ impl Ui {
         self.error(ErrorView {
             what: &format!("this is a bug in etcdops {version}: {what}"),
             causes: &[],
-            hint: Some("run the command again with -vv and report the output\nto find interrupted runs: etcdops runs list"),
+            hint: Some(
+                "run the command again with -vv and report the output\nto find interrupted runs: etcdops runs list",
+            ),
             exhibit: None,
         });
     }

@@ -15,6 +15,7 @@ mod backups_stalled;
 mod completion;
 mod flags;
 mod health;
+mod init;
 mod inventory_change;
 pub mod keys_memory;
 mod logical;

@@ -250,7 +250,12 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
     };
     // The first failing call depends on the speed of the machine; each one reports its cause.
     let misfortunes: [(&str, Hand, Hand, &[&str]); 3] = [
-        ("the disk is full", |lab, host| lab.fill(host), |lab, host| lab.unfill(host), &["hint: free up disk space on etcd-4"]),
+        (
+            "the disk is full",
+            |lab, host| lab.fill(host),
+            |lab, host| lab.unfill(host),
+            &["hint: free up disk space on etcd-4"],
+        ),
         (
             "sudo refuses",
             // A shell that is already root continues: it ends with its login.

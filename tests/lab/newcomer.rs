@@ -59,15 +59,16 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
 
     // Left at the last question, and without a terminal: nothing is written.
     let spare = "Enter: none): ";
-    let write = "etcdops.yaml? [y/N] ";
-    newcomer.types(&way, &[(spare, ""), (write, "n")], 4);
+    let name = "Cluster name [main]: ";
+    let write = "[y/N] ";
+    newcomer.types(&way, &[(name, ""), (spare, ""), (write, "n")], 4);
     let unasked = newcomer.runs(&way);
     assert!(unasked.contains("--yes"), "{unasked}");
     assert!(!file.exists());
     (newcomer.questions, newcomer.lines) = (0, 0);
 
     let began = Instant::now();
-    let shown = newcomer.types(&way, &[(spare, "etcd-4"), (write, "y")], 0);
+    let shown = newcomer.types(&way, &[(name, "etcd"), (spare, "etcd-4"), (write, "y")], 0);
     assert!(shown.contains("3 of 3 voters healthy"), "{shown}");
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains("  etcd:\n") && text.contains("etcd-4: {peer_url:"), "{text}");
@@ -99,7 +100,7 @@ fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
     let other = format!("mkdir -p {0}/etcd-1 && echo other >{0}/etcd-1/ca.crt", pki.display());
     assert!(lab.bastion().command("sh", &["-c", &other]).status().unwrap().success());
     let way = format!("init etcd-1 --ssh-config {}/ssh/config", lab.folder().display());
-    let answers = [("Agree? [y/N] ", "y"), ("Enter: none): ", ""), ("etcdops.yaml? [y/N] ", "y")];
+    let answers = [("[y/N] ", "y"), ("Cluster name [main]: ", ""), ("Enter: none): ", ""), ("[y/N] ", "y")];
     let shown = newcomer.types(&way, &answers, 0);
     assert!(shown.contains("etcd-1:/etc/etcd/pki/healthcheck-client.key"), "{shown}");
     assert!(shown.contains("1 of 1 voters healthy"), "{shown}");
@@ -110,8 +111,8 @@ fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
 fn is_never_overwritten(newcomer: &Newcomer, way: &str, file: &Path) {
     let text = std::fs::read_to_string(file).unwrap();
     let again = newcomer.runs(&format!("{way} --yes"));
-    assert!(again.contains("--yes changes no existing file"), "{again}");
+    assert!(again.contains("--yes never changes an existing file"), "{again}");
     let again = newcomer.runs(way);
-    assert!(again.contains("has this cluster already"), "{again}");
+    assert!(again.contains("cannot add the cluster: it is already in"), "{again}");
     assert_eq!(std::fs::read_to_string(file).unwrap(), text);
 }

@@ -11,9 +11,7 @@ fn unseen(letter: char) -> Option<&'static str> {
         '\u{a0}' | '\u{2007}' | '\u{202f}' => Some("no-break space"),
         '\u{200b}' | '\u{2060}' | '\u{feff}' => Some("zero-width space"),
         '\u{ad}' => Some("soft hyphen"),
-        '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-            Some("text direction mark")
-        }
+        '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => Some("text direction mark"),
         _ => None,
     }
 }

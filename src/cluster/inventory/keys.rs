@@ -34,7 +34,11 @@ pub(super) const FILE: &[Key] =
 
 /// The keys that a host cannot have.
 pub(super) const CLUSTER_ONLY: &[Key] = &[
-    Key("endpoints", Either(&[List(&Text), Text]), "Client URLs, as a list or separated by commas (default: those of the hosts)."),
+    Key(
+        "endpoints",
+        Either(&[List(&Text), Text]),
+        "Client URLs, as a list or separated by commas (default: those of the hosts).",
+    ),
     Key("discovery_srv", Either(&[Text, Mapping(&[DISCOVERY])]), "The domain whose SRV records name the endpoints."),
     Key("auth", Mapping(&[AUTH]), "The user that etcdops logs in as."),
     Key("clients", Mapping(&[CLIENTS]), "Commands on this machine around a recovery."),

@@ -51,8 +51,10 @@ pub(super) async fn certificates(
     };
     let folder = free_directory(&folders::config().join("pki"), &safe_name(&draft.name), &files);
     let what: Vec<String> = files.iter().map(|file| format!("{host}:{}", file.source)).collect();
-    let question = format!("Copy what clients of etcd need to {}?", folder.display());
-    confirm_yes_no(context, question, what, args.yes, "nothing was written").await?;
+    context.ui.status(None);
+    context.ui.talk(&format!("Found TLS files for etcd clients:\n  {}", what.join("\n  ")));
+    let question = format!("Copy them to {}?", folder.display());
+    confirm_yes_no(context, question, Vec::new(), args.yes, "nothing was written").await?;
     let failed = |error| Failure::of(Exit::Refused, &error);
     create_private_dir(&folder).map_err(failed)?;
     for file in &files {

@@ -11,9 +11,12 @@ use crate::cluster::inventory::{Inventory, Origin};
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::session::yaml_line::scalar;
+use crate::ui::text::{fill, one_line};
 
 /// A longer list of endpoints has a line for each.
 const WIDEST: usize = 110;
+/// Comments fit in 80 columns with their indentation.
+const COMMENT_WIDTH: usize = 74;
 
 /// A cluster as it will be written.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +35,8 @@ pub(super) struct ClusterDraft {
     /// Those of hosts with another one, by the names under which ssh knows them.
     pub(super) units: BTreeMap<String, String>,
     pub(super) hosts: Vec<HostLine>,
+    /// Problems that were found, written as comments.
+    pub(super) comments: Vec<String>,
 }
 
 /// A host with keys of its own.
@@ -83,6 +88,10 @@ impl ClusterDraft {
         }
         if let Some(unit) = &self.unit {
             line("service", map([Some(("unit", unit.clone()))]));
+        }
+        let comments = self.comments.iter().flat_map(|comment| comment.lines());
+        for comment in comments.flat_map(|comment| fill(&one_line(comment), COMMENT_WIDTH)) {
+            let _ = writeln!(out, "    # {comment}");
         }
         if !self.hosts.is_empty() {
             out.push_str("    hosts:\n");
@@ -180,6 +189,7 @@ mod tests {
             tls: TlsFiles { ca: Some("/etc/my certs/ca.crt".into()), ..TlsFiles::default() },
             ssh_user: Some("root".to_owned()),
             unit: Some("etcd3".to_owned()),
+            comments: vec!["cannot connect\napi: [\rbroken".to_owned()],
             hosts: vec![HostLine {
                 name: "etcd-9".to_owned(),
                 keys: vec![("peer_url", "https://etcd-9:2380".to_owned())],

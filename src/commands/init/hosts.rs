@@ -122,7 +122,7 @@ fn from_answers(
     // etcd has several members with one name, and a machine may have several members.
     let id = member.as_ref().map(|member| member.id.to_string());
     let name = names.iter().chain(&id).find(|name| is_free(name)).or(names.first()).cloned().unwrap_or_default();
-    let why = "no name is known under which ssh could reach it";
+    let why = "the member has no usable host name";
     let mut found = FoundHost {
         member,
         ssh: Err(CallError::new(Fault::Name, "use the shell", &name, why)),
@@ -242,9 +242,8 @@ fn line(
             keys.push(("peer_url", at.url()));
         }
     }
-    let unsure = match (&found.ssh, &found.service) {
-        (Err(error), _) => Some(format!("ssh does not reach it: {}", error.message.replace('\n', " "))),
-        (_, Some(service)) if !service.exists => Some("no unit of etcd was found there".to_owned()),
+    let unsure = match &found.service {
+        Some(service) if !service.exists => Some("no etcd unit found".to_owned()),
         _ if lacks_tls => Some("advertises no https:// client URL; set client_url to allow http://".to_owned()),
         _ => None,
     };

@@ -1,13 +1,13 @@
 //! Where `init` begins: a URL, a host, a domain, or what etcdctl uses.
 
+use super::ask::Questions;
 use super::draft::ClusterDraft;
-use super::{InitArgs, Secrets, hosts, typed};
+use super::{InitArgs, Secrets, hosts};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::session::settings::{GlobalOptions, Loaded, resolve_in};
 use crate::session::{Context, Failure};
-use crate::ui::prompt::Prompt;
 
 /// Variables that lead to a cluster.
 const VARIABLES: [&str; 4] =
@@ -26,7 +26,7 @@ pub(super) async fn begin(
     let from = match &args.from {
         Some(from) => Some(from.clone()),
         None if is_given => None,
-        None => Some(ask_for_address(context).await?),
+        None => Some(ask_for_address(context, args).await?),
     };
     let has_port = |from: &str| from.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     let host = from.clone().filter(|from| !from.contains("://") && !has_port(from));
@@ -67,12 +67,11 @@ fn of_args(args: &InitArgs) -> ClusterDraft {
     ClusterDraft { ssh_user: args.ssh_user.clone(), ssh_config: args.ssh_config.clone(), ..ClusterDraft::default() }
 }
 
-async fn ask_for_address(context: &Context) -> Result<String, Failure> {
-    let question = "A client URL of the cluster, or a host that runs etcd: ";
-    let typed = typed(Prompt::new(&context.ui).text(question).await)?;
-    Some(typed).filter(|typed| !typed.is_empty()).ok_or_else(|| {
-        Failure::usage("init needs one address to begin with")
-            .hint("etcdops init https://HOST:2379, or etcdops init HOST")
+async fn ask_for_address(context: &Context, args: &InitArgs) -> Result<String, Failure> {
+    let answer = Questions::new(context, args).text("Client URL or host name of any member", None).await?;
+    answer.ok_or_else(|| {
+        Failure::usage("cannot find the cluster: no URL or host given")
+            .hint("with a client URL: etcdops init https://HOST:2379\nor over SSH: etcdops init HOST")
     })
 }
 
@@ -88,7 +87,7 @@ async fn endpoints_of(
     secrets: &Secrets,
     assumed: &ClusterConfig,
 ) -> Result<Vec<String>, Failure> {
-    context.ui.status(Some(&format!("looks at {host}")));
+    context.ui.status(Some(&format!("Checking {host}")));
     let mut draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
     let observed = crate::cluster::observed::Observed::default();
     let found = hosts::find(&mut draft, secrets, &observed, &[host.to_owned()]).await?;
@@ -99,9 +98,8 @@ async fn endpoints_of(
     one.no_sudo.map_or(Ok(()), |error| Err(Failure::from(error)))?;
     let service = one.service.filter(|service| service.exists);
     let missing = || {
-        Failure::refused(format!("no unit and no manifest of etcd was found on {host}"))
-            .cause("nothing was written")
-            .hint("name a host that runs etcd, or a client URL: etcdops init https://HOST:2379")
+        Failure::refused(format!("cannot find etcd on {host}: no systemd unit or static pod manifest"))
+            .hint("try another host, or a client URL: etcdops init https://HOST:2379")
     };
     let service = service.ok_or_else(missing)?;
     endpoints_from_setting(host, service.setting("advertise-client-urls").unwrap_or_default(), assumed)

@@ -40,13 +40,13 @@ impl InventoryFile {
             Err(error) => return Err(Failure::usage(format!("cannot read {name}")).cause(error.to_string())),
         };
         if yes {
-            return Err(Failure::refused(format!("{name} is there already, and --yes changes no existing file"))
-                .cause("nothing was written")
-                .hint("without --yes you are asked; to write another file: etcdops --config FILE init --yes"));
+            return Err(Failure::refused(format!("cannot write {name}: the file already exists"))
+                .cause("--yes never changes an existing file. Omit it to add the cluster to this file.")
+                .hint("to write another file: etcdops --config FILE init --yes"));
         }
         let source = SourceFile::new(name.clone(), text);
         let inventory = Inventory::load(&source)
-            .map_err(|_| Failure::usage(format!("{name} has mistakes")).hint("etcdops config show"))?;
+            .map_err(|_| Failure::usage(format!("invalid inventory {name}")).hint("etcdops config show"))?;
         Ok(Self { file, is_named, before: Some((source, inventory)) })
     }
 
@@ -75,8 +75,7 @@ impl InventoryFile {
         });
         let Some(known) = known else { return Ok(()) };
         let name = &known.config.name;
-        Err(Failure::refused(format!("{} has this cluster already, as {name}", self.file.display()))
-            .cause("nothing was written")
+        Err(Failure::refused(format!("cannot add the cluster: it is already in {} as {name}", self.file.display()))
             .hint(format!("etcdops --cluster {name} config check")))
     }
 
@@ -105,7 +104,10 @@ impl InventoryFile {
             create_private_dir(folder).map_err(failed)?;
         }
         if self.file.exists() {
-            return Err(Failure::refused(format!("{} was written by someone else meanwhile", self.file.display())));
+            return Err(Failure::refused(format!(
+                "cannot write {}: another process just created it",
+                self.file.display()
+            )));
         }
         write_private(&self.file, text.as_bytes()).map_err(failed)
     }
@@ -125,9 +127,8 @@ impl InventoryFile {
         if is_whole {
             return Ok(text);
         }
-        Err(Failure::refused(format!("{} cannot be edited safely", self.file.display()))
+        Err(Failure::refused(format!("cannot edit {} safely", self.file.display()))
             .exhibit(draft.text())
-            .cause("nothing was written")
-            .hint("add the lines above below `clusters:` by hand"))
+            .hint("copy the lines above into the `clusters:` section"))
     }
 }

@@ -109,7 +109,8 @@ async fn a_member_that_wants_a_client_certificate_says_so() {
     let (kind, message) = only_cause(etcds.url(0), without, Some(Symptom::ClientCertificateRejected)).await;
     assert_eq!(kind, CauseKind::Tls, "{message}");
     assert!(message.contains("client certificate"), "{message}");
-    let (kind, message) = only_cause(etcds.url(0).replace("https", "http"), TlsFiles::default(), Some(Symptom::TlsRequired)).await;
+    let (kind, message) =
+        only_cause(etcds.url(0).replace("https", "http"), TlsFiles::default(), Some(Symptom::TlsRequired)).await;
     assert_eq!(kind, CauseKind::Tls, "{message}");
     assert!(message.contains("https://"), "{message}");
 }

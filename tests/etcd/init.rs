@@ -1,0 +1,84 @@
+//! `init` against a cluster that requires TLS and client certificates.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::PathBuf;
+
+use crate::support::certificates::Authority;
+use crate::support::cli::{Cli, program_path};
+use crate::support::etcd::{Etcds, USUAL};
+use crate::support::terminal::{Terminal, keys};
+use crate::support::wait_until;
+
+/// A cluster, and a machine with its certificates in `~/pki` and an `ssh` that always fails.
+fn cluster(members: usize) -> (Etcds, Cli) {
+    let etcds = Etcds::start(USUAL, members, true, &[]);
+    wait_until("etcd is healthy", || etcds.etcdctl(0, &["endpoint", "health", "--cluster"]).status.success());
+    let mut cli = Cli::new();
+    symlink(etcds.root.path(), cli.folder("home").join("pki")).unwrap();
+    let ssh = cli.write("bin/ssh", "#!/bin/sh\nexit 255\n");
+    fs::set_permissions(ssh, fs::Permissions::from_mode(0o755)).unwrap();
+    cli.set("PATH", &format!("{}/bin:/usr/bin:/bin", cli.work().display()));
+    cli.set("TERM", "xterm");
+    (etcds, cli)
+}
+
+fn inventory(cli: &Cli) -> PathBuf {
+    cli.folder("config").join("etcdops/etcdops.yaml")
+}
+
+fn terminal(cli: &Cli, words: &str) -> Terminal {
+    let mut command = std::process::Command::new("/bin/bash");
+    let line = format!("{} {words}; echo \"code=$?.\"", program_path().display());
+    command.args(["--norc", "-c", &line]).env_clear().envs(cli.environment()).current_dir(cli.work());
+    Terminal::with_columns(command, 100)
+}
+
+#[test]
+fn init_asks_for_everything_that_is_missing() {
+    let (etcds, cli) = cluster(2);
+    Authority::new(&cli.work(), "another CA");
+    let address = etcds.url(0).replace("https://", "");
+    let mut init = terminal(&cli, "init");
+    for (explanation, question, answer) in [
+        ("", "any member: ", address.as_str()),
+        ("The port requires TLS", "CA certificate file: ", "missing.pem"),
+        ("cannot read the CA bundle", "CA certificate file: ", "ca.pem"),
+        ("did not sign", "CA certificate file: ", "~/pki/ca.pem"),
+        ("requires a client certificate", "Client certificate file: ", "client.key"),
+        ("no certificate", "Client certificate file: ", "client.pem"),
+        ("", "Client key file [client.key]: ", "~/pki/client.key"),
+        ("does not", "Client certificate file [client.pem]: ", ""),
+        ("", "Client key file [client.key]: ", ""),
+        ("rejected that client certificate", "Client certificate file: ", "~/pki/client.pem"),
+        ("", "Client key file [~/pki/client.key]: ", ""),
+        ("", "Cluster name [main]: ", "my cluster"),
+        ("white space", "Cluster name [main]: ", "prod"),
+        ("", "(Enter: none): ", ""),
+    ] {
+        let shown = init.sees(question);
+        assert!(shown.contains(explanation), "no `{explanation}` before `{question}`: {shown}");
+        init.types(&keys(answer));
+    }
+    let shown = init.sees("[y/N] ");
+    assert_eq!(shown.matches("warning:").count(), 1, "{shown}");
+    init.types("y\r");
+    init.sees("code=");
+
+    let text = fs::read_to_string(inventory(&cli)).unwrap();
+    assert_eq!(text.matches("cannot connect over SSH").count(), 1, "{text}");
+    let key = cli.folder("home").join("pki/client.key").display().to_string();
+    assert!(text.contains("  prod:\n") && text.contains(&key) && !text.contains("http://"), "{text}");
+    let _ = cli.run(["members"]).code(0).shows(&["e1", "e2"]);
+}
+
+#[test]
+fn init_names_the_missing_flags_if_it_cannot_ask() {
+    let (etcds, cli) = cluster(1);
+    let address = etcds.url(0).replace("https://", "");
+    let _ = cli.run(["init", &address]).code(3).says(&[&etcds.url(0), "--cacert FILE --cert FILE --key FILE"]);
+    let shown = terminal(&cli, &format!("init {address} --yes --cacert ~/pki/ca.pem")).ends(3);
+    assert!(shown.contains("requires a client certificate") && shown.contains("--cert FILE"), "{shown}");
+    terminal(&cli, "init --yes").ends(2);
+    assert!(!inventory(&cli).exists());
+}
