@@ -11,7 +11,7 @@ use crate::observe::{Depth, observe};
 use crate::session::act::{act_on, given};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, choose, inventory_change};
+use crate::session::{Context, Exit, Failure, choose};
 use crate::transport::Transport;
 use crate::ui::can_ask;
 
@@ -82,9 +82,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
             }
             ended => ended?,
         };
-        if !args.act.only_shows() {
-            inventory_change::after(context, &settings, &transport, &plan, false).await?;
-        } else if plan.changes_anything() {
+        if args.act.only_shows() && plan.changes_anything() {
             // What would follow depends on this plan.
             if todo.peek().is_some() {
                 context.ui.say("The size follows with a plan of its own, once all members have this version.");

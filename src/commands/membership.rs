@@ -11,7 +11,7 @@ use crate::op::{CallError, Fault, Look, Observation};
 use crate::session::act::{act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, choose, inventory_change};
+use crate::session::{Context, Exit, Failure, choose};
 use crate::ui::prompt::Prompt;
 
 /// The additional options of commands that take a backup first.
@@ -141,10 +141,8 @@ impl<'a> ConnectedCluster<'a> {
         if options.no_backup {
             parameters.insert("take_backup".to_owned(), json!(false));
         }
-        let plan = act_on(context, &options.act, settings, transport, (runbook, &parameters)).await?;
-        if !options.act.only_shows() {
-            inventory_change::after(context, settings, transport, &plan, options.write_inventory).await?;
-        }
+        let act = ActOptions { write_inventory: options.write_inventory, ..options.act.clone() };
+        act_on(context, &act, settings, transport, (runbook, &parameters)).await?;
         Ok(Exit::Done)
     }
 

@@ -10,6 +10,7 @@ use crate::op::CallError;
 use crate::procedures::backup::store::Library;
 use crate::session::act::{carry_out, given, make_plan, show};
 use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::closing::Inventory;
 use crate::session::restored_keys::write_action;
 use crate::session::{Context, Exit, Failure, run_retention};
 use crate::ui::text;
@@ -73,7 +74,8 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         }
         return Ok(Exit::Done);
     }
-    let ended = carry_out(context, args.act.yes, &plan, &transport, begin).await;
+    let inventory = Inventory { settings: &settings, write: false };
+    let ended = carry_out(context, args.act.yes, &plan, &transport, begin, inventory).await;
     run_retention::prune(context, &settings);
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);
     if ended.as_ref().is_err_and(is_over) {

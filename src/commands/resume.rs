@@ -14,6 +14,7 @@ use crate::engine::run::state::State;
 use crate::engine::run::store::Stored;
 use crate::engine::run::{left, operator};
 use crate::session::adopt::{self, AdoptedRun};
+use crate::session::closing::{Inventory, conclude};
 use crate::session::{Context, Exit, Failure, act, inventory_change, secrets};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -106,8 +107,8 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     let records: Result<Vec<Record>, _> = stored.events.iter().cloned().map(Record::of).collect();
     let records = records.map_err(|error| Failure::of(Exit::Refused, &error))?;
     let ending = begin::resume(&consent, &records, args.from.clone(), run_context).await;
-    act::report_ending(context, &stored.plan, &transport, ending).await?;
-    inventory_change::after(context, &settings, &transport, &stored.plan, args.write_inventory).await?;
+    let inventory = Inventory { settings: &settings, write: args.write_inventory };
+    conclude(context, &stored.plan, &transport, ending, inventory).await?;
     Ok(Exit::Done)
 }
 

@@ -9,9 +9,10 @@ use crate::base::quote::quote;
 use crate::engine::plan::types::{FORMAT, Plan};
 use crate::engine::run::begin::begin_kept;
 use crate::engine::run::other::EarlierRun;
-use crate::session::act::{self, act, act_on};
+use crate::session::act::{self, act};
 use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::{Context, Exit, Failure, choose, inventory_change, run_retention};
+use crate::session::closing::Inventory;
+use crate::session::{Context, Exit, Failure, choose, run_retention};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RunArgs {
@@ -42,12 +43,8 @@ pub struct ApplyArgs {
 pub async fn run(context: &Context, args: &RunArgs) -> Result<Exit, Failure> {
     let parameters = parameters(&args.parameters)?;
     let runbook = choose::runbook(context, &args.act, args.runbook.as_deref()).await?;
-    let (settings, transport) = context.connected().await?;
-    let plan = act_on(context, &args.act, &settings, &transport, (&runbook, &parameters)).await?;
-    if !args.act.only_shows() {
-        inventory_change::after(context, &settings, &transport, &plan, args.write_inventory).await?;
-    }
-    Ok(Exit::Done)
+    let options = ActOptions { write_inventory: args.write_inventory, ..args.act.clone() };
+    act(context, &options, &runbook, parameters).await
 }
 
 /// The same as `run --plan`.
@@ -99,10 +96,10 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
     if !context.ui.is_json() {
         act::show_before_consent(context, &plan, (&[], None), args.yes);
     }
-    let ended = act::carry_out(context, args.yes, &plan, &transport, begin_kept).await;
+    let inventory = Inventory { settings: &settings, write: args.write_inventory };
+    let ended = act::carry_out(context, args.yes, &plan, &transport, begin_kept, inventory).await;
     run_retention::prune(context, &settings);
     ended?;
-    inventory_change::after(context, &settings, &transport, &plan, args.write_inventory).await?;
     Ok(Exit::Done)
 }
 

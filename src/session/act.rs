@@ -4,6 +4,7 @@ use futures_util::future::LocalBoxFuture;
 use serde_json::Value;
 
 use super::act_options::{ActOptions, Parameters};
+use super::closing::{Inventory, conclude};
 use super::manual::{manual, units};
 use super::refusal::{check_names, refusals_failure};
 use super::remembered::last_record;
@@ -65,7 +66,8 @@ pub(crate) async fn act_on(
     context.ui.status(None);
     show(context, options, &plan, transport).await?;
     if !options.only_shows() {
-        let ended = carry_out(context, options.yes, &plan, transport, begin).await;
+        let inventory = Inventory { settings, write: options.write_inventory };
+        let ended = carry_out(context, options.yes, &plan, transport, begin, inventory).await;
         run_retention::prune(context, settings);
         ended?;
     }
@@ -204,6 +206,7 @@ pub(crate) async fn carry_out(
     plan: &Plan,
     transport: &dyn Transport,
     begin: Begin,
+    inventory: Inventory<'_>,
 ) -> Result<(), Failure> {
     secrets::load_for_plan(context, plan, false).await?;
     let consent = obtain_consent(context, yes, plan, &State::default()).await?;
@@ -226,30 +229,13 @@ pub(crate) async fn carry_out(
     if ending.outcome == RunOutcome::Refused {
         super::unfenced::forget(plan);
     }
-    report_ending(context, plan, transport, ending).await
+    conclude(context, plan, transport, ending, inventory).await
 }
 
 /// Shows a run here, and to other sessions. `earlier`: events of a resumed run, not shown again.
 pub(crate) fn renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box<dyn Renderer> {
     let folder = context.runs().folder_of(run);
     Box::new(Present::new(live::renderer(&context.ui, earlier), &folder))
-}
-
-/// Fails if the run has not ended well. Warns if it has, and the cluster is not healthy.
-pub(crate) async fn report_ending(
-    context: &Context,
-    plan: &Plan,
-    transport: &dyn Transport,
-    ending: Ending,
-) -> Result<(), Failure> {
-    if ending.outcome == RunOutcome::Done {
-        super::visited_hosts::forget_departed(plan);
-        super::post_run_health::warn_if_unhealthy(context, plan, transport).await;
-        if let Some(failure) = super::restored_keys::skipped_keys(plan) {
-            return Err(failure);
-        }
-    }
-    fail_unless_done(ending)
 }
 
 /// Asks for consent to the remaining steps.
@@ -274,32 +260,4 @@ pub(crate) async fn obtain_consent<'p>(
             .cause("nothing was changed")
             .hint("`-v` shows the whole plan, `--yes` agrees to it"),
     })
-}
-
-/// Every outcome but a good one is a failure, with an exit code of its own.
-fn fail_unless_done(ending: Ending) -> Result<(), Failure> {
-    if ending.bug {
-        return Err(Failure::bug(ending.text));
-    }
-    let exit = match ending.outcome {
-        RunOutcome::Done => return Ok(()),
-        RunOutcome::DoneUncleanly | RunOutcome::Failed => Exit::Failed,
-        RunOutcome::InDoubt => Exit::InDoubt,
-        RunOutcome::Stopped => Exit::Stopped,
-        RunOutcome::Refused => Exit::Refused,
-    };
-    Err(Failure::new(exit, ending.text))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_bug_ends_with_exit_code_70() {
-        let ending = Ending { bug: true, ..Ending::new(RunOutcome::Failed, "a mistake in etcdops: no such condition") };
-        assert_eq!(fail_unless_done(ending).unwrap_err().exit.code(), 70);
-        let failed = Ending::new(RunOutcome::Failed, "a step failed");
-        assert_eq!(fail_unless_done(failed).unwrap_err().exit.code(), 1);
-    }
 }

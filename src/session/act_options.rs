@@ -26,6 +26,9 @@ pub struct ActOptions {
     /// Override a failed safety check (repeatable)
     #[arg(long, value_name = "CHECK")]
     pub accept: Vec<String>,
+    /// Set by the commands that have `--write-inventory`.
+    #[arg(skip)]
+    pub write_inventory: bool,
 }
 
 impl ActOptions {

@@ -118,7 +118,7 @@ pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
     let text = format!("run {} has not ended, and none of this can begin before it has", marker.run);
     Err(Failure::refused(text)
         .cause(format!("{}, by {} since {}", marker.doing, marker.who, marker.since))
-        .cause(other.state())
+        .cause(format!("That run {}.", other.state()))
         .cause("nothing was changed")
         .hint(other.hint().on_one_line().to_string()))
 }

@@ -46,7 +46,7 @@ fn begin(ui: &Arc<Ui>) -> Arc<Interrupt> {
                     continue;
                 }
                 if interrupt.press() == 1 {
-                    ui.warn("stopping after this call; once more: stop now (the call is then in doubt)");
+                    ui.warn("stopping after the current step. Press Ctrl-C again to stop now, which leaves its outcome unknown.");
                 }
             }
         });

@@ -15,7 +15,7 @@ pub(crate) fn problem(context: &Context, cluster: &str, marked: &[MarkedRun]) ->
     let mut found = stored.map(|stored| (OtherRun::recorded(&stored), stored.plan.title));
     let (other, title) =
         found.find(|(other, _)| matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_)))?;
-    let text = format!("run {} ({title}): {}", other.run, other.state());
+    let text = format!("Run {} ({title}) {}.", other.run, other.state());
     (!marked.iter().any(|marked| *marked.run() == other.run)).then(|| notice(Code::RunUnfinished, text, other.hint()))
 }
 

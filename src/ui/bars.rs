@@ -16,6 +16,10 @@ const TICK: Duration = Duration::from_millis(250);
 const DRAWS_PER_SECOND: u8 = 10;
 /// For a wait, with the last observation.
 const WAIT: &str = "{spinner} {prefix}{wide_msg} {elapsed}";
+/// Below a heading: what its phase is waiting for.
+const REASON: &str = "  {prefix}{wide_msg}";
+/// The key of the heading, which is not a valid host name.
+const HEADING: &str = " ";
 const TRANSFER: &str =
     "{spinner} {prefix}{percent}% of {binary_total_bytes} [{bar:16}] {binary_bytes_per_sec}, {eta} left";
 /// For a transfer of unknown size.
@@ -43,6 +47,15 @@ impl Bars {
 
     pub(super) fn wait(&self, host: &str, text: &str) {
         self.show(host, WAIT, |line| line.set_message(one_line(text)));
+    }
+
+    /// Shows the current phase. The lines of hosts follow below it.
+    pub(super) fn heading(&self, text: &str) {
+        self.wait(HEADING, text);
+    }
+
+    pub(super) fn reason(&self, host: &str, text: &str) {
+        self.show(host, REASON, |line| line.set_message(one_line(text)));
     }
 
     pub(super) fn transfer(&self, host: &str, done: u64, total: Option<u64>) {
@@ -85,7 +98,7 @@ impl Bars {
             return;
         }
         let line = ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden()).with_style(style(template));
-        if !host.is_empty() {
+        if !host.is_empty() && host != HEADING {
             line.set_prefix(format!("{}: ", one_line(host)));
         }
         change(&line);

@@ -191,9 +191,10 @@ fn plans_and_runs() {
         ui.data(&runs_view::table(&[row]).render(ui.paint(), ui.screen.data_columns));
         is_harmless("runs", &captured.data());
     }
-    let renderers: [(&str, Make); 3] = [
+    let renderers: [(&str, Make); 4] = [
         ("lines", |ui| Box::new(Lines::new(ui).from_record())),
         ("live", |ui| Box::new(Live::new(ui, Lines::new(ui)))),
+        ("progress", |ui| Box::new(super::progress::Progress::new(ui))),
         ("JSON", |ui| Box::new(JsonEvents::new(ui))),
     ];
     for (view, renderer) in renderers {

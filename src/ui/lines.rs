@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::paint::Tone;
-use super::step_words::{in_one_line, message, printed};
+use super::step_words::{in_one_line, message};
 use super::text::harmless;
-use super::{Ui, text};
+use super::{Ui, step_output, text};
 use crate::base::duration::Span;
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
 use crate::engine::plan::types::{Plan, PlannedStep};
@@ -18,8 +18,6 @@ use crate::engine::plan::types::{Plan, PlannedStep};
 const WAITING_INTERVAL: i64 = 10;
 /// The key of the whole run in `began`: no step has this path.
 const WHOLE_RUN: &str = "";
-/// Without `-v`, no more lines of what a command printed are shown.
-const PRINTED_LINES: usize = 10;
 /// Under the text of a step: as wide as `13:04:05  `.
 const UNDER_TIME: &str = "          ";
 
@@ -116,21 +114,12 @@ impl Lines {
         format!("{}{}", self.number(step), self.in_names(&what))
     }
 
-    /// The lines that a successful call says. Those of a command are named by their host if `host` is given.
+    /// The lines that a successful call says. They are prefixed with `host` if it is given.
     fn said(&self, output: &Value, host: Option<&str>) -> Vec<String> {
-        let said = message(output).unwrap_or_default().lines().map(harmless);
-        if printed(output).is_none() {
-            return said.collect();
+        match &self.plan {
+            Some(plan) if self.ui.manner.verbose == 0 => step_output::lines(plan, output, host),
+            _ => step_output::all_lines(output, host),
         }
-        let mut lines: Vec<String> =
-            said.map(|line| format!("{}{line}", host.map_or_else(String::new, |host| format!("{host}: ")))).collect();
-        let more = lines.len().saturating_sub(PRINTED_LINES);
-        if more > 0 && self.ui.manner.verbose == 0 {
-            lines.truncate(PRINTED_LINES);
-            let run = self.plan.as_ref().map_or("RUN", |plan| plan.run.as_str());
-            lines.push(format!("({} more: `etcdops runs show {run} -v`)", text::count(more, "line")));
-        }
-        lines
     }
 
     /// A successful step in one line. If its calls have several messages, these follow below.
@@ -223,7 +212,7 @@ impl Lines {
     fn run_ended(&self, at: Timestamp, outcome: RunOutcome, what: &str) {
         let (word, tone) = match outcome {
             RunOutcome::Done => ("done", Tone::Good),
-            RunOutcome::DoneUncleanly => ("done, but not everything was given back", Tone::Warning),
+            RunOutcome::DoneUncleanly => ("done, but cleanup failed", Tone::Warning),
             RunOutcome::Failed => ("failed", Tone::Bad),
             RunOutcome::InDoubt => ("in doubt", Tone::Warning),
             RunOutcome::Stopped => ("stopped", Tone::Warning),
@@ -251,13 +240,13 @@ impl Lines {
                 self.timed(event.at, &format!("run {run}: {title} (cluster {cluster}, by {who}, {day} UTC)"));
             }
             EventKind::Consented { how, from, .. } => {
-                let from = if *from == 0 { String::new() } else { format!(" from step {} on", from + 1) };
-                self.timed(event.at, &format!("agreed{from}: {how}"));
+                let from = if *from == 0 { String::new() } else { format!(" from step {}", from + 1) };
+                self.timed(event.at, &format!("confirmed{from} ({how})"));
             }
             EventKind::Locked { hosts, unreachable } => {
                 let mut body = format!("locked: {}", listed(hosts));
                 if !unreachable.is_empty() {
-                    body.push_str(&format!("; not reachable: {}", listed(unreachable)));
+                    body.push_str(&format!("; unreachable: {}", listed(unreachable)));
                 }
                 self.timed(event.at, &body);
             }
@@ -301,7 +290,7 @@ impl Renderer for Lines {
             EventKind::StepStarted { step } => self.timed(event.at, &self.step_line(step)),
             EventKind::CallStarted { host, attempt, .. } if *attempt > 1 => {
                 let on = prefix(host.as_deref());
-                self.timed(event.at, &format!("  …{on} next call of this step ({attempt})"));
+                self.timed(event.at, &format!("  …{on} attempt {attempt}"));
             }
             EventKind::CallEnded { step, host, end } => self.call_ended(event.at, step, host.as_deref(), end),
             EventKind::StepEnded { step, outcome } => {
@@ -315,7 +304,7 @@ impl Renderer for Lines {
             // On a terminal, live lines replace these two.
             EventKind::Waiting { step, host, text } => self.waiting(event.at, step, host.as_deref(), text),
             EventKind::Progress { step, host, done, total } => {
-                self.waiting(event.at, step, host.as_deref(), &progress(*done, *total));
+                self.waiting(event.at, step, host.as_deref(), &step_output::transferred(*done, *total));
             }
             EventKind::Output { host, line, .. } if self.ui.manner.verbose > 0 => {
                 let on = host.as_ref().map_or_else(String::new, |host| format!("{host} "));
@@ -336,18 +325,7 @@ fn prefix(host: Option<&str>) -> String {
 }
 
 fn listed(hosts: &[String]) -> String {
-    if hosts.is_empty() { "no host".to_owned() } else { hosts.join(", ") }
-}
-
-/// `34% of 2.1 GiB`, or what is done so far.
-fn progress(done: u64, total: Option<u64>) -> String {
-    match total {
-        Some(total) if total > 0 => {
-            let percent = u128::from(done) * 100 / u128::from(total);
-            format!("{percent}% of {}", text::bytes(total))
-        }
-        _ => text::bytes(done),
-    }
+    if hosts.is_empty() { "none".to_owned() } else { hosts.join(", ") }
 }
 
 #[cfg(test)]

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use super::Ui;
 use super::json_events::JsonEvents;
 use super::lines::Lines;
+use super::progress::Progress;
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer};
 
 /// Shown until a host reports more.
-const AT_WORK: &str = "at work";
+const AT_WORK: &str = "running";
 
 /// Plain lines, one for each successful step, with the live lines below them.
 pub struct Live {
@@ -94,6 +95,13 @@ pub fn renderer(ui: &Arc<Ui>, earlier: &[Event]) -> Box<dyn Renderer> {
     if ui.is_json() {
         return Box::new(JsonEvents::new(ui).after(earlier));
     }
-    let lines = Lines::new(ui).after(earlier);
+    if ui.manner.verbose == 0 {
+        return Box::new(Progress::new(ui).after(earlier));
+    }
+    by_step(ui, Lines::new(ui).after(earlier))
+}
+
+/// The renderer that shows every step.
+pub fn by_step(ui: &Arc<Ui>, lines: Lines) -> Box<dyn Renderer> {
     if ui.screen.live && !ui.manner.quiet { Box::new(Live::new(ui, lines)) } else { Box::new(lines) }
 }

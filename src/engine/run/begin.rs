@@ -67,15 +67,13 @@ fn begin_from<'a>(origin: PlanOrigin, consent: &'a Consent<'a>, means: RunContex
         if !drifted.is_empty() {
             // Another run is the usual cause; its marker names the operator to ask.
             let other = lock::other_run(plan, transport).await;
-            let who = match other {
-                Some(other) => format!("; {}", other::explained(&other, &recorder).await),
-                None => String::new(),
-            };
-            let text = format!(
-                "the cluster has changed since the plan was made: {}{who}; nothing was changed",
-                drifted.join("; ")
-            );
-            return refused(&recorder, text);
+            let mut ending = Ending::new(RunOutcome::Refused, "the cluster has changed since the plan was made");
+            ending = ending.causes(drifted);
+            if let Some(other) = other {
+                let holder = other::explained(&other, &recorder).await;
+                ending = ending.causes([holder.what]).causes(holder.causes).hints(holder.hints);
+            }
+            return refused(&recorder, ending.unchanged());
         }
         lock_and_drive(consent, &recorder, own, origin).await
     })
@@ -125,9 +123,8 @@ async fn lock_and_drive(
                     left.sort_unstable();
                     left.dedup();
                 }
-                let left = lock::left_behind(plan, &left, began);
-                let error = other::explained(&error, recorder).await;
-                return refused(recorder, format!("{error}; nothing was changed{left}"));
+                let ending = other::explained(&error, recorder).await.unchanged();
+                return refused(recorder, lock::left_behind(ending, plan, &left, began));
             }
         };
         locked.add_earlier_markers(&earlier);
@@ -136,16 +133,14 @@ async fn lock_and_drive(
             let hosts: Vec<&str> = locked.hosts.iter().map(String::as_str).collect();
             if let Some(run) = other::EarlierRun::on_hosts(&plan.run, &hosts, transport).await {
                 let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.life())).await;
-                let left = lock::left_behind(plan, &left, began);
-                return refused(recorder, format!("{}; {}; nothing was changed{left}", run.text, run.hint));
+                let ending = Ending::new(RunOutcome::Refused, run.text).unchanged().hints([run.hint]);
+                return refused(recorder, lock::left_behind(ending, plan, &left, began));
             }
         }
         let event = EventKind::Locked { hosts: locked.hosts.clone(), unreachable: locked.unreachable.clone() };
         if let Err(error) = recorder.record(event) {
             let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.life())).await;
-            let mut ending = unrecorded(&error);
-            ending.text.push_str(&lock::left_behind(plan, &left, began));
-            return ending;
+            return lock::left_behind(unrecorded(&error), plan, &left, began);
         }
     }
     Driver::new(consent, recorder, (operator, interrupt), locked).run().await
@@ -175,7 +170,7 @@ async fn take(
         if !is_free {
             return taken;
         }
-        let text = format!("run {} holds nothing; its marker was still on {host} and is taken away", marker.run);
+        let text = format!("Removed a stale lock of run {} from {host}.", marker.run);
         recorder.show(EventKind::Said { text });
         earlier.extend(left.iter().cloned());
     }
@@ -210,14 +205,14 @@ fn consented(consent: &Consent<'_>) -> EventKind {
     EventKind::Consented { hash: consent.hash().to_owned(), how: consent.how().to_owned(), from: 0 }
 }
 
-fn refused(recorder: &Recorder<'_>, text: String) -> Ending {
+fn refused(recorder: &Recorder<'_>, ending: Ending) -> Ending {
     let began = recorder.with_state(|state| state.changes_began);
     let outcome = if began { RunOutcome::Stopped } else { RunOutcome::Refused };
-    let ending = Ending::new(outcome, text);
+    let ending = Ending { outcome, ..ending };
     recorder.record_end(&ending);
     ending
 }
 
 fn unrecorded(error: &JournalError) -> Ending {
-    Ending::new(RunOutcome::Refused, format!("{error}; nothing was changed"))
+    Ending::new(RunOutcome::Refused, error.to_string()).unchanged()
 }

@@ -99,7 +99,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         };
         let taken = matches!(end, Err(Halt::Taken(_)));
         let ending = match end {
-            Ok(outcome) => Ending::new(outcome, self.summary(outcome)),
+            Ok(outcome) => self.summary(outcome),
             Err(halt) => self.halted(halt).await,
         };
         let ending = match ending.outcome {
@@ -126,13 +126,10 @@ impl<'a, 'r> Driver<'a, 'r> {
             return ending;
         }
         // A call in doubt is named by the ending itself, and what was given back without a record as well.
-        let held =
-            if ending.outcome == RunOutcome::InDoubt { String::new() } else { format!(" ({})", unfinished.join("; ")) };
-        let text = format!(
-            "{}; no other run can begin before that, or before etcdops runs abandon {}{held}",
-            ending.text, self.plan.run
-        );
-        Ending { text, ..ending }
+        let held = unfinished.into_iter().filter(|_| ending.outcome != RunOutcome::InDoubt);
+        let held: Vec<String> = held.collect();
+        let ending = ending.causes(held).causes(["The hosts stay locked until this run is resumed or abandoned."]);
+        ending.with_abandon_hint(&self.plan.run)
     }
 
     /// Removes the markers, before the end is recorded: a finished run must not block the next one. `taken`: another process continues the
@@ -145,12 +142,12 @@ impl<'a, 'r> Driver<'a, 'r> {
             return ending;
         }
         let began = self.recorder.with_state(|state| state.changes_began);
-        let text = ending.text + &lock::left_behind(self.plan, &left, began);
+        let ending = lock::left_behind(ending, self.plan, &left, began);
         let outcome = match ending.outcome {
             RunOutcome::Done => RunOutcome::DoneUncleanly,
             other => other,
         };
-        Ending { outcome, text, bug: ending.bug }
+        Ending { outcome, ..ending }
     }
 
     async fn all_steps(&self) -> Result<RunOutcome, Halt> {
@@ -259,7 +256,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         let mut ends = futures_util::future::join_all(copies).await.into_iter();
         missing.retain(|_, _| match ends.next() {
             Some(Err(error)) if error.fault != Fault::Unsupported => {
-                let text = format!("no copy of the record on {}: {}", error.place, error.message);
+                let text = format!("Failed to copy the journal to {}: {}", error.place, error.message);
                 self.recorder.show(EventKind::Said { text });
                 true
             }

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use super::driver::Ending;
 use crate::base::duration::Span;
 use crate::base::id::RunId;
-use crate::engine::event::Operator;
+use crate::engine::event::{Operator, RunOutcome};
 use crate::engine::plan::types::Plan;
 use crate::op::host::{HostOp, Life, Marker};
 use crate::op::{self, Call, CallError, Fault, Reply, To, Unwatched};
@@ -24,13 +25,13 @@ const CLEAR_ATTEMPTS: u32 = 3;
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
     #[error(
-        "{host}: another run has not ended there: {run} by {} since {}, doing: {}",
-        .marker.who, .marker.since, .marker.doing, run = .marker.run
+        "{host} is locked by run {run} ({}), started by {} at {}",
+        .marker.doing, .marker.who, .marker.since, run = .marker.run
     )]
     Taken { host: String, marker: Box<Marker> },
-    #[error("{host}: another run may be at work: {why}")]
+    #[error("cannot check whether another run has locked {host}: {why}")]
     Unread { host: String, why: String },
-    #[error("{host}: the run's marker cannot be written: {error}; {next}")]
+    #[error("failed to lock {host}: {error}")]
     Failed { host: String, error: CallError, next: String },
 }
 
@@ -260,16 +261,21 @@ pub(super) async fn lost(plan: &Plan, life: &Life, transport: &dyn Transport, ho
 }
 
 /// The message about hosts that still have a marker; empty if there are none. `began`: the run has changed something.
-pub(super) fn left_behind(plan: &Plan, hosts: &[String], began: bool) -> String {
+pub(super) fn left_behind(ending: Ending, plan: &Plan, hosts: &[String], began: bool) -> Ending {
     if hosts.is_empty() {
-        return String::new();
+        return ending;
     }
-    let run = &plan.run;
-    let resume = if began { format!("etcdops resume {run}, or ") } else { String::new() };
-    format!(
-        "; but the run's marker could not be taken from {}: when it answers: {resume}etcdops runs abandon {run}",
-        hosts.join(", ")
-    )
+    let (run, hosts) = (&plan.run, hosts.join(", "));
+    let ending = match ending.outcome {
+        RunOutcome::Done => Ending::new(ending.outcome, format!("the run is done, but failed to unlock {hosts}")),
+        _ => ending.causes([format!("Failed to unlock {hosts}.")]),
+    };
+    if !began {
+        return ending.hints([format!("to remove the lock once it is reachable: etcdops runs abandon {run}")]);
+    }
+    let resume =
+        ending.hints.is_empty().then(|| format!("to remove the lock once it is reachable: etcdops resume {run}"));
+    ending.hints(resume).with_abandon_hint(run)
 }
 
 /// Removes the markers of one run and keeps those of others. Returns the hosts that may still have one.

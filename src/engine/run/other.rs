@@ -2,6 +2,7 @@
 
 use futures_util::future::join_all;
 
+use super::driver::Ending;
 use super::lock::{self, LockError};
 use super::recorder::Recorder;
 use super::store::{Store, Stored};
@@ -27,7 +28,7 @@ pub enum RunProgress {
     Unfinished(Vec<String>),
     /// Its process is on another machine, and may be at work.
     Elsewhere,
-    /// No host that answers has its record: it has just begun, or was cut off before its first change.
+    /// No host that answers has its record: has just started, or was killed before its first change.
     Unrecorded,
 }
 
@@ -92,12 +93,12 @@ impl OtherRun {
     /// What is known of it, in words that follow its name.
     pub fn state(&self) -> String {
         match &self.progress {
-            RunProgress::UnderWay => "it is at work on this machine".to_owned(),
-            RunProgress::Over => "it is over, and only its marker is left".to_owned(),
-            RunProgress::Resumable => "it has not ended cleanly, and can be resumed".to_owned(),
-            RunProgress::Unfinished(holds) => format!("it has not come to its end: {}", holds.join("; ")),
-            RunProgress::Elsewhere => "it may be at work on another machine".to_owned(),
-            RunProgress::Unrecorded => "it has just begun, or was cut off before its first change".to_owned(),
+            RunProgress::UnderWay => "is running on this machine".to_owned(),
+            RunProgress::Over => "has finished, but its lock remains".to_owned(),
+            RunProgress::Resumable => "did not finish and can be resumed".to_owned(),
+            RunProgress::Unfinished(holds) => format!("is unfinished ({})", holds.join("; ")),
+            RunProgress::Elsewhere => "may be running on another machine".to_owned(),
+            RunProgress::Unrecorded => "has just started, or was killed before its first change".to_owned(),
         }
     }
 
@@ -107,16 +108,16 @@ impl OtherRun {
         match &self.progress {
             // The record is with the account that has begun it.
             RunProgress::UnderWay if self.from.is_some() => {
-                Hint::text("wait for it, or interrupt it there with Ctrl-C")
+                Hint::text("wait for the run, or interrupt it with Ctrl-C in its terminal")
             }
             RunProgress::UnderWay => etcdops("runs show").arg(self.run.to_string()).arg("--follow").into(),
             RunProgress::Over => abandon.into(),
-            RunProgress::Resumable => Hint::from(resume).line(Hint::when("or, to give it up", abandon)),
-            RunProgress::Unfinished(_) => Hint::from(resume).line(Hint::when("only if that cannot help", abandon)),
+            RunProgress::Resumable => Hint::from(resume).line(Hint::when("or abandon the run", abandon)),
+            RunProgress::Unfinished(_) => Hint::from(resume).line(Hint::when("if it cannot be resumed", abandon)),
             RunProgress::Elsewhere => {
-                Hint::when("if it was left behind", resume).line(Hint::when("or, to give it up", abandon))
+                Hint::when("if it is no longer running", resume).line(Hint::when("or abandon the run", abandon))
             }
-            RunProgress::Unrecorded => Hint::when("if it was left behind", abandon),
+            RunProgress::Unrecorded => Hint::when("if it is no longer running", abandon),
         }
     }
 }
@@ -129,7 +130,7 @@ fn progress(stored: &Stored) -> RunProgress {
             Some(true) => return RunProgress::UnderWay,
             None => return RunProgress::Elsewhere,
             Some(false) if state.changes_began && holds.is_empty() => {
-                holds.push("its process was ended in the middle".to_owned());
+                holds.push("its process was killed".to_owned());
             }
             Some(false) => {}
         }
@@ -156,15 +157,15 @@ impl EarlierRun {
         let who = state.operator.as_ref().map(|by| format!(" by {}", by.who)).unwrap_or_default();
         let show = from.map_or_else(|| format!("etcdops runs show {run}"), |_| "etcdops health".to_owned());
         let (how, hint) = match state.ended {
-            _ if state.abandoned => ("was begun and given up", show),
+            _ if state.abandoned => ("was already started and abandoned", show),
             Some(RunOutcome::Refused) => return None,
-            Some(RunOutcome::Done) => ("was carried out already", show),
+            Some(RunOutcome::Done) => ("was already applied", show),
             _ => {
                 let from = from.map(|host| format!(" --from {}", quote(host))).unwrap_or_default();
-                ("was begun already and is unfinished", format!("etcdops resume {run}{from}"))
+                ("was already started and is unfinished", format!("etcdops resume {run}{from}"))
             }
         };
-        Some(Self { text: format!("this plan {how}, as run {run}{who}"), hint })
+        Some(Self { text: format!("this plan {how} (run {run}{who})"), hint })
     }
 
     /// The same from the copies on these hosts: another account or machine may have the plan too.
@@ -194,12 +195,15 @@ pub(super) async fn holder((host, marker): (&str, &Marker), recorder: &Recorder<
 }
 
 /// Why the hosts could not be locked, with the commands that free them.
-pub(super) async fn explained(error: &LockError, recorder: &Recorder<'_>) -> String {
-    let LockError::Taken { host, marker } = error else {
-        return error.to_string();
-    };
-    let other = holder((host, marker), recorder).await;
-
-    let first = if matches!(other.progress, RunProgress::Unfinished(_)) { "first: " } else { "" };
-    format!("{error}; {}; {first}{}", other.state(), other.hint().on_one_line())
+pub(super) async fn explained(error: &LockError, recorder: &Recorder<'_>) -> Ending {
+    let ending = Ending::new(RunOutcome::Refused, error.to_string());
+    match error {
+        LockError::Taken { host, marker } => {
+            let other = holder((host, marker), recorder).await;
+            let ending = ending.causes([format!("That run {}.", other.state())]);
+            ending.hints(other.hint().lines().map(|line| line.to_string()))
+        }
+        LockError::Failed { next, .. } => ending.hints([next]),
+        LockError::Unread { .. } => ending,
+    }
 }

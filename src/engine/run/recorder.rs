@@ -61,7 +61,7 @@ impl<'a> Recorder<'a> {
 
     /// Records how the run ended. If the journal cannot be written, this is at least shown.
     pub(super) fn record_end(&self, ending: &Ending) {
-        let ended = EventKind::Ended { outcome: ending.outcome, text: ending.text.clone() };
+        let ended = EventKind::Ended { outcome: ending.outcome, text: ending.text() };
         if self.record(ended.clone()).is_err() {
             self.show(ended);
         }

@@ -21,7 +21,7 @@ fn a_run_reads_from_top_to_bottom() {
         "\
 13:04:00  run 2026-11-20-1304-k3f9: Restart etcd-2 (cluster tools-k8s, by
           ada@bastion-1, 2026-11-20 UTC)
-13:04:01  agreed: typed y
+13:04:01  confirmed (typed y)
 13:04:02  locked: etcd-1, etcd-2, etcd-3
 13:04:03  1/4 move leadership away from etcd-2
 13:04:04    ✓ already done
@@ -96,8 +96,9 @@ fn on_a_terminal_a_step_that_went_well_is_one_line() {
 #[test]
 fn what_a_command_printed_is_shown_with_its_host_and_in_full_only_on_demand() {
     let shown = |verbose: u8, hosts: &[&str], stdout: &str| {
-        let (lines, captured) = lines(OutputOptions { verbose, ..OutputOptions::default() });
+        let (mut lines, captured) = lines(OutputOptions { verbose, ..OutputOptions::default() });
         let first = sample::events().remove(0);
+        lines.remember(&first);
         let output = serde_json::json!({ "code": 0, "stdout": stdout, "stderr": "" });
         let ended = |host: &&str| EventKind::CallEnded {
             step: "x".to_owned(),
@@ -112,6 +113,6 @@ fn what_a_command_printed_is_shown_with_its_host_and_in_full_only_on_demand() {
     let both = shown(0, &["etcd-1", "etcd-2"], "hello");
     assert!(both.contains("etcd-1: hello\n") && both.contains("etcd-2: hello\n"), "{both}");
     let long = "line\n".repeat(12);
-    assert!(shown(0, &["etcd-1"], &long).contains("(2 lines more: `etcdops runs show"));
+    assert!(shown(0, &["etcd-1"], &long).contains("… 2 more lines: etcdops runs show"));
     assert_eq!(shown(1, &["etcd-1"], &long).matches("line").count(), 12);
 }

@@ -100,7 +100,7 @@ fn the_second_ctrl_c_ends_a_look_as_well() {
     };
     let (ending, _) = ended(&world, &Mute(world.clone()), steps, twice);
     assert_eq!(ending.outcome, RunOutcome::Refused, "{ending:?}");
-    assert_eq!(ending.text, "stopped before the first change; nothing was changed");
+    assert_eq!(ending.text(), "the run was interrupted before its first change\nnothing was changed");
     assert_eq!(world.markers(), Vec::<String>::new());
 }
 
@@ -113,7 +113,7 @@ fn the_first_ctrl_c_ends_a_long_wait() {
     let once = |kind: &EventKind| u8::from(matches!(kind, EventKind::StepStarted { .. }));
     let (ending, _) = ended(&world, &world, steps, once);
     assert_eq!(ending.outcome, RunOutcome::Refused, "{ending:?}");
-    assert_eq!(ending.text, "stopped before the first change; nothing was changed");
+    assert_eq!(ending.text(), "the run was interrupted before its first change\nnothing was changed");
     let waited = world.now().duration_since(before).as_secs();
     assert!(waited < 10, "waited {waited} s");
 }
@@ -133,9 +133,10 @@ fn what_the_second_ctrl_c_leaves_stopped_is_told() {
     };
     let (ending, events) = ended(&world, &Mute(world.clone()), steps, twice);
     assert_eq!(ending.outcome, RunOutcome::Stopped, "{ending:?}\n{:#?}", &events[1..]);
-    let told = "stopped; still to do: start etcd on etcd-2; continue with: etcdops resume ";
-    assert!(ending.text.starts_with(told), "{ending:?}");
-    assert!(ending.text.contains("no other run can begin before that"), "{ending:?}");
+    let told = "the run was interrupted\nPending cleanup: start etcd on etcd-2\n";
+    assert!(ending.text().starts_with(told), "{ending:?}");
+    assert!(ending.text().contains("hosts stay locked"), "{ending:?}");
+    assert!(ending.hints[0].starts_with("continue with: etcdops resume "), "{ending:?}");
 }
 
 #[test]
@@ -272,7 +273,8 @@ fn a_failed_run_blocks_others_only_while_it_holds_something() {
         ended(&world, &world, &format!("{stop}{}", VAIN.replace("etcd-3", "etcd-2").replace("RUNS", "true")), |_| 0);
     assert_eq!(ending.outcome, RunOutcome::Failed, "{ending:?}");
     assert_eq!(world.markers().len(), 3);
-    for part in ["etcdops resume ", "before etcdops runs abandon ", "etcd-2: etcd is stopped and fenced"] {
-        assert!(ending.text.contains(part), "no `{part}` in: {ending:?}");
+    for part in ["etcdops resume ", "hosts stay locked", "etcdops runs abandon ", "etcd-2: etcd is stopped and fenced"]
+    {
+        assert!(ending.text().contains(part), "no `{part}` in: {ending:?}");
     }
 }

@@ -207,7 +207,7 @@ fn what_cannot_be_recorded_is_not_done() {
         assert_eq!(counted.made.load(Ordering::SeqCst), started, "full after {most}: done and recorded differ");
         let expected = if started == 0 { RunOutcome::Refused } else { RunOutcome::InDoubt };
         assert_eq!(ending.outcome, expected, "full after {most}: {ending:?}");
-        assert!(ending.text.contains("no space left"), "{ending:?}");
+        assert!(ending.text().contains("no space left"), "{ending:?}");
         assert!(counted.world.write(), "full after {most}: the cluster serves");
     }
 }

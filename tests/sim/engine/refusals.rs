@@ -95,7 +95,7 @@ fn a_host_that_is_off_is_named_with_the_next_command() {
     world.pass(Duration::from_secs(30));
     let ending = carried_out(&world, &restart, &kept).unwrap();
     let abandon = format!("if it is permanently lost: etcdops runs abandon {}", restart.run);
-    assert!(ending.text.contains("switch etcd-3 on") && ending.text.contains(&abandon), "{ending:?}");
+    assert!(ending.text().contains("switch etcd-3 on") && ending.text().contains(&abandon), "{ending:?}");
 }
 
 /// The programs that are sent, those that they replace and those that are installed, and two files of etcd's log.

@@ -41,7 +41,7 @@ fn a_joiner_that_ends_while_it_catches_up_is_not_waited_for() {
         "{why}"
     );
     assert_eq!(hint.as_deref(), Some("on etcd-4: journalctl -u etcd, then systemctl start etcd"));
-    assert!(told.ending.text.contains("etcdops resume"), "{:?}", told.ending);
+    assert!(told.ending.text().contains("etcdops resume"), "{:?}", told.ending);
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_joiner_whose_host_falls_while_it_catches_up_is_waited_for_two_minutes() {
     let (why, hint) = told.failed.unwrap();
     assert!(why.contains("the expected state was not reached within 2m"), "{why}");
     assert_eq!(hint.as_deref(), Some("etcdops health"));
-    assert!(told.ending.text.contains("etcdops resume"), "{:?}", told.ending);
+    assert!(told.ending.text().contains("etcdops resume"), "{:?}", told.ending);
 }
 
 #[test]

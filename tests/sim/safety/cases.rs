@@ -88,7 +88,8 @@ impl Sweep<'_> {
                 let ending = live_on(&world, self.consent, &record, Fate::Pressed(number, times));
                 let what = format!("Ctrl-C {times} times at record {number}");
                 let outcome = ending.as_ref().map(|ending| ending.outcome);
-                let is_told = ending.as_ref().is_some_and(|ending| ending.text.contains("etcdops runs abandon"));
+                let says_so = |text: String| text.contains("etcdops runs abandon") && text.contains("lock");
+                let is_told = ending.as_ref().is_some_and(|ending| says_so(ending.text()));
                 if !is_told && !world.marked_by(&self.plan.run).is_empty() {
                     let text = format!("the ending does not say that the hosts stay locked: {ending:?}");
                     self.tally.fail(self.scenario, &what, &text, Some(&record));
@@ -228,7 +229,7 @@ impl Sweep<'_> {
         }
         self.tally.case();
         let ending = ending.expect("nobody kills it twice");
-        let text = format!("resumed: {:?}: {}", ending.outcome, ending.text);
+        let text = format!("resumed: {:?}: {}", ending.outcome, ending.text());
         self.tally.fail(self.scenario, what, &text, Some(record));
     }
 
@@ -261,7 +262,7 @@ impl Sweep<'_> {
         }
         self.tally.case();
         let abandon = format!("etcdops runs abandon {}", self.plan.run);
-        if !ending.as_ref().is_some_and(|ending| ending.text.contains(&abandon)) {
+        if !ending.as_ref().is_some_and(|ending| ending.text().contains(&abandon)) {
             return fail(&format!("asked once more: {ending:?}"));
         }
         match left.reason {

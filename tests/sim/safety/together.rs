@@ -55,10 +55,10 @@ fn of_two_recoveries_at_once_exactly_one_continues() {
             }
             let loser = &endings[1];
             assert_eq!(loser.outcome, RunOutcome::Refused, "{}", told(1));
-            assert!(loser.text.contains("nothing was changed"), "{}", told(1));
+            assert!(loser.text().contains("nothing was changed"), "{}", told(1));
             let ended = records.each_ref().map(|record| last(record, |_| true));
             if ended[1] < ended[0] {
-                let names = loser.text.contains(OPERATORS[0]) && loser.text.contains(plans[0].run.as_str());
+                let names = loser.text().contains(OPERATORS[0]) && loser.text().contains(plans[0].run.as_str());
                 assert!(names, "{}", told(1));
                 together.insert(scenario.name.clone());
             }

@@ -1,7 +1,8 @@
 //! Why a run stops, and how it ended.
 
 use super::Driver;
-use crate::engine::event::{EventKind, Outcome, RunOutcome};
+use crate::base::id::RunId;
+use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::run::attempt;
 use crate::engine::run::journal::JournalError;
@@ -47,14 +48,53 @@ impl From<JournalError> for Halt {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ending {
     pub outcome: RunOutcome,
-    pub text: String,
+    /// The headline, such as `failed to start etcd on etcd-2`.
+    pub what: String,
+    /// The cause and the consequences, one line each.
+    pub causes: Vec<String>,
+    /// What to do next, one line each.
+    pub hints: Vec<String>,
     /// etcdops itself is at fault.
     pub bug: bool,
 }
 
 impl Ending {
-    pub fn new(outcome: RunOutcome, text: impl Into<String>) -> Self {
-        Self { outcome, text: text.into(), bug: false }
+    pub fn new(outcome: RunOutcome, what: impl Into<String>) -> Self {
+        Self { outcome, what: what.into(), causes: Vec::new(), hints: Vec::new(), bug: false }
+    }
+
+    #[must_use]
+    pub fn causes<T: Into<String>>(mut self, causes: impl IntoIterator<Item = T>) -> Self {
+        self.causes.extend(causes.into_iter().map(Into::into));
+        self
+    }
+
+    #[must_use]
+    pub fn hints<T: Into<String>>(mut self, hints: impl IntoIterator<Item = T>) -> Self {
+        self.hints.extend(hints.into_iter().map(Into::into));
+        self
+    }
+
+    /// Adds that this process changed nothing.
+    #[must_use]
+    pub fn unchanged(self) -> Self {
+        self.causes(["nothing was changed"])
+    }
+
+    /// Adds the command that abandons the run, unless the hints already have it.
+    #[must_use]
+    pub(in crate::engine::run) fn with_abandon_hint(mut self, run: &RunId) -> Self {
+        let hint = format!("or abandon the run: etcdops runs abandon {run}");
+        if !self.hints.contains(&hint) {
+            self.hints.push(hint);
+        }
+        self
+    }
+
+    /// All lines, as the journal records them.
+    pub fn text(&self) -> String {
+        let lines = std::iter::once(&self.what).chain(&self.causes).chain(&self.hints);
+        lines.map(String::as_str).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -67,28 +107,23 @@ impl Driver<'_, '_> {
                 let _kept = self.recorder.record(EventKind::Interrupted { how: "now".to_owned() });
                 match self.current_outcome() {
                     RunOutcome::InDoubt => {
-                        let (run, owed) = (&self.plan.run, self.open_give_backs());
-                        let text =
-                            format!("stopped now, in the middle of a call{owed}; look first: etcdops runs show {run}");
-                        Ending::new(RunOutcome::InDoubt, text)
+                        self.in_doubt("interrupted in the middle of a step").causes(self.open_give_backs())
                     }
-                    outcome => Ending::new(outcome, self.summary(outcome)),
+                    outcome => self.summary(outcome),
                 }
             }
             Halt::Journal(error) => {
-                let given = self.give_back_unrecorded().await;
-                let text = format!("{error}; nothing more was changed{given}");
+                let cleanup = self.give_back_unrecorded().await;
                 if !began {
-                    return Ending::new(RunOutcome::Refused, text);
+                    return Ending::new(RunOutcome::Refused, error.to_string()).unchanged().causes(cleanup);
                 }
-                let run = &self.plan.run;
-                Ending::new(RunOutcome::InDoubt, format!("{text}; once it can be written: etcdops resume {run}"))
+                let ending = Ending::new(RunOutcome::InDoubt, error.to_string());
+                let ending = ending.causes(["The run stopped making changes."]).causes(cleanup);
+                ending.hints(self.resume_hints("make the journal writable, then run"))
             }
             Halt::Taken(why) => self.taken(&why),
-            Halt::Stop => Ending::new(RunOutcome::Stopped, self.summary(RunOutcome::Stopped)),
-            Halt::Bug(why) => {
-                Ending { bug: true, ..Ending::new(RunOutcome::Failed, format!("a mistake in etcdops: {why}")) }
-            }
+            Halt::Stop => self.summary(RunOutcome::Stopped),
+            Halt::Bug(why) => Ending { bug: true, ..Ending::new(RunOutcome::Failed, format!("internal error: {why}")) },
         }
     }
 
@@ -106,80 +141,150 @@ impl Driver<'_, '_> {
     }
 
     fn taken(&self, why: &str) -> Ending {
-        let run = &self.plan.run;
         let outcome = self.current_outcome();
-        let nothing = match outcome {
-            RunOutcome::Refused => "nothing was changed from here",
-            _ => "nothing more was changed from here",
+        let changes = match outcome {
+            RunOutcome::Refused => "This process changed nothing.",
+            _ => "This process stopped making changes.",
         };
-        let text = format!(
-            "{why}; {nothing}; check the state with etcdops health; only if no other process is working on it: etcdops resume {run} --from HOST"
-        );
-        Ending::new(outcome, text)
+        Ending::new(outcome, why).causes([changes]).hints([
+            "check the cluster: etcdops health".to_owned(),
+            format!("only if no other process is running it: etcdops resume {} --from HOST", self.plan.run),
+        ])
     }
 
     /// The temporary changes that were not reverted: etcd may be down because of them until the run is resumed.
-    fn open_give_backs(&self) -> String {
+    fn open_give_backs(&self) -> Vec<String> {
         self.recorder.with_state(|state| {
             let steps = owed_give_backs(self.plan, state).into_iter();
             let calls = steps.flat_map(|step| step.calls.iter().filter(|call| !state.is_call_done(&step.path, call)));
-            calls.map(|call| format!("; still to do: {} on {}", call.describe, place(call))).collect()
+            calls.map(|call| format!("Pending cleanup: {}", action(call))).collect()
         })
     }
 
     /// Gives holds back as far as possible although the journal cannot be written, and reports each.
-    async fn give_back_unrecorded(&self) -> String {
+    async fn give_back_unrecorded(&self) -> Vec<String> {
         if let Some(LockLost::Adopted(why)) = self.lost().await {
-            return format!("; {why}: nothing was given back");
+            return vec![format!("Cleanup was skipped: {why}")];
         }
         let state = self.recorder.state();
-        let mut said = String::new();
+        let mut lines = Vec::new();
         for step in owed_give_backs(self.plan, &state) {
             for call in &step.calls {
-                let done = attempt::give_back(self, step, call).await;
-                let words = if done { "done" } else { "NOT done" };
-                said.push_str(&format!("; {} on {}: {words}", call.describe, place(call)));
+                let result = if attempt::give_back(self, step, call).await { "done" } else { "FAILED" };
+                lines.push(format!("Cleanup {result}: {}", action(call)));
             }
         }
-        said
+        lines
     }
 
-    pub(super) fn summary(&self, outcome: RunOutcome) -> String {
-        let run = &self.plan.run;
+    pub(super) fn summary(&self, outcome: RunOutcome) -> Ending {
         match outcome {
-            RunOutcome::Done => format!("{}: done", self.plan.title),
-            RunOutcome::DoneUncleanly => format!(
-                "done, but a clean-up failed; try it again: etcdops resume {run}; if it keeps failing: etcdops runs abandon {run}"
-            ),
+            RunOutcome::Done => Ending::new(outcome, format!("{}: done", self.plan.title)),
+            RunOutcome::DoneUncleanly => self
+                .failure(outcome)
+                .causes(["Only the cleanup failed. All other steps are done."])
+                .hints(self.resume_hints("retry the cleanup")),
             RunOutcome::Failed => {
-                format!("a step failed; when its cause is gone: etcdops resume {run}{}", self.if_stuck())
+                self.failure(outcome).hints(self.resume_hints("fix the cause, then run")).hints(self.if_stuck())
             }
-            RunOutcome::InDoubt => {
-                format!("the outcome of a call is unknown; look first: etcdops runs show {run}{}", self.if_stuck())
-            }
-            RunOutcome::Stopped => format!("stopped{}; continue with: etcdops resume {run}", self.open_give_backs()),
+            RunOutcome::InDoubt => self.in_doubt("the outcome of a step is unknown").hints(self.if_stuck()),
+            RunOutcome::Stopped => Ending::new(outcome, "the run was interrupted")
+                .causes(self.open_give_backs())
+                .hints(self.resume_hints("continue with")),
             RunOutcome::Refused if self.recorder.with_state(|state| state.stopping) => {
-                "stopped before the first change; nothing was changed".to_owned()
+                Ending::new(outcome, "the run was interrupted before its first change").unchanged()
             }
-            RunOutcome::Refused if !self.plan.changes_anything() => {
-                "a step failed; this runbook changes nothing".to_owned()
-            }
-            RunOutcome::Refused => "refused; nothing was changed".to_owned(),
+            RunOutcome::Refused => self.failure(outcome).unchanged(),
         }
+    }
+
+    fn resume_hints(&self, condition: &str) -> [String; 2] {
+        let run = &self.plan.run;
+        [format!("{condition}: etcdops resume {run}"), format!("or abandon the run: etcdops runs abandon {run}")]
+    }
+
+    /// The calls that failed or are in doubt, in the order of the plan, each with its cause and its own hint.
+    fn troubles(&self) -> Vec<Trouble<'_>> {
+        self.recorder.with_state(|state| {
+            let troubles = self.plan.calls().filter_map(|(step, call)| {
+                let found = state.call(&step.path, call.host.as_deref())?;
+                let (why, hint) = match &found.end {
+                    Some(CallEnd::Failed { why, hint }) => (Some(why), hint.as_ref()),
+                    Some(CallEnd::InDoubt { why }) => (Some(why), None),
+                    None if found.in_doubt() => (None, None),
+                    _ => return None,
+                };
+                let named = |text: &String| self.plan.in_names(text);
+                Some(Trouble { call, why: why.map(named), hint: hint.map(named), in_doubt: found.in_doubt() })
+            });
+            troubles.collect()
+        })
+    }
+
+    /// Names the first failed call in the headline, and the others below it.
+    fn failure(&self, outcome: RunOutcome) -> Ending {
+        let troubles = self.troubles();
+        let Some((first, others)) = troubles.split_first() else {
+            return Ending::new(outcome, "a step failed");
+        };
+        let ending = Ending::new(outcome, self.plan.in_names(&first.headline())).causes(first.why.clone());
+        ending.causes(others.iter().map(|other| self.plan.in_names(&other.line()))).hints(own_hints(&troubles))
+    }
+
+    fn in_doubt(&self, what: &str) -> Ending {
+        let troubles = self.troubles();
+        Ending::new(RunOutcome::InDoubt, what)
+            .causes(troubles.iter().map(|trouble| self.plan.in_names(&trouble.line())))
+            .hints(own_hints(&troubles))
+            .hints([format!("review the run: etcdops runs show {}", self.plan.run)])
+            .hints(self.resume_hints("check the step and continue"))
     }
 
     /// The runbook's advice for the first failed step.
-    fn if_stuck(&self) -> String {
+    fn if_stuck(&self) -> Option<String> {
         let failed = |step: &&PlannedStep| {
             let end = self.recorder.with_state(|state| state.steps.get(&step.path).copied());
             end.is_some_and(|end| end != Outcome::Done)
         };
-        let step = self.plan.steps.iter().find(failed);
-        let text = step.and_then(|step| step.if_stuck.as_ref());
-        text.map_or_else(String::new, |text| format!("; {text}"))
+        self.plan.steps.iter().find(failed)?.if_stuck.clone()
     }
 }
 
-fn place(call: &PlannedCall) -> &str {
-    call.host.as_deref().unwrap_or("the cluster")
+/// A call that failed or whose outcome is unknown.
+struct Trouble<'p> {
+    call: &'p PlannedCall,
+    why: Option<String>,
+    hint: Option<String>,
+    in_doubt: bool,
+}
+
+impl Trouble<'_> {
+    fn headline(&self) -> String {
+        match (&self.call.host, self.call.action.name.as_str()) {
+            _ if self.in_doubt => format!("tried to {}, outcome unknown", action(self.call)),
+            (Some(host), "wait") => format!("a check failed on {host}"),
+            (None, "wait") => "a check failed".to_owned(),
+            _ => format!("failed to {}", action(self.call)),
+        }
+    }
+
+    fn line(&self) -> String {
+        self.why.as_ref().map_or_else(|| self.headline(), |why| format!("{}: {why}", self.headline()))
+    }
+}
+
+/// The hints of these calls, without duplicates.
+fn own_hints(troubles: &[Trouble<'_>]) -> Vec<String> {
+    let mut hints: Vec<String> = Vec::new();
+    for hint in troubles.iter().filter_map(|trouble| trouble.hint.as_ref()) {
+        if !hints.contains(hint) {
+            hints.push(hint.clone());
+        }
+    }
+    hints
+}
+
+/// `start etcd on etcd-2`.
+fn action(call: &PlannedCall) -> String {
+    call.host.as_ref().map_or_else(|| call.describe.clone(), |host| format!("{} on {host}", call.describe))
 }

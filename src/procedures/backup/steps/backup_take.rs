@@ -45,6 +45,7 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
         "sha256": manifest.sha256,
         "revision": manifest.content.revision,
         "keys": manifest.content.keys,
+        "warning": manifest.suspicion(),
         SAYS: format!(
             "{}: {}, revision {}, keys {}{}",
             manifest.name,

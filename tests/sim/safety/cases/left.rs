@@ -19,7 +19,7 @@ impl Left {
     /// The hosts with its marker were unreachable when the run gave up, and it reported each of them.
     pub(super) fn on_silent_hosts(world: &World, run: &RunId, ending: Option<&Ending>) -> Self {
         let marked = world.marked_by(run);
-        let text = ending.map_or("", |ending| ending.text.as_str());
+        let text = ending.map(Ending::text).unwrap_or_default();
         let said = |host: &str| text.contains("runs abandon") && text.contains(host);
         let reason = match marked.iter().find(|(host, reached)| *reached || !said(host)) {
             Some((host, true)) => Err(format!("the marker on {host} could have been taken away")),

@@ -1,0 +1,181 @@
+//! Reports the end of a run: its result and next steps, or its error and the state of the cluster.
+
+use super::settings::Settings;
+use super::{Context, Exit, Failure, inventory_change};
+use crate::base::duration::Span;
+use crate::cluster::observed::{Observed, Standing};
+use crate::engine::event::RunOutcome;
+use crate::engine::plan::types::Plan;
+use crate::engine::run::driver::Ending;
+use crate::observe::{Depth, observe};
+use crate::procedures::health::summary;
+use crate::transport::Transport;
+use crate::ui::Ui;
+use crate::ui::closing::{self, Closing};
+
+/// The timeout of the health check after a run.
+const BRIEF: Span = Span::seconds(2);
+
+/// The inventory that a run may have made out of date.
+#[derive(Clone, Copy)]
+pub(crate) struct Inventory<'a> {
+    pub settings: &'a Settings,
+    /// `--write-inventory` was given.
+    pub write: bool,
+}
+
+/// Prints the closing screen of a successful run, or returns the failure of any other run.
+pub(crate) async fn conclude(
+    context: &Context,
+    plan: &Plan,
+    transport: &dyn Transport,
+    ending: Ending,
+    inventory: Inventory<'_>,
+) -> Result<(), Failure> {
+    let ui = &context.ui;
+    let is_checked = plan.locks_hosts() && ending.outcome != RunOutcome::Refused;
+    let is_in_a_hurry = ending.outcome != RunOutcome::Done && super::signals::listen(ui).stop_now();
+    let observed = if is_checked && !is_in_a_hurry {
+        ui.status(Some("Checking the cluster"));
+        Some(observe(&plan.cluster, transport, BRIEF, Depth::Brief).await)
+    } else {
+        None
+    };
+    ui.status(None);
+    if ending.outcome != RunOutcome::Done {
+        return Err(failure(ending, observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed))));
+    }
+    super::visited_hosts::forget_departed(plan);
+    if let Some(observed) = &observed
+        && plan.calls().any(|(_, call)| call.action.name.starts_with("member."))
+    {
+        super::remembered::after_run(context, &plan.cluster, observed);
+    }
+    if let Some(failure) = super::restored_keys::skipped_keys(plan) {
+        return Err(failure);
+    }
+    let events = context.runs().load(&plan.run).map(|stored| stored.events).unwrap_or_default();
+    let health = observed.as_ref().map(|observed| closing::health(&plan.cluster.name, observed));
+    let screen = Closing { plan, took: closing::elapsed(&events), health: health.as_deref() };
+    let is_full = !ui.is_json() && !ui.manner.quiet;
+    if is_full {
+        if let Some(head) = screen.head(ui, &events) {
+            ui.event(&head);
+        }
+    } else if !ui.is_json() {
+        closing::requested_backups(plan, &events).iter().for_each(|backup| ui.data(&backup.name));
+    }
+    if let Some(observed) = &observed {
+        warn_if_unhealthy(ui, observed, health.as_deref().filter(|_| !is_full));
+    }
+    let updated = inventory_change::after(context, inventory.settings, transport, plan, inventory.write).await;
+    if is_full {
+        if let Some(tail) = screen.tail(ui) {
+            ui.event(&tail);
+        }
+    } else if let Some(next_steps) = closing::next_steps(plan, ui) {
+        ui.talk(&next_steps);
+    }
+    updated
+}
+
+/// The run still counts as successful. `health` is the state of the cluster, if it has not been printed.
+fn warn_if_unhealthy(ui: &Ui, observed: &Observed, health: Option<&str>) {
+    if summary::is_healthy(observed) {
+        return;
+    }
+    let unhealthy = observed.members.iter().filter(|seen| seen.standing != Standing::Healthy);
+    let names = unhealthy.filter_map(|seen| Some(seen.member.as_ref()?.name.as_str()));
+    let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
+    let members = match names.as_slice() {
+        [] => None,
+        [name] => Some(format!("{name} is not healthy.")),
+        names => Some(format!("{} are not healthy.", names.join(", "))),
+    };
+    let sentences: Vec<&str> = health.into_iter().chain(members.as_deref()).collect();
+    if !sentences.is_empty() {
+        ui.warn(&sentences.join(" "));
+    }
+    ui.hint("etcdops health");
+}
+
+/// The error of a run that did not succeed. `cluster` is the cluster's name and its state afterwards.
+pub fn failure(ending: Ending, cluster: Option<(&str, &Observed)>) -> Failure {
+    let exit = match ending.outcome {
+        _ if ending.bug => Exit::Bug,
+        RunOutcome::Done | RunOutcome::DoneUncleanly | RunOutcome::Failed => Exit::Failed,
+        RunOutcome::InDoubt => Exit::InDoubt,
+        RunOutcome::Stopped => Exit::Stopped,
+        RunOutcome::Refused => Exit::Refused,
+    };
+    let state = cluster.map(|(name, observed)| service(name, observed));
+    let hint = (!ending.hints.is_empty()).then(|| ending.hints.join("\n"));
+    let causes = ending.causes.into_iter().chain(state);
+    causes.fold(Failure::new(exit, ending.what), Failure::cause).maybe_hint(hint)
+}
+
+/// Whether clients are still served.
+fn service(cluster: &str, observed: &Observed) -> String {
+    let model = observed.model();
+    match model.tolerates().filter(|_| observed.member_list_known) {
+        Some(spare) => {
+            let (up, voters) = (model.healthy_voters(), model.voter_count());
+            format!("{cluster} is still serving: {up} of {voters} voters up, can lose {spare}.")
+        }
+        None => summary::sentence(cluster, observed),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::observed::{MemberSeen, Role};
+    use crate::observe::sample;
+    use crate::ui::OutputOptions;
+    use crate::ui::screen::Screen;
+
+    fn observed(up: &[bool]) -> Observed {
+        let members = up.iter().zip(1..).map(|(up, id)| MemberSeen {
+            member: Some(sample::member(id)),
+            standing: if *up { Standing::Healthy } else { Standing::Unreachable },
+            role: Some(Role::Follower),
+            ..MemberSeen::without_answer("")
+        });
+        Observed { members: members.collect(), member_list_known: true, ..Observed::default() }
+    }
+
+    #[test]
+    fn only_an_unhealthy_cluster_causes_a_warning() {
+        let warning = |observed: &Observed| {
+            let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(200));
+            warn_if_unhealthy(&ui, observed, Some(&closing::health("c", observed)));
+            captured.talk()
+        };
+        assert_eq!(warning(&observed(&[true, true, true])), "");
+        let degraded = warning(&observed(&[true, false, true]));
+        assert!(degraded.starts_with("warning: c is degraded: 2 of 3"), "{degraded}");
+        assert!(degraded.contains(&format!("{} is not healthy", sample::member(2).name)), "{degraded}");
+        assert!(warning(&observed(&[true, false, false])).contains("c has no quorum: 1 of 3"));
+        assert!(warning(&Observed::default()).starts_with("warning:"));
+    }
+
+    #[test]
+    fn a_healthy_cluster_without_fault_tolerance_is_reported() {
+        assert_eq!(closing::health("c", &observed(&[true; 3])), "c is healthy: 3 of 3 members up.");
+        assert_eq!(closing::health("c", &observed(&[true; 2])), "c is healthy: 2 of 2 members up, can lose 0.");
+    }
+
+    #[test]
+    fn a_failure_says_whether_the_cluster_serves() {
+        let causes = |up: &[bool]| failure(Ending::new(RunOutcome::Failed, "x"), Some(("c", &observed(up)))).causes;
+        assert_eq!(causes(&[true, true, false]), ["c is still serving: 2 of 3 voters up, can lose 0."]);
+        assert!(causes(&[true, false, false])[0].starts_with("c has no quorum"));
+    }
+
+    #[test]
+    fn a_bug_exits_with_70() {
+        let failed = Ending::new(RunOutcome::Failed, "no such condition");
+        assert_eq!(failure(Ending { bug: true, ..failed.clone() }, None).exit.code(), 70);
+        assert_eq!(failure(failed, None).exit.code(), 1);
+    }
+}

@@ -1,0 +1,149 @@
+//! The screen after a successful run: the result, the next steps, and where to find details.
+
+use std::time::Duration;
+
+use super::Ui;
+use super::step_output::{self, Backup};
+use super::text::{self, harmless};
+use crate::base::duration::Span;
+use crate::cluster::observed::Observed;
+use crate::engine::event::{Event, EventKind};
+use crate::engine::plan::types::Plan;
+use crate::procedures::health::summary;
+
+/// The facts of a successful run.
+#[derive(Clone, Copy)]
+pub struct Closing<'a> {
+    pub plan: &'a Plan,
+    pub took: Duration,
+    /// The sentence from [`health`], if the cluster was checked.
+    pub health: Option<&'a str>,
+}
+
+impl Closing<'_> {
+    /// `Replaced etcd-3 with etcd-4 in 11s. prod is healthy: 3 of 3 members up.`
+    pub fn result(&self, width: usize) -> String {
+        let (plan, took) = (self.plan, duration(self.took));
+        let result = match &plan.summary.result {
+            Some(result) if is_idle(plan) => format!("{result}."),
+            Some(result) => format!("{result} in {took}."),
+            None => format!("{}: done in {took}.", plan.title),
+        };
+        let result = harmless(&plan.in_names(&result));
+        let Some(health) = self.health.map(harmless) else {
+            return text::wrap("", &result, width);
+        };
+        let separator = if text::width(&result) + text::width(&health) < width { ' ' } else { '\n' };
+        text::wrap("", &format!("{result}{separator}{health}"), width)
+    }
+
+    /// The part before the offer to update the inventory. `events` provide the name and path of a backup.
+    pub fn head(&self, ui: &Ui, events: &[Event]) -> Option<String> {
+        let plan = self.plan;
+        if is_idle(plan) && plan.summary.result.is_none() && !plan.steps.is_empty() {
+            return None;
+        }
+        let mut lines = vec![self.result(width(ui))];
+        for backup in requested_backups(plan, events) {
+            lines.push(format!("  Name  {}\n  Path  {}", harmless(&backup.name), harmless(&backup.path)));
+        }
+        let gap = if plan.steps.is_empty() { "" } else { "\n" };
+        Some(format!("{gap}{}", lines.join("\n")))
+    }
+
+    /// The part after that offer.
+    pub fn tail(&self, ui: &Ui) -> Option<String> {
+        let details = (!is_idle(self.plan) && !is_backup(self.plan)).then(|| details(self.plan));
+        let parts = next_steps(self.plan, ui).into_iter().chain(details.map(|line| text::wrap("", &line, width(ui))));
+        let parts: Vec<String> = parts.map(|part| format!("\n{part}")).collect();
+        (!parts.is_empty()).then(|| parts.join("\n"))
+    }
+
+    /// Both parts, without a backup's name and path.
+    pub fn screen(&self, ui: &Ui) -> String {
+        self.head(ui, &[]).into_iter().chain(self.tail(ui)).collect::<Vec<_>>().join("\n")
+    }
+}
+
+/// In a pipe, lines are not wrapped.
+fn width(ui: &Ui) -> usize {
+    ui.screen.data_columns.unwrap_or(usize::MAX)
+}
+
+/// Whether the plan has nothing to do except to show notes.
+fn is_idle(plan: &Plan) -> bool {
+    plan.steps.iter().all(step_output::is_message)
+}
+
+fn is_backup(plan: &Plan) -> bool {
+    matches!(plan.runbook.as_str(), "backup" | "backup-offline")
+}
+
+/// The backups of a run whose purpose is to take one.
+pub fn requested_backups(plan: &Plan, events: &[Event]) -> Vec<Backup> {
+    if is_backup(plan) { Backup::all(plan, events) } else { Vec::new() }
+}
+
+/// The state of the cluster after a run. A healthy cluster that tolerates no failure is reported as such.
+pub fn health(cluster: &str, observed: &Observed) -> String {
+    let sentence = summary::sentence(cluster, observed);
+    if summary::is_healthy(observed) && observed.model().tolerates() == Some(0) {
+        return format!("{}, can lose 0.", sentence.trim_end_matches('.'));
+    }
+    sentence
+}
+
+/// The numbered list of work that remains, with its heading.
+pub fn next_steps(plan: &Plan, ui: &Ui) -> Option<String> {
+    let items = next_step_texts(plan).into_iter().zip(1..).map(|(item, number): (String, usize)| {
+        text::wrap(&format!("  {number}. "), &ui.with_cluster_flags(&harmless(&item)), width(ui))
+    });
+    let items: Vec<String> = items.collect();
+    (!items.is_empty()).then(|| format!("Next steps:\n{}", items.join("\n")))
+}
+
+/// Each next step as `Text: command`, or as a sentence.
+pub(super) fn next_step_texts(plan: &Plan) -> Vec<String> {
+    let texts = plan.summary.next_steps.iter().map(|step| {
+        let text = plan.in_names(step.text.trim());
+        match &step.command {
+            Some(command) => format!("{}: {command}", text.trim_end_matches(['.', ':'])),
+            None => text,
+        }
+    });
+    texts.collect()
+}
+
+/// The line that points to `runs show`.
+pub fn details(plan: &Plan) -> String {
+    let has_records = plan.calls().any(|(_, call)| call.action.name == "members.tell");
+    let what = if has_records { "Details, DNS records and firewall rules" } else { "Details" };
+    format!("{what}: etcdops runs show {}", plan.run)
+}
+
+/// The time from the last confirmation to the last event.
+pub fn elapsed(events: &[Event]) -> Duration {
+    let began = events.iter().rfind(|event| matches!(event.kind, EventKind::Consented { .. }));
+    let span = began.zip(events.last()).map(|(first, last)| last.at.duration_since(first.at));
+    span.and_then(|span| Duration::try_from(span).ok()).unwrap_or_default()
+}
+
+/// `2.1s`, `21s` or `1m30s`.
+pub fn duration(length: Duration) -> String {
+    let seconds = length.as_secs_f64();
+    if seconds < 9.95 {
+        return format!("{seconds:.1}s");
+    }
+    Span(Duration::from_secs_f64(seconds.round())).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_durations_are_rounded_to_seconds() {
+        let shown = [0, 2_140, 9_960, 21_400, 89_700].map(|millis| duration(Duration::from_millis(millis)));
+        assert_eq!(shown, ["0.0s", "2.1s", "10s", "21s", "1m30s"]);
+    }
+}

@@ -1,0 +1,280 @@
+//! The default display of a run: one line for each finished phase, and a spinner for the current one on a terminal.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::step_output::{self, Backup};
+use super::step_words::{in_one_line, note};
+use super::text::{self, harmless};
+use super::{Ui, closing};
+use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
+use crate::engine::plan::summary::Phase;
+use crate::engine::plan::types::{Plan, PlannedStep};
+use crate::engine::run::state::State;
+
+/// Durations end in this column, unless the terminal is narrower.
+const RIGHT_MARGIN: usize = 80;
+/// The columns that are kept free for a duration.
+const DURATION_WIDTH: usize = 8;
+/// Without a terminal, a wait is reported after this many seconds, and then whenever its reason changes.
+const WAIT_INTERVAL: i64 = 10;
+/// An unchanged reason is repeated after this many seconds.
+const REPEAT_INTERVAL: i64 = 60;
+
+/// The phases of a plan. If its runbook declares none, each step is a phase that names its hosts.
+pub(super) fn phases(plan: &Plan) -> Vec<Phase> {
+    let mut phases = plan.phases();
+    if plan.summary.phases.is_empty() {
+        for (phase, step) in phases.iter_mut().zip(&plan.steps) {
+            let title = plan.in_names(&in_one_line(plan, step));
+            (phase.running, phase.done, phase.title) = (title.clone(), title.clone(), title);
+        }
+    }
+    phases
+}
+
+/// The phase that is running, or a cleanup step that runs out of order after a failure or an interruption.
+struct Current {
+    phase: Phase,
+    is_cleanup: bool,
+    began: Timestamp,
+    backup_size: Option<u64>,
+    /// Printed below the line of the phase.
+    output: Vec<String>,
+}
+
+/// Renders the events of a run by phase.
+pub struct Progress {
+    ui: Arc<Ui>,
+    plan: Option<Arc<Plan>>,
+    phases: Vec<Phase>,
+    state: State,
+    current: Option<Current>,
+    /// When the last line was printed or the phase began, and the reason of the last reported wait.
+    last_wait: (Timestamp, String),
+    warnings: Vec<String>,
+}
+
+impl Progress {
+    pub fn new(ui: &Arc<Ui>) -> Self {
+        Self {
+            ui: Arc::clone(ui),
+            plan: None,
+            phases: Vec::new(),
+            state: State::default(),
+            current: None,
+            last_wait: (Timestamp::UNIX_EPOCH, String::new()),
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Reads the earlier events of a resumed run without showing them.
+    #[must_use]
+    pub fn after(mut self, events: &[Event]) -> Self {
+        for event in events {
+            self.remember(event);
+        }
+        self
+    }
+
+    fn remember(&mut self, event: &Event) {
+        if let EventKind::Created { plan, .. } = &event.kind {
+            self.phases = phases(plan);
+            self.plan = Some(Arc::new((**plan).clone()));
+        }
+        if let Some(plan) = &self.plan {
+            self.state.add(plan, event);
+        }
+    }
+
+    fn is_live(&self) -> bool {
+        self.ui.screen.live && !self.ui.manner.quiet
+    }
+
+    fn wrapped(&self, head: &str, body: &str, reserved: usize) -> String {
+        let columns = self.ui.screen.data_columns.map_or(usize::MAX, |columns| columns.saturating_sub(reserved));
+        let body = self.plan.as_ref().map_or_else(|| body.to_owned(), |plan| plan.in_names(body));
+        text::wrap(head, &self.ui.with_cluster_flags(&harmless(&body)), columns)
+    }
+
+    fn print(&self, text: &str) {
+        if !self.ui.manner.quiet {
+            self.ui.event(text);
+        }
+    }
+
+    /// Warnings are also shown with `--quiet`, where stdout is reserved for results.
+    fn warn(&mut self, warning: &str) {
+        if self.warnings.iter().any(|shown| shown == warning) {
+            return;
+        }
+        self.warnings.push(warning.to_owned());
+        if self.ui.manner.quiet {
+            self.ui.warn(&harmless(warning));
+        } else {
+            self.print(&self.wrapped(&format!("{} ", self.ui.paint().yellow("!")), warning, 0));
+        }
+    }
+
+    fn step_started(&mut self, at: Timestamp, plan: &Plan, index: usize) {
+        let step = &plan.steps[index];
+        let is_cleanup = step.gives_back() && plan.steps[..index].iter().any(|step| !self.state.is_done(&step.path));
+        if !is_cleanup && self.current.as_ref().is_some_and(|current| current.phase.steps.contains(&index)) {
+            return;
+        }
+        self.end_unfinished(at, None);
+        let phase = if is_cleanup {
+            let title = format!("Cleanup: {}", in_one_line(plan, step));
+            Some(Phase { running: title.clone(), done: title.clone(), title, steps: index..index + 1 })
+        } else {
+            self.phases.iter().find(|phase| phase.steps.contains(&index)).cloned()
+        };
+        let Some(phase) = phase else { return };
+        if self.is_live() {
+            self.ui.bars.end_all();
+            self.ui.bars.heading(&phase.running);
+        }
+        self.last_wait = (at, String::new());
+        self.current = Some(Current { phase, is_cleanup, began: at, backup_size: None, output: Vec::new() });
+    }
+
+    fn call_done(&mut self, plan: &Plan, step: &PlannedStep, host: Option<&str>, output: &Value) {
+        let Some(call) = step.calls.iter().find(|call| call.host.as_deref() == host) else { return };
+        if let Some(note) = note(call) {
+            self.print(&self.wrapped("", &note, 0));
+            return;
+        }
+        let backup = Backup::made_by(call, output);
+        if let Some(warning) = backup.as_ref().and_then(|backup| backup.warning.as_deref()) {
+            self.warn(warning);
+        }
+        let Some(current) = &mut self.current else { return };
+        current.backup_size = backup.map(|backup| backup.size).or(current.backup_size);
+        if plan.summary.phases.is_empty() || step_output::is_for_operator(call, output) {
+            let is_ambiguous = step.calls.len() > 1 || !host.is_some_and(|host| current.phase.done.contains(host));
+            current.output.extend(step_output::lines(plan, output, host.filter(|_| is_ambiguous)));
+        }
+    }
+
+    fn step_ended(&mut self, at: Timestamp, plan: &Plan, outcome: Outcome) {
+        if outcome != Outcome::Done {
+            self.end_unfinished(at, Some(outcome));
+            return;
+        }
+        let is_finished = |current: &mut Current| {
+            let mut steps = plan.steps.iter().take(current.phase.steps.end).skip(current.phase.steps.start);
+            current.is_cleanup || steps.all(|step| self.state.is_done(&step.path))
+        };
+        let Some(current) = self.current.take_if(is_finished) else { return };
+        let steps = plan.steps.get(current.phase.steps.clone()).unwrap_or_default();
+        if plan.summary.phases.is_empty() && steps.iter().all(step_output::is_message) {
+            self.ui.bars.end_all();
+            return;
+        }
+        let size = current.backup_size.map(|size| format!(" ({})", text::bytes(size))).unwrap_or_default();
+        self.end_phase(at, &current, &self.ui.paint().green("✓"), &format!("{}{size}", current.phase.done));
+    }
+
+    /// Ends the current phase, if there is one. Without an outcome, it was interrupted.
+    fn end_unfinished(&mut self, at: Timestamp, outcome: Option<Outcome>) {
+        let Some(current) = self.current.take() else { return };
+        let paint = self.ui.paint();
+        let (mark, suffix) = match outcome {
+            Some(Outcome::InDoubt) => (paint.yellow("?"), " (outcome unknown)"),
+            Some(_) => (paint.red("✗"), ""),
+            None => (paint.yellow("!"), " (interrupted)"),
+        };
+        self.end_phase(at, &current, &mark, &format!("{}{suffix}", current.phase.running));
+    }
+
+    fn end_phase(&self, at: Timestamp, current: &Current, mark: &str, words: &str) {
+        self.ui.bars.end_all();
+        let line = self.wrapped(&format!("{mark} "), words, DURATION_WIDTH);
+        let took = closing::duration(at.duration_since(current.began).unsigned_abs());
+        let margin = self.ui.screen.data_columns.map_or(RIGHT_MARGIN, |columns| columns.min(RIGHT_MARGIN));
+        let used = text::width(line.rsplit('\n').next().unwrap_or_default()) + took.len();
+        let gap = " ".repeat(margin.saturating_sub(used).max(2));
+        self.print(&format!("{line}{gap}{}", self.ui.paint().dim(&took)));
+        for line in &current.output {
+            self.print(&self.wrapped("  ", line, 0));
+        }
+    }
+
+    /// Reports a long wait where there is no spinner.
+    fn waiting(&mut self, at: Timestamp, host: Option<&str>, reason: &str) {
+        let reason = host.map_or_else(|| reason.to_owned(), |host| format!("{host}: {reason}"));
+        let interval = if reason == self.last_wait.1 { REPEAT_INTERVAL } else { WAIT_INTERVAL };
+        if at.duration_since(self.last_wait.0).as_secs() < interval {
+            return;
+        }
+        let line = match &self.current {
+            Some(current) => format!("{} ({reason})", current.phase.running),
+            None => reason.clone(),
+        };
+        self.print(&self.wrapped("… ", &line, 0));
+        self.last_wait = (at, reason);
+    }
+
+    fn started(&mut self, at: Timestamp, plan: &Plan) {
+        self.last_wait = (at, String::new());
+        if self.is_live() {
+            if plan.changes_anything() {
+                self.ui.say("");
+            }
+            self.ui.bars.heading(if plan.locks_hosts() { "Locking the hosts" } else { "Checking the cluster" });
+        }
+    }
+
+    fn ended(&mut self, at: Timestamp, outcome: RunOutcome) {
+        let in_doubt = (outcome == RunOutcome::InDoubt).then_some(Outcome::InDoubt);
+        self.end_unfinished(at, in_doubt);
+        self.ui.bars.end_all();
+        if outcome != RunOutcome::Done && !self.state.calls.is_empty() {
+            self.ui.say("");
+        }
+    }
+}
+
+impl Renderer for Progress {
+    fn show(&mut self, event: &Event) {
+        self.remember(event);
+        let Some(plan) = self.plan.clone() else { return };
+        let index_of = |path: &str| plan.steps.iter().position(|step| step.path == path);
+        match &event.kind {
+            EventKind::Consented { .. } => self.started(event.at, &plan),
+            EventKind::StepStarted { step } => {
+                if let Some(index) = index_of(step) {
+                    self.step_started(event.at, &plan, index);
+                }
+            }
+            EventKind::CallEnded { step, host, end } => {
+                self.ui.bars.end(host.as_deref().unwrap_or_default());
+                if let (Some(index), CallEnd::Done { output, .. }) = (index_of(step), end) {
+                    self.call_done(&plan, &plan.steps[index], host.as_deref(), output);
+                }
+            }
+            EventKind::StepEnded { outcome, .. } => self.step_ended(event.at, &plan, *outcome),
+            EventKind::Waiting { host, text, .. } if self.is_live() => {
+                self.ui.bars.reason(host.as_deref().unwrap_or_default(), &plan.in_names(text));
+            }
+            EventKind::Waiting { host, text, .. } => self.waiting(event.at, host.as_deref(), text),
+            EventKind::Progress { host, done, total, .. } if self.is_live() => {
+                self.ui.bars.transfer(host.as_deref().unwrap_or_default(), *done, *total);
+            }
+            EventKind::Progress { host, done, total, .. } => {
+                self.waiting(event.at, host.as_deref(), &step_output::transferred(*done, *total));
+            }
+            EventKind::Said { text } | EventKind::HoldLost { text, .. } => self.warn(text),
+            EventKind::Ended { outcome, .. } => self.ended(event.at, *outcome),
+            _ => {}
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.ui.status(None);
+    }
+}

@@ -1,0 +1,90 @@
+//! Selects and formats the outputs of steps that an operator needs to see.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::step_words::{message, printed};
+use super::text::{self, harmless};
+use crate::engine::event::{CallEnd, Event, EventKind};
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
+
+/// Without `-v`, the output of a command is cut after this many lines.
+const PRINTED_LINES: usize = 10;
+
+/// Actions whose result is not implied by the success of their phase.
+const REPORTING: [&str; 7] = [
+    "backup.prune",
+    "backup.send",
+    "etcd.defragment",
+    "etcd.delete_data",
+    "keys.restore",
+    "service.inspect",
+    "service.stop",
+];
+
+/// A backup that a step added to the backup store.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Backup {
+    pub name: String,
+    pub path: String,
+    pub size: u64,
+    /// Why its data is suspect.
+    pub warning: Option<String>,
+}
+
+impl Backup {
+    pub(super) fn made_by(call: &PlannedCall, output: &Value) -> Option<Self> {
+        let makes_one = matches!(call.action.name.as_str(), "backup.take" | "backup.fetch" | "backup.salvage");
+        Self::deserialize(output).ok().filter(|_| makes_one)
+    }
+
+    /// The backups of a run, oldest first.
+    pub fn all(plan: &Plan, events: &[Event]) -> Vec<Self> {
+        let made = events.iter().filter_map(|event| {
+            let EventKind::CallEnded { step, host, end: CallEnd::Done { output, .. } } = &event.kind else {
+                return None;
+            };
+            let (_, call) = plan.calls().find(|(planned, call)| planned.path == *step && call.host == *host)?;
+            Self::made_by(call, output)
+        });
+        made.collect()
+    }
+}
+
+/// Whether the output is shown below its phase.
+pub(super) fn is_for_operator(call: &PlannedCall, output: &Value) -> bool {
+    printed(output).is_some() || REPORTING.contains(&call.action.name.as_str())
+}
+
+/// Whether the step only shows a note or asks a question.
+pub(super) fn is_message(step: &PlannedStep) -> bool {
+    step.calls.iter().all(|call| matches!(call.action.name.as_str(), "note" | "confirm"))
+}
+
+/// All lines of an output, each prefixed with `host` if it is given.
+pub(super) fn all_lines(output: &Value, host: Option<&str>) -> Vec<String> {
+    let prefix = host.map(|host| format!("{host}: ")).unwrap_or_default();
+    message(output).unwrap_or_default().lines().map(|line| format!("{prefix}{}", harmless(line))).collect()
+}
+
+/// The same, with the output of a command cut to its first lines.
+pub(super) fn lines(plan: &Plan, output: &Value, host: Option<&str>) -> Vec<String> {
+    let mut lines = all_lines(output, host);
+    if printed(output).is_some() && lines.len() > PRINTED_LINES {
+        let more = text::count(lines.len() - PRINTED_LINES, "more line");
+        lines.truncate(PRINTED_LINES);
+        lines.push(format!("… {more}: etcdops runs show {} -v", plan.run));
+    }
+    lines
+}
+
+/// `34% of 2.1 GiB`, or the amount so far if the total is unknown.
+pub(super) fn transferred(done: u64, total: Option<u64>) -> String {
+    match total {
+        Some(total) if total > 0 => {
+            let percent = u128::from(done) * 100 / u128::from(total);
+            format!("{percent}% of {}", text::bytes(total))
+        }
+        _ => text::bytes(done),
+    }
+}
