@@ -24,6 +24,8 @@ pub(super) struct Marker {
 
 /// The phases of these steps. There are none without markers.
 pub(super) fn phases(mut markers: Vec<Marker>, steps: &[PlannedStep]) -> Vec<Phase> {
+    // A marker that repeats the current phase continues it.
+    markers.dedup_by(|next, current| next.texts == current.texts);
     while markers.len() > MOST_PHASES {
         let (range, suffix) = match longest_loop(&markers) {
             Some(range) => (range, ", one at a time"),

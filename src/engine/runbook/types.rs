@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::command::CommandHeader;
 use crate::base::duration::Span;
+use crate::base::expr::Template;
 use crate::step::Risk;
 use crate::step::actions::declarations::is_declaration;
 
@@ -201,6 +202,16 @@ pub struct Step {
 }
 
 impl Step {
+    /// Whether the marker of a loop uses the loop's item, and therefore starts a phase for each item.
+    pub fn marks_each_item(&self) -> bool {
+        let item = self.item.as_deref().unwrap_or("item");
+        let uses_item = |text: &str| {
+            let is_item = |reference: &String| reference.split('.').next() == Some(item);
+            Template::parse(text).is_ok_and(|template| template.references().iter().any(is_item))
+        };
+        self.for_each.is_some() && self.phase.iter().flat_map(PhaseMarker::texts).any(uses_item)
+    }
+
     /// Whether this is a `plan.*` action, which adds to the summary and does not become a step.
     pub fn is_declaration(&self) -> bool {
         self.action.iter().flat_map(Keyed::keys).any(|name| is_declaration(name))

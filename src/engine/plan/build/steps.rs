@@ -34,13 +34,14 @@ impl<'a> Builder<'a> {
     fn step(&mut self, step: &Step, path: &str, inherited: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
         scope.follow(self.expression_cache());
         if let Some(list) = &step.for_each {
-            return self.in_phase(step, inherited, scope, |builder, scope| {
+            let each = |builder: &mut Self, scope: &mut Scope<'a>| {
                 let outer = builder.outer_loop.clone();
                 builder.outer_loop.get_or_insert_with(|| path.to_owned());
                 let planned = builder.each(list, step, path, inherited, scope);
                 builder.outer_loop = outer;
                 planned
-            });
+            };
+            return if step.marks_each_item() { each(self, scope) } else { self.in_phase(step, inherited, scope, each) };
         }
         if let Some(text) = &step.if_stuck {
             self.stuck = Some(scope.text(text)?);
@@ -73,7 +74,8 @@ impl<'a> Builder<'a> {
             return Err(format!("`{list}` is not a list"));
         };
         let name = step.item.as_deref().unwrap_or("item");
-        let once = Step { for_each: None, phase: None, ..step.clone() };
+        let phase = step.phase.clone().filter(|_| step.marks_each_item());
+        let once = Step { for_each: None, phase, ..step.clone() };
         for item in items {
             let key = match plain(item.clone()) {
                 Value::String(key) => key,

@@ -91,8 +91,10 @@ impl<'a> Checker<'a> {
 
     fn step(&mut self, step: &'a Step, pointer: &str, seen: &mut VisibleNames<'a>, known: &mut BTreeSet<&'a str>) {
         if let Some(text) = &step.for_each {
-            // The marker of a loop is evaluated once, outside the loop.
-            self.phase(step, pointer, seen);
+            // The marker of a loop is evaluated once, outside the loop, unless it uses the item.
+            if !step.marks_each_item() {
+                self.phase(step, pointer, seen);
+            }
             self.for_each(step, text, pointer, seen);
         }
         if let Some(hosts) = &step.hosts {
@@ -102,7 +104,7 @@ impl<'a> Checker<'a> {
         if let Some(text) = &step.when {
             self.when(text, &child(pointer, "when"), seen);
         }
-        if step.for_each.is_none() {
+        if step.for_each.is_none() || step.marks_each_item() {
             self.phase(step, pointer, seen);
         }
         if let Some(title) = &step.title {
