@@ -1,14 +1,16 @@
 title: Add ${{ host.name }} to ${{ cluster.name }}
 description: |
-  Adds a member on a host where etcd is installed and stopped: as a learner where etcd knows learners, which is promoted when it has caught
-  up. What is in its data directory is renamed, never deleted. A verified backup is taken first. A host that carries a member that has
-  started is left as it is.
+  Adds a member on a host where etcd is installed and stopped. On etcd 3.4 and newer it joins as a
+  learner and is promoted when it has caught up. An existing data directory is renamed, never
+  deleted. A verified backup is taken first. A host that already has a started member is not
+  changed.
 parameters:
-  host: {type: host, suggest: inventory.spare_hosts | first, help: The host that becomes a member.}
+  host: {type: host, suggest: inventory.spare_hosts | first, help: The host for the new member.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
 let:
   # Listed and never started counts as not there: an earlier addition that was not finished.
   started: ${{ host.is_member and host.member.name != '' }}
+  address: ${{ (host.client_url or host.name) | replace('https://', '') | replace('http://', '') }}
 requires:
   - cluster: {quorum: true}
 steps:
@@ -16,13 +18,24 @@ steps:
     when: started
     do:
       note:
-        text: ${{ host.name }} is a member already (${{ host.member_id }}); nothing to add
+        text: ${{ host.name }} is already a member; nothing to add
   - id: learner
     when: started and host.member.learner
-    do: {note: {text: "It is a learner; to make it a voter, type etcdops promote-member ${{ host.name }}"}}
+    do:
+      plan.next_step:
+        text: "${{ host.name }} is a learner. Promote it to voter"
+        command: "etcdops promote-member ${{ host.name | quote }}"
   - id: new
     when: not started
     steps:
-      - {id: backup, when: take_backup, include: backup, with: {copies: false}}
+      - id: backup
+        phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+        when: take_backup
+        include: backup
+        with: {copies: false, purpose: "before-add-${{ host.name }}"}
       - {id: join, include: join-member, with: {host: "${{ host }}"}}
       - {id: tell, do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}}
+      - id: result
+        do: {plan.result: {text: "Added ${{ host.name }}"}}
+      - id: clients
+        do: {plan.next_step: {text: "Add ${{ address }} to the endpoints of clients and load balancers."}}

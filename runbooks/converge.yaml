@@ -1,11 +1,11 @@
-title: Bring ${{ cluster.name }} to ${{ members }} members
+title: Resize ${{ cluster.name }} to ${{ members }} ${{ 'member' if members == 1 else 'members' }}
 description: |
-  Counts the members that vote. If voters are missing, learners that run are promoted, an addition that was never finished is carried on with, and
-  hosts that the inventory lists and that carry no member join. Learners that are not needed leave first, then voters, the leader last. Members change
-  one at a time, through the same steps as in `promote-member`, `add-member` and `remove-member`. If the cluster has that size already,
-  nothing is done.
+  Changes the number of voters, one member at a time. To grow, it promotes running learners,
+  completes unfinished additions, and then adds spare hosts of the inventory. To shrink, it removes
+  unneeded learners and then voters, the leader last. The steps are those of `promote-member`,
+  `add-member` and `remove-member`. A cluster of the right size is not changed.
 parameters:
-  members: {type: number, help: The number of voting members that the cluster shall have.}
+  members: {type: number, help: The desired number of voters.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
 facts:
   # The hosts of members that were added and have never started. One that does not answer cannot be carried on with.
@@ -49,21 +49,47 @@ steps:
   - id: size
     when: not as_declared and possible
     steps:
-      - {id: backup, when: take_backup, include: backup, with: {copies: false}}
+      - id: clients
+        when: missing > 0 or surplus > 0
+        do:
+          plan.next_step:
+            text: "Update clients and load balancers to the new list of members"
+            command: "etcdops members"
+      - id: backup
+        phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+        when: take_backup
+        include: backup
+        with: {copies: false, purpose: "before-resize"}
       # etcd takes one learner at a time: those that are in the way of others leave before these join.
       - id: clear
+        phase:
+          title: Remove the learner ${{ item }}
+          running: Removing the learner ${{ item }}
+          done: Removed the learner ${{ item }}
         for_each: idle
         steps:
           - {id: learner, include: remove-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
       - id: promote
+        phase:
+          title: Promote ${{ item }} to voter
+          running: Promoting ${{ item }} to voter
+          done: Promoted ${{ item }} to voter
         for_each: promoted
         steps:
           - {id: vote, include: promote-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
       - id: grow
+        phase:
+          title: Add ${{ item }}
+          running: Adding ${{ item }}
+          done: Added ${{ item }}
         for_each: joining
         steps:
           - {id: join, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
       - id: shrink
+        phase:
+          title: Remove ${{ item }}
+          running: Removing ${{ item }}
+          done: Removed ${{ item }}
         for_each: leaving
         steps:
           - {id: out, include: remove-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
@@ -71,3 +97,7 @@ steps:
         # Judged when this is planned: a plan that would end elsewhere is refused.
         guard: [{members: {voters: "${{ members }}", no_learner: true}}]
         do: {members.tell: {client_urls: "${{ served }}", peer_urls: "${{ cluster.peer_urls }}"}}
+      - id: result
+        do:
+          plan.result:
+            text: "Resized ${{ cluster.name }} to ${{ members }} ${{ 'member' if members == 1 else 'members' }}"

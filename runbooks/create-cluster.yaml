@@ -1,18 +1,19 @@
 title: Create the cluster ${{ cluster.name }} on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  A new cluster without data, of the etcd that is installed on these hosts. What a package has already started there is stopped, and its data is
-  renamed, never deleted; a host with data of clients is refused. At the end `initial-cluster-state` is `existing`, so that a member that loses its
-  disk does not found a cluster of its own.
+  Bootstraps an empty cluster with the etcd that is installed on the hosts. An etcd that a package
+  has already started is stopped, and its data directory is renamed, never deleted. A host with
+  client data is refused. At the end, `initial-cluster-state` is set to `existing`, so that a member
+  that loses its disk cannot bootstrap a new cluster.
 parameters:
-  hosts: {type: host, many: true, default: inventory.hosts, help: The members.}
-  domain: {type: text, default: none, help: "The domain whose SRV records name the members, instead of a list in etcd's settings."}
+  hosts: {type: host, many: true, default: inventory.hosts, help: The hosts of the new members.}
+  domain: {type: text, default: none, help: "Discover the members from the SRV records of this domain."}
   domain_name: {type: text, default: none, help: The name of the cluster within the domain.}
   ca:
     type: text
     default: none
-    help: "The authority that issues certificates for the hosts, as PEM; none: they have theirs, or need none."
-  ca_key: {type: text, default: none, help: "Its private key: a file of this machine, or HOST:FILE."}
-  valid_for: {type: duration, default: 8760h, help: For how long the certificates are valid.}
+    help: "The CA that issues the hosts' certificates, as PEM. Without it, no certificates are issued."
+  ca_key: {type: text, default: none, help: "The CA's private key, as a local file or HOST:FILE."}
+  valid_for: {type: duration, default: 8760h, help: How long the certificates are valid.}
 facts:
   etcd: {hosts: "${{ hosts }}", do: {service.inspect: {by_unit: true}}}
   copies: {hosts: "${{ hosts }}", do: {etcd.survey: {}}}
@@ -37,24 +38,33 @@ steps:
   - id: there
     when: begun | length > 0
     do:
-      confirm:
-        question: >-
-          etcd has already been started on ${{ begun | join(', ') }}, as packages do, and has no data of clients. Stop it, rename its data
-          directory, and begin a new cluster?
+      plan.warn:
+        text: >-
+          etcd was already started on ${{ begun | join(', ') }} but has no client data. It is stopped, and its
+          data directory is renamed.
   - id: founded
     hosts: ${{ hosts }}
     hold: {config.freeze: {at_most: 1h}}
     steps:
       - id: stop
+        phase: &clear
+          title: Stop the existing etcd and rename its data directory
+          running: Stopping the existing etcd
+          done: Stopped the existing etcd
         when: running | length > 0
         hosts: ${{ running }}
         allow: [quorum_loss]
         do: {service.stop: {}}
       - id: aside
+        phase: *clear
         when: filled | length > 0
         hosts: ${{ filled }}
         do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}
       - id: configure
+        phase:
+          title: Configure etcd
+          running: Configuring etcd
+          done: Configured etcd
         do:
           etcd.configure:
             initial_cluster: ${{ begins }}
@@ -64,6 +74,10 @@ steps:
             urls_of_inventory: true
             settings: ${{ found_by }}
       - id: tls
+        phase:
+          title: Issue certificates
+          running: Issuing certificates
+          done: Issued certificates
         when: ca is not none
         steps:
           - id: settings
@@ -79,15 +93,29 @@ steps:
                   peer-trusted-ca-file: /etc/etcd/pki/ca.crt
                   peer-client-cert-auth: "true"
           - {id: certificates, do: {certificates.make: {ca: "${{ ca }}", ca_key: "${{ ca_key }}", valid_for: "${{ valid_for }}"}}}
-      - {id: start, do: {service.start: {enable: true}}, within: 2m}
+      - id: start
+        phase:
+          title: Start etcd and wait for a leader
+          running: Starting etcd
+          done: Started etcd
+        do: {service.start: {enable: true}}
+        within: 2m
       - id: serves
         do: {wait: {}}
         expect: [{cluster: {quorum: true, leader: true}}]
         within: 2m
       - id: settled
-        title: A member that loses its disk later does not found a cluster of its own
+        title: Set initial-cluster-state to existing
         do: {etcd.configure: {state: existing}}
   - id: verify
+    phase:
+      title: Verify that all members are healthy
+      running: Verifying that all members are healthy
+      done: Verified that all members are healthy
     do: {wait: {}}
     expect: [{cluster: {healthy: true}}]
     within: 2m
+  - id: result
+    do: {plan.result: {text: "Created ${{ cluster.name }}"}}
+  - id: first_backup
+    do: {plan.next_step: {text: "Take a first backup", command: "etcdops backup"}}

@@ -1,8 +1,9 @@
-title: Debug logging off on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Turn off debug logging on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  Back to the level that each unit configures. Up to etcd 3.4 while etcd runs; since 3.5 the override is taken away and the members that
-  run with it are restarted one at a time, the leader last, also where the override itself is gone already and etcd was not restarted since.
-  The hosts' timers for this are removed as well. An etcd that is stopped stays stopped.
+  Restores the log level that each host configures, and cancels the timers of `debug-log on`. etcd
+  3.4 and older change the level while running. On etcd 3.5 and newer the override is removed, and
+  members that still log at debug level are restarted one at a time, the leader last. A stopped etcd
+  stays stopped.
 command:
   name: debug-log off
   about: Turn off debug logging
@@ -13,7 +14,7 @@ command:
     - "etcdops debug-log off"
     - "etcdops debug-log off etcd-2"
 parameters:
-  hosts: {type: host, many: true, default: cluster.hosts, help: The members that log as usual again.}
+  hosts: {type: host, many: true, default: cluster.hosts, help: The hosts to turn debug logging off for.}
 facts:
   unit: {hosts: "${{ hosts }}", do: {service.inspect: {process: true}}}
 requires:
@@ -24,12 +25,24 @@ steps:
     hosts: ${{ item }}
     steps:
       - id: live
+        phase:
+          title: Restore the configured log level of ${{ host.name }}
+          running: Restoring the configured log level of ${{ host.name }}
+          done: Restored the configured log level of ${{ host.name }}
         when: facts.unit.active and not host.log_level_needs_restart
         do: {etcd.log_level: {level: configured}}
       - id: override
+        phase:
+          title: Remove the debug override from ${{ host.name }}
+          running: Removing the debug override from ${{ host.name }}
+          done: Removed the debug override from ${{ host.name }}
         when: "'debug-log' in facts.unit.overrides or host.log_level_needs_restart and 'debug-log' in facts.unit.leases"
         do: {service.override: {name: debug-log, off: true}}
       - id: rolling
+        phase:
+          title: Restart etcd on ${{ host.name }}
+          running: Restarting etcd on ${{ host.name }}
+          done: Restarted etcd on ${{ host.name }}
         when: "facts.unit.active and ('debug-log' in facts.unit.overrides or host.log_level_needs_restart and facts.unit.debug_until_restart)"
         steps:
           - id: hand_over
@@ -43,3 +56,5 @@ steps:
             do: {wait: {}}
             expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
             within: 15m
+  - id: result
+    do: {plan.result: {text: "Turned off debug logging on ${{ hosts | map(attribute='name') | join(', ') }}"}}

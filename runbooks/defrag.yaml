@@ -1,10 +1,11 @@
 title: Defragment ${{ members | map(attribute='name') | join(', ') }}
 description: |
-  Gives the free pages of the database back to the disk, one member at a time, the leader last. Leadership is moved away from a member before its
-  turn, and the next one is touched only when this one is healthy and has caught up. Members with little to gain are skipped.
-  When the database has reached its quota, the history of the keys is dropped first, and the alarm is disarmed at the end if that made room.
-  etcd writes the used part of the database into a new file next to it: a member whose disk has no room for that is not touched. etcd refuses to
-  defragment a learner while it runs: on a host that the inventory knows it is stopped for it, which costs no vote.
+  Returns unused database space to the disk, one member at a time, the leader last. Leadership is
+  moved away first, and each member must be healthy and caught up before the next one starts.
+  Members with little reclaimable space are skipped. If the database has reached its quota, the key
+  history is compacted first and the NOSPACE alarm is disarmed at the end. Each member needs disk
+  space for a second copy of its database. etcd cannot defragment a running learner, so a learner is
+  stopped and defragmented offline.
 command:
   name: defrag
   about: Defragment members one at a time to reclaim disk space
@@ -22,12 +23,12 @@ parameters:
     type: member
     many: true
     default: "cluster.members | selectattr('up') | list"
-    help: The members that are defragmented; default all that are healthy.
-  min_gain: {type: number, default: 10, help: A member is skipped when less than this percentage of its database is free.}
+    help: "The members to defragment (default: all healthy members)."
+  min_gain: {type: number, default: 10, help: Skip members with less than this percentage of reclaimable space.}
   compact:
     type: bool
     default: "'NOSPACE' in cluster.alarms"
-    help: Drop the history of all keys first; watches that are behind must start over.
+    help: Compact the key history first. Watches on older revisions must start over.
 let:
   reached: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
   # Hosts that report how much room there is next to the database.
@@ -37,6 +38,8 @@ let:
   gaining: ${{ members | selectattr('db_free_percent', 'ge', least) | map(attribute='host') | list }}
   voting: ${{ members | selectattr('db_free_percent', 'ge', least) | rejectattr('learner') | map(attribute='name') | list }}
   unmeasured: ${{ members | rejectattr('host', 'in', measured) | map(attribute='name') | select('in', voting) | list }}
+  left_out: ${{ members | selectattr('learner') | rejectattr('host', 'in', reached) | map(attribute='name') | list }}
+  chosen: ${{ members | map(attribute='name') | reject('in', skipped + left_out) | list }}
 facts:
   disks:
     hosts: "${{ members | selectattr('host') | map(attribute='host') | list }}"
@@ -51,28 +54,40 @@ requires:
   # A compaction makes the used part smaller: then only the guards below can decide.
   - defrag_room: {on: "${{ [] if compact else gaining | select('in', measured) | list }}"}
 steps:
+  - id: nothing
+    when: not compact and chosen | length == 0
+    do: {note: {text: "No member can be defragmented or has at least ${{ least }}% reclaimable space; nothing to do"}}
   - id: skipped
     when: skipped | length > 0
     do:
-      note:
-        text: >-
-          Skipped, because less than ${{ least }} % of the database is free: ${{ skipped | join(', ') }}. To defragment them too:
-          etcdops defrag ${{ skipped | map('quote') | join(' ') }} --min-gain 0
+      plan.warn:
+        text: "Members with less than ${{ least }}% reclaimable space are skipped: ${{ skipped | join(', ') }}."
   - id: unmeasured
     when: unmeasured | length > 0
     do:
-      note:
+      plan.warn:
         text: >-
-          Not checked, because the hosts cannot be asked: whether the disks of ${{ unmeasured | join(', ') }} have room for a second copy of the
-          database. Without it etcd fills the disk.
+          Free disk space on ${{ unmeasured | join(', ') }} could not be checked. Without space for a second copy
+          of the database, etcd fills the disk.
+  - id: blocks
+    when: voting | length > 0
+    do: {plan.warn: {text: "A member does not serve clients while it is being defragmented."}}
   # A member reports freed pages late, so that after this none is skipped.
   - id: compact
+    phase:
+      title: Compact the key history
+      running: Compacting the key history
+      done: Compacted the key history
     for_each: members | sort(attribute='id')
     when: compact
     steps:
       - id: free
         do: {etcd.compact: {member: "${{ item }}", keep: "${{ members | selectattr('id', 'gt', item.id) | list | length }}"}}
   - id: each
+    phase:
+      title: Defragment ${{ item.name }}
+      running: Defragmenting ${{ item.name }}
+      done: Defragmented ${{ item.name }}
     for_each: members | rejectattr('learner') | sort(attribute='leads, name')
     when: compact or item.db_free_percent >= min_gain
     steps:
@@ -93,6 +108,10 @@ steps:
         within: 15m
   # Before its etcd is stopped.
   - id: learner_room
+    phase:
+      title: Check disk space for the learners
+      running: Checking disk space for the learners
+      done: Checked disk space for the learners
     for_each: members | selectattr('learner') | selectattr('host', 'in', reached) | selectattr('host', 'in', measured)
     when: compact or item.db_free_percent >= min_gain
     steps:
@@ -101,6 +120,10 @@ steps:
         expect: [{defrag_room: {on: ["${{ item.host }}"]}}]
         within: 15s
   - id: learner
+    phase:
+      title: Stop the learner ${{ item.name }} and defragment it offline
+      running: Defragmenting the learner ${{ item.name }}
+      done: Defragmented the learner ${{ item.name }}
     for_each: members | selectattr('learner') | selectattr('host', 'in', reached)
     when: compact or item.db_free_percent >= min_gain
     hosts: ${{ item.host }}
@@ -111,14 +134,14 @@ steps:
         hold: {service.stop: {start_again_after: 2h}}
         steps:
           - id: rewrite
-            title: Defragment the database of ${{ item.name }}, a learner that is stopped for it
+            title: Defragment the stopped learner ${{ item.name }}
             do:
               host.run:
                 script: |
                   data=${{ facts.etcd.data_dir | quote }}
                   owner=$(stat -c %u "$data/member/snap/db") group=$(stat -c %g "$data/member/snap/db")
                   tool=$(command -v etcdutl || command -v etcdctl) || {
-                    echo "there is neither etcdutl nor etcdctl here, and etcd cannot defragment a learner while it runs: install one" >&2
+                    echo "cannot defragment a learner offline: neither etcdutl nor etcdctl is installed" >&2
                     exit 1
                   }
                   ETCDCTL_API=3 setpriv --reuid="$owner" --regid="$group" --clear-groups "$tool" defrag --data-dir "$data" && exit 0
@@ -131,14 +154,27 @@ steps:
         expect: [{member: {is: "${{ item }}", healthy: true, caught_up: true}}]
         within: 15m
   - id: left
-    for_each: members | selectattr('learner') | rejectattr('host', 'in', reached)
-    steps:
-      - id: why
-        do:
-          note:
-            text: "${{ item.name }} is left as it is: etcd refuses to defragment a learner while it runs, and its host cannot be worked on"
+    when: left_out | length > 0
+    do:
+      plan.warn:
+        text: >-
+          Learners on unknown or unreachable hosts are skipped, because etcd cannot defragment a running learner:
+          ${{ left_out | join(', ') }}.
   # etcd would raise the alarm again at the next write.
   - id: disarm
+    phase:
+      title: Disarm the NOSPACE alarm if it is active
+      running: Disarming the NOSPACE alarm
+      done: Cleared any NOSPACE alarm
     when: compact
     guard: [{below_quota: {defragmented: true}}]
     do: {etcd.alarm_disarm: {alarm: nospace}}
+  - id: result
+    when: chosen | length > 0
+    do: {plan.result: {text: "Defragmented ${{ chosen | join(', ') }}"}}
+  - id: rest
+    when: skipped | length > 0
+    do:
+      plan.next_step:
+        text: "To defragment the skipped members anyway"
+        command: "etcdops defrag ${{ skipped | map('quote') | join(' ') }} --min-gain 0"

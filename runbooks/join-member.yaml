@@ -1,16 +1,17 @@
 title: Join ${{ host.name }} to ${{ cluster.name }}
 description: |
-  What `add-member` and `replace-member` share. Everything that can hinder the new member is found out before anything changes. It joins as a
-  learner where etcd knows learners, and is promoted when it has caught up. What is in its data directory is renamed, never deleted.
+  The steps that `add-member` and `replace-member` share. All checks run before the first change. On
+  etcd 3.4 and newer the member joins as a learner and is promoted when it has caught up. An
+  existing data directory is renamed, never deleted.
 parameters:
-  host: {type: host, help: The host that becomes a member.}
-  recovering: {type: bool, default: false, help: There is no quorum when this is planned; there is one when it is carried out.}
+  host: {type: host, help: The host for the new member.}
+  recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum.}
   dialled:
     type: bool
     default: false
-    help: "Others dial the host's peer port as well: members, since a dead one had it, or the checks of other joins of one plan."
-  several: {type: bool, default: false, help: "Other members of the same plan do not run yet: a refusal proves that packets reach them."}
-  size: {type: number, default: cluster.db_size, help: "Size in bytes of the database that it receives, if no member answers."}
+    help: "Expect other connections to the peer port, from members or from the checks of other joins."
+  several: {type: bool, default: false, help: "Other new members are not running yet, so a refused connection counts as reachable."}
+  size: {type: number, default: cluster.db_size, help: "The database size in bytes, for when no member responds."}
 let:
   # A database to receive and one to keep, and some air; two log files of 64 MB.
   room: ${{ size * 2 + 134217728 }}
@@ -29,6 +30,7 @@ facts:
     hosts: "${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list if cluster.learners else [] }}"
     unreachable: skip
     do: {service.inspect: {}}
+  role: ${{ 'learner' if cluster.has_learners else 'voter' }}
 requires:
   - cluster: {quorum: "${{ not recovering }}"}
   - members:
@@ -53,8 +55,15 @@ requires:
       # Members dial a listed host, whether it has started or not; those of an earlier cluster still dial a host that has its data.
       dialled: ${{ dialled or host.is_member or not facts.etcd.data_dir_empty }}
 steps:
+  - id: old_data
+    when: not recovering and not facts.etcd.data_dir_empty
+    do: {plan.warn: {text: "The old data directory on ${{ host.name }} is renamed, not deleted."}}
   # The new member receives the leader's data.
   - id: source
+    phase: &add
+      title: Add ${{ host.name }} as a ${{ role }} and wait until it catches up
+      running: Adding ${{ host.name }} as a ${{ role }}
+      done: Added ${{ host.name }} as a ${{ role }}
     for_each: outsiders
     steps:
       - {id: new_leader, do: {leader.move: {away_from: "${{ item }}"}}}
@@ -63,14 +72,17 @@ steps:
     hold: {config.freeze: {at_most: 4h}}
     steps:
       - id: aside
+        phase: *add
         # In a recovery also hosts without data: a boot before the fence is in place may found a cluster there.
         when: recovering or not facts.etcd.data_dir_empty
         do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}
       - id: wal_aside
+        phase: *add
         # Also when the data directory is gone: an old log would bring the old member back.
         when: facts.etcd.wal_dir is not none
         do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}
       - id: add
+        phase: *add
         # A listed member adds no vote.
         guard: [{quorum: {survives: add, learner: "${{ cluster.has_learners or host.is_member }}"}}]
         do:
@@ -98,13 +110,17 @@ steps:
         expect: [{member: {is: "${{ steps.add.id }}", on: "${{ host }}", healthy: true, caught_up: true}}]
         within: 1h
       - id: promote
+        phase:
+          title: Promote ${{ host.name }} to voter
+          running: Promoting ${{ host.name }}
+          done: Promoted ${{ host.name }}
         title: Promote ${{ host.name }} to voter
         when: cluster.has_learners
         do: {member.promote: {id: "${{ steps.add.id }}"}}
         expect: [{member: {is: "${{ steps.add.id }}", voter: true}}]
         within: 2m
       - id: verify
-        title: Wait until all members agree, ${{ host.name }} among them
+        title: Wait until all members list ${{ host.name }} and agree on the leader
         do: {wait: {}}
         expect: [{cluster: {quorum: true, leader: true}}, {members: {agree: true, include: ["${{ steps.add.id }}"]}}]
         within: 2m
@@ -115,7 +131,7 @@ steps:
         expect: [{majority: {includes: "${{ steps.add.id }}"}}]
         within: 2m
       - id: usual
-        title: Let kubelet wait for etcd only as long as before
+        title: Restore the original startup probe of the pod
         when: hurried
         steps:
           - {id: limit, do: {etcd.configure: {ready_within: "${{ facts.etcd.ready_within }}"}}}
@@ -125,3 +141,5 @@ steps:
             do: {wait: {}}
             expect: [{member: {is: "${{ steps.add.id }}", on: "${{ host }}", healthy: true, caught_up: true}}]
             within: 15m
+  - id: result
+    do: {plan.result: {text: "Added ${{ host.name }}"}}

@@ -1,6 +1,7 @@
-title: Move the leadership of ${{ cluster.name }}
+title: Move leadership to ${{ to.name if to else 'another member' }}
 description: |
-  Hands the leadership to another healthy voter, before its host is worked on or because another one is better placed. Clients notice nothing.
+  Transfers leadership to another healthy voter, for example before maintenance on the leader's
+  host. Clients are not affected.
 command:
   name: move-leader
   about: Transfer leadership to another member
@@ -11,9 +12,15 @@ command:
     - "etcdops move-leader"
     - "etcdops move-leader etcd-2"
 parameters:
-  to: {type: host, default: none, help: The host whose member is to lead; default the voter that is furthest in the log.}
+  to: {type: host, default: none, help: "The host of the new leader (default: the most up-to-date voter)."}
 requires:
   - cluster: {quorum: true}
 steps:
   - id: move
+    phase:
+      title: Transfer leadership
+      running: Transferring leadership
+      done: Transferred leadership
     do: {leader.move: {away_from: "${{ cluster.leader.id }}", to: "${{ to }}"}}
+  - id: result
+    do: {plan.result: {text: "Moved leadership to ${{ to.name if to else 'another member' }}"}}

@@ -1,22 +1,33 @@
-title: Promote ${{ member.name or member.id }} to a voter of ${{ cluster.name }}
+title: Promote ${{ member.name or member.id }} to voter in ${{ cluster.name }}
 description: |
-  Makes a learner that has caught up a voter. Waits for it to catch up first. A verified backup is taken before. A voter is left as it is.
+  Waits until a learner has caught up, and promotes it to voter. A verified backup is taken first. A
+  voter is not changed.
 parameters:
-  member: {type: member, suggest: cluster.learners | first, help: The learner.}
+  member: {type: member, suggest: cluster.learners | first, help: The learner to promote.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
-  tell: {type: bool, default: true, help: Show at the end what to update in clients and elsewhere.}
+  tell: {type: bool, default: true, help: List what to update in clients and load balancers.}
+let:
+  address: ${{ member.client_urls | join(', ') | replace('https://', '') | replace('http://', '') }}
 requires:
   - cluster: {quorum: true}
   - member: {is: "${{ member.id }}", started: true, healthy: true}
 steps:
   - id: voter
     when: not member.learner
-    do: {note: {text: "${{ member.name }} is a voter already; nothing to do"}}
+    do: {note: {text: "${{ member.name }} is already a voter; nothing to do"}}
   - id: learner
     when: member.learner
     steps:
-      - {id: backup, when: take_backup, include: backup, with: {copies: false}}
+      - id: backup
+        phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+        when: take_backup
+        include: backup
+        with: {copies: false, purpose: "before-promote-${{ member.name }}"}
       - id: sync
+        phase:
+          title: Wait until ${{ member.name }} catches up, and promote it to voter
+          running: Promoting ${{ member.name }}
+          done: Promoted ${{ member.name }}
         do: {wait: {}}
         expect: [{member: {is: "${{ member.id }}", on: "${{ member.host }}", caught_up: true}}]
         within: 1h
@@ -32,3 +43,8 @@ steps:
           members.tell:
             client_urls: "${{ cluster.client_urls | reject('in', member.client_urls) | list }}"
             peer_urls: "${{ cluster.peer_urls }}"
+      - id: result
+        do: {plan.result: {text: "Promoted ${{ member.name }} to voter"}}
+      - id: clients
+        when: tell
+        do: {plan.next_step: {text: "Add ${{ address }} to the endpoints of clients and load balancers."}}

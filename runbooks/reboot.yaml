@@ -1,8 +1,9 @@
 title: Reboot ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  Restarts hosts one at a time, the leader's last, for example for a new kernel. Before each restart leadership is moved away from the host's
-  member. The next host is touched only when this one has booted again, and its member is healthy and has caught up. A restart that would cost
-  the quorum is refused. A host that does not come back stops the run; it continues with `etcdops resume`.
+  Reboots hosts one at a time, the leader last. Leadership is moved away before each reboot. Each
+  member must be healthy and caught up before the next host reboots. A reboot that would lose quorum
+  is refused. If a host does not come back, the run stops and can be continued with `etcdops
+  resume`.
 command:
   name: reboot
   about: Reboot hosts one at a time, leader last
@@ -13,17 +14,21 @@ command:
     - "etcdops reboot etcd-1 etcd-2 etcd-3      # rolling reboot"
     - "etcdops reboot etcd-2 --plan"
 parameters:
-  hosts: {type: host, many: true, help: The hosts that are restarted.}
+  hosts: {type: host, many: true, help: The hosts to reboot.}
 facts:
   unit: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
 requires:
   - bootstrap: {none_on: "${{ hosts }}"}
 steps:
   - id: each
+    phase:
+      title: Reboot ${{ item.name }}
+      running: Rebooting ${{ item.name }}
+      done: Rebooted ${{ item.name }}
     for_each: hosts | sort(attribute='leads, name')
     hosts: ${{ item }}
     if_stuck: >-
-      if ${{ item.name }} has not come back, look at its console; if it is permanently lost: etcdops runs abandon ${{ run.id }}, then
+      if ${{ item.name }} has not come back, check its console. If it is gone for good, run etcdops runs abandon ${{ run.id }}, then
       etcdops replace-member ${{ item.name }} --host NEW
     steps:
       - id: hand_over
@@ -40,3 +45,5 @@ steps:
         do: {wait: {}}
         expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
         within: 15m
+  - id: result
+    do: {plan.result: {text: "Rebooted ${{ hosts | map(attribute='name') | join(', ') }}"}}

@@ -1,12 +1,13 @@
 title: Remove ${{ member.name or member.id }} from ${{ cluster.name }}
 description: |
-  Expels a member and makes sure that its host cannot bring it back: etcd there is stopped, fenced and disabled, its data directory
-  renamed. Where the host does not answer, that is left out and said to be still to do: etcd itself expels the member. A verified backup is
-  taken first. A member that is gone already is success; what it left on its host is then put away.
+  Removes a member and fences its host. etcd is stopped and disabled there, and its data directory
+  is renamed. If the host is unreachable, fencing becomes a next step, and etcd rejects the removed
+  member meanwhile. A verified backup is taken first. If the member was already removed, only its
+  host is fenced.
 parameters:
-  member: {type: member, gone: true, suggest: cluster.members | rejectattr('up') | first, help: The member that leaves.}
+  member: {type: member, gone: true, suggest: cluster.members | rejectattr('up') | first, help: The member to remove.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
-  tell: {type: bool, default: true, help: Show at the end what to update in clients and elsewhere.}
+  tell: {type: bool, default: true, help: List what to update in clients and load balancers.}
 facts:
   left:
     hosts: "${{ [member.host] if member.host is not none else [] }}"
@@ -19,6 +20,11 @@ let:
   active: ${{ facts.left.all | selectattr('active') | list | length > 0 }}
   with_data: ${{ facts.left.all | rejectattr('data_dir_empty') | list | length > 0 }}
   leftovers: ${{ active or with_data }}
+  reachable: ${{ facts.left.all | length > 0 }}
+  fences: ${{ reachable and not bare and (member.is_member or leftovers) }}
+  unfenced: ${{ member.host is not none and not reachable and member.host not in run.dead }}
+  called: ${{ member.name or member.host or member.id }}
+  address: ${{ member.client_urls | join(', ') | replace('https://', '') | replace('http://', '') }}
 requires:
   - cluster: {quorum: true}
 steps:
@@ -28,18 +34,31 @@ steps:
   - id: out
     when: member.is_member
     steps:
-      - {id: backup, when: take_backup, include: backup, with: {copies: false}}
+      - id: backup
+        phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+        when: take_backup
+        include: backup
+        with: {copies: false, purpose: "before-remove-${{ called }}"}
       - id: hand_over
+        phase: &remove
+          title: Remove ${{ called }}
+          running: Removing ${{ called }}
+          done: Removed ${{ called }}
         when: member.up and not member.learner
         do: {leader.move: {away_from: "${{ member.id }}"}}
       - id: remove
-        title: Remove ${{ member.name or 'the member that has never started' }} (${{ member.id }})
+        phase: *remove
+        title: Remove ${{ member.name or 'the unstarted member' }} (${{ member.id }})
         guard: [{quorum: {survives: remove, of: "${{ member.id }}"}}]
         do: {member.remove: {member: "${{ member.id }}"}}
         expect: [{member: {is: "${{ member.id }}", gone: true}}, {members: {agree: true}}]
         within: 1m
   - id: left
-    when: member.host is not none and not bare and (member.is_member or leftovers)
+    phase:
+      title: Stop and fence etcd on ${{ member.host }}, and rename its data directory
+      running: Stopping and fencing etcd on ${{ member.host }}
+      done: Stopped and fenced etcd on ${{ member.host }}
+    when: fences
     hosts: "${{ [member.host] if member.host is not none else [] }}"
     unreachable: skip
     hold: {config.freeze: {at_most: 4h}}
@@ -53,23 +72,35 @@ steps:
         do: {file.move_aside: {path: "${{ facts.left.wal_dir }}"}}
   - id: bare
     when: member.is_member and bare
+    do: {plan.warn: {text: "There is nothing to stop or fence on ${{ member.host }} (${{ facts.left.says }})."}}
+  - id: unreachable
+    when: unfenced
+    do: {plan.warn: {text: "${{ member.host }} is unreachable and cannot be fenced yet."}}
+  - id: no_host
+    when: member.is_member and member.host is none
     do:
-      note:
-        text: Nothing has to be stopped or fenced on ${{ member.host }} (${{ facts.left.says }})
-  - id: later
-    when: member.host is not none and facts.left.all | length == 0
-    do:
-      note:
+      plan.warn:
         text: >-
-          etcd itself keeps ${{ member.host }} out; when it answers again, type etcdops remove-member ${{ member.host }}: it stops and
-          fences etcd there
+          ${{ called }} cannot be fenced, because the inventory has no host for
+          ${{ member.peer_urls | join(', ') }}.
+  - id: clients
+    when: member.is_member and tell and not member.learner and address != ''
+    do: {plan.next_step: {text: "Remove ${{ address }} from the endpoints of clients and load balancers."}}
+  - id: later
+    when: unfenced
+    do:
+      plan.next_step:
+        text: "If ${{ member.host }} comes back, fence it"
+        command: "etcdops remove-member ${{ member.host | quote }}"
   - id: unknown_host
     when: member.is_member and member.host is none
     do:
-      note:
-        text: >-
-          The inventory knows no host for ${{ member.name or member.id }} (peer URL ${{ member.peer_urls | join(', ') }}): etcd itself keeps it
-          out; what runs there is still to be stopped and disabled by hand (systemctl disable --now etcd), and its data directory to be put away
+      plan.next_step:
+        text: "On the host of ${{ called }}, disable etcd and then move its data directory away"
+        command: "systemctl disable --now etcd"
   - id: told
     when: member.is_member and tell
     do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}
+  - id: result
+    when: member.is_member or fences
+    do: {plan.result: {text: "${{ 'Removed' if member.is_member else 'Fenced' }} ${{ called }}"}}

@@ -1,20 +1,20 @@
 title: Renew the certificates of etcd on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  One host at a time, each proved by new connections before the next one; if etcd does not show a new certificate, the old one is put back.
-  Names, private key and usage stay. etcd reads its certificates for each connection, so nothing is restarted, except where etcd makes its own
-  certificates (auto-TLS): it does so when it starts.
+  Renews certificates one host at a time, and verifies each with a new connection. If etcd does not
+  serve the new certificate, the old one is restored. Names, private key and key usage stay the
+  same. etcd reloads certificates for each connection, so only members that use auto-TLS are
+  restarted.
 parameters:
-  hosts: {type: host, many: true, default: inventory.member_hosts, help: The hosts whose certificates are renewed.}
+  hosts: {type: host, many: true, default: inventory.member_hosts, help: The hosts to renew certificates on.}
   ca_key:
     type: text
     default: none
     help: >-
-      The private key of the certificate authority: a file of this machine, or HOST:FILE. Default: on each host, next to the authority that
-      etcd trusts.
-  ca: {type: text, default: none, help: "Another authority that issues them, as PEM."}
-  command: {type: text, default: none, help: "A shell command on each host that replaces the files, instead of the key."}
-  valid_for: {type: duration, default: 8760h, help: For how long the new certificates are valid.}
-  ending_in: {type: duration, default: none, help: Only certificates that end within this time.}
+      The CA's private key, as a local file or HOST:FILE (default: next to the CA certificate on each host).
+  ca: {type: text, default: none, help: "Issue the certificates from this CA, as PEM."}
+  command: {type: text, default: none, help: "Run this shell command on each host to replace the files, instead of signing with a key."}
+  valid_for: {type: duration, default: 8760h, help: How long the new certificates are valid.}
+  ending_in: {type: duration, default: none, help: Renew only certificates that expire within this time.}
 facts:
   found:
     hosts: ${{ hosts }}
@@ -27,8 +27,9 @@ facts:
         valid_for: "${{ valid_for }}"
 let:
   short: ${{ facts.found.all | selectattr('short') | map(attribute='short') | unique | join('; ') }}
+  due: ${{ (facts.found.all | selectattr('due') | list + facts.found.all | selectattr('made') | list) | map(attribute='host') | unique | sort }}
 steps:
-  - {id: short, when: short != '', do: {note: {text: "${{ short }}"}}}
+  - {id: short, do: {plan.warn: {text: "${{ short }}"}}}
   - id: left
     for_each: hosts
     hosts: ${{ item }}
@@ -36,6 +37,10 @@ steps:
     steps:
       - {id: why, do: {note: {text: "${{ host.name }}: ${{ facts.found.says }}"}}}
   - id: each
+    phase:
+      title: Renew the certificates on ${{ item.name }}${{ ' (restarts etcd)' if facts.found.made is not none else '' }}
+      running: Renewing the certificates on ${{ item.name }}
+      done: Renewed the certificates on ${{ item.name }}
     for_each: hosts | sort(attribute='leads, name')
     hosts: ${{ item }}
     when: facts.found.due | length > 0 or facts.found.made is not none
@@ -70,3 +75,6 @@ steps:
             do: {wait: {}}
             expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
             within: 15m
+  - id: result
+    when: due | length > 0
+    do: {plan.result: {text: "Renewed the certificates on ${{ due | join(', ') }}"}}

@@ -1,23 +1,34 @@
-title: Replace the certificate authority of ${{ cluster.name }}
+title: Replace the CA of ${{ cluster.name }}
 description: |
-  Nothing is untrusted at any moment: first each host trusts the old and the new authority, then each gets a certificate of the new one. The old
-  authority stays trusted for clients that still have its certificates, until `retire-ca` takes it away. etcd reads the authorities when it
-  starts: one member at a time is restarted, the leader last. Hosts without a member that have a certificate get a new one as well, so that they
-  can join later.
+  Rotates the CA without downtime. First every host trusts both CAs, which needs a rolling restart
+  with the leader last. Then every host gets certificates from the new CA. The old CA stays trusted
+  for clients until `retire-ca` removes it. Spare hosts that have certificates are updated too, so
+  that they can join later.
 parameters:
-  ca: {type: text, help: "The certificate of the new authority, as PEM."}
-  ca_key: {type: text, help: "Its private key: a file of this machine, or HOST:FILE."}
-  valid_for: {type: duration, default: 8760h, help: For how long the new certificates are valid.}
+  ca: {type: text, help: "The certificate of the new CA, as PEM."}
+  ca_key: {type: text, help: "The CA's private key, as a local file or HOST:FILE."}
+  valid_for: {type: duration, default: 8760h, help: How long the new certificates are valid.}
 facts:
   spares: {hosts: "${{ inventory.spare_hosts }}", unreachable: skip, do: {authorities.inspect: {add: "${{ ca }}", spare: true}}}
 let:
   ready: ${{ facts.spares.all | selectattr('ready') | map(attribute='host') | list }}
   unusable: ${{ facts.spares.all | map(attribute='trouble') | select | list }}
+  unreachable: ${{ inventory.spare_hosts | map(attribute='name') | reject('in', facts.spares.all | map(attribute='host') | list) | list }}
 requires:
   - cluster: {healthy: true}
 steps:
-  - {id: trust, include: parts/change-authorities, with: {add: "${{ ca }}"}}
+  - id: trust
+    phase:
+      title: Add the new CA to every host and restart the members one at a time
+      running: Adding the new CA to every host
+      done: Added the new CA to every host
+    include: parts/change-authorities
+    with: {add: "${{ ca }}"}
   - id: renew
+    phase:
+      title: Issue certificates from the new CA
+      running: Issuing certificates from the new CA
+      done: Issued certificates from the new CA
     include: renew-certificates
     with:
       hosts: "${{ cluster.hosts | map(attribute='name') | list + ready }}"
@@ -26,13 +37,15 @@ steps:
       valid_for: "${{ valid_for }}"
   - id: left_out
     when: unusable | length > 0
+    do: {plan.warn: {text: "Spare hosts with unusable certificates are skipped: ${{ unusable | join('; ') }}."}}
+  - id: result
+    do: {plan.result: {text: "Switched ${{ cluster.name }} to the new CA"}}
+  - id: spares_later
+    when: unusable | length > 0 or unreachable | length > 0
     do:
-      note:
-        text: >-
-          Left out, because it carries no member: ${{ unusable | join('; ') }}. Before it joins, fix that and run the same command again.
+      plan.next_step:
+        text: "Before a skipped or unreachable spare host joins, fix it and run this command again."
+  - id: clients
+    do: {plan.next_step: {text: "Give every client a certificate from the new CA. Both CAs are trusted for now."}}
   - id: next
-    do:
-      note:
-        text: >-
-          The hosts trust both authorities. A host that did not answer gets the same by the same command, before it joins. Give every client that
-          shows a certificate one of the new authority, then take the old one away: etcdops certs retire-ca
+    do: {plan.next_step: {text: "Then stop trusting the old CA", command: "etcdops certs retire-ca"}}

@@ -1,10 +1,11 @@
-title: Replace ${{ member.name or member.id }} by a new member on ${{ host.name }}
+title: Replace ${{ member.name or member.id }} with a new member on ${{ host.name }}
 description: |
-  A member is removed and another one added in its place, on its own host or on another one. Which goes first is simulated: the way on which
-  more members may fail; a dead one leaves first. A verified backup is taken first. What is in data directories is renamed, never deleted.
+  Removes a member and adds a new one, on the same host or on another. Both orders are simulated,
+  and the one that tolerates more failures is used. A dead member is removed first. A verified
+  backup is taken before any change. Data directories are renamed, never deleted.
 parameters:
-  member: {type: member, gone: true, suggest: cluster.members | rejectattr('up') | first, help: The member that is replaced.}
-  host: {type: host, default: member.host, help: The new member's host.}
+  member: {type: member, gone: true, suggest: cluster.members | rejectattr('up') | first, help: The member to replace.}
+  host: {type: host, default: member.host, help: The host for the new member.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
 facts:
   old:
@@ -19,34 +20,50 @@ let:
   # Several members may have one name, such as etcd's default.
   is_unique: ${{ cluster.members | selectattr('name', 'eq', member.name) | list | length == 1 }}
   known_as: ${{ member.name if member.name and is_unique else member.host or member.id }}
+  old_address: ${{ member.client_urls | join(', ') | replace('https://', '') | replace('http://', '') if not member.learner else '' }}
+  new_address: ${{ (host.client_url or host.name) | replace('https://', '') | replace('http://', '') }}
+  moves: ${{ host.name != member.host }}
 requires:
   - cluster: {quorum: true}
 steps:
-  - {id: order, do: {note: {text: "${{ facts.order.why }}"}}}
-  - {id: backup, when: take_backup, include: backup, with: {copies: false}}
+  - {id: order, title: "${{ facts.order.why }}", do: {wait: {}}}
+  - {id: corrupt, do: {plan.warn: {text: "${{ facts.order.warning }}"}}}
+  - id: backup
+    phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+    when: take_backup
+    include: backup
+    with: {copies: false, purpose: "before-replace-${{ known_as }}"}
   - id: stopped
     when: member.is_member and not member.up and not runs and whole
     do:
-      note:
+      plan.warn:
         text: >-
-          etcd on ${{ member.host }} is stopped and has data: to start it may be enough (etcdops start ${{ member.host }}); a replacement copies the
-          whole database
+          etcd on ${{ member.host }} is stopped but still has its data. A replacement copies the whole database.
+          It may be enough to run: etcdops start ${{ member.host }}
   - id: alive
     when: member.is_member and member.up
-    do:
-      confirm:
-        question: ${{ known_as }} is not dead. It answers as healthy. To replace it anyway, type its name
-        typed: ${{ known_as }}
+    do: {plan.warn: {text: "${{ known_as }} is healthy and may not need to be replaced."}}
   - id: running
     when: member.is_member and not member.up and runs
     do:
-      confirm:
-        question: >-
-          ${{ known_as }} is not dead. Its unit is active on ${{ member.host }}, although it does not answer here as healthy. To replace it anyway,
-          type its name
-        typed: ${{ known_as }}
+      plan.warn:
+        text: >-
+          ${{ known_as }} may still be alive. It does not respond as healthy from here, but etcd is running on
+          ${{ member.host }}.
+  - id: clients
+    when: moves and old_address != ''
+    do:
+      plan.next_step:
+        text: "Point clients and load balancers at ${{ new_address }} instead of ${{ old_address }}."
+  - id: new_clients
+    when: moves and old_address == ''
+    do: {plan.next_step: {text: "Add ${{ new_address }} to the endpoints of clients and load balancers."}}
   - id: ready
-    title: Before a member is missing
+    phase:
+      title: Remove ${{ member.name or member.host or member.id }}
+      running: Removing ${{ member.name or member.host or member.id }}
+      done: Removed ${{ member.name or member.host or member.id }}
+    title: Configure etcd before the old member is removed
     when: member.is_member and not facts.order.add_first and not host.is_member and host.name != member.host and facts.order.initial_cluster != ''
     hosts: ${{ host }}
     do: {etcd.configure: {initial_cluster: "${{ facts.order.initial_cluster }}", state: existing}}
@@ -60,3 +77,5 @@ steps:
     include: remove-member
     with: {member: "${{ member }}", take_backup: false, tell: false}
   - {id: tell, do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}}
+  - id: result
+    do: {plan.result: {text: "Replaced ${{ known_as }} with ${{ host.name if moves else 'a new member' }}"}}

@@ -1,7 +1,8 @@
 title: Restart etcd on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  Restarts members one at a time, the leader last. Before each restart leadership is moved away from the member, and the next one is
-  touched only when this one is healthy and has caught up. A restart that would cost the quorum is refused.
+  Restarts members one at a time, the leader last. Leadership is moved away before each restart.
+  Each member must be healthy and caught up before the next one restarts. A restart that would lose
+  quorum is refused.
 command:
   name: restart
   about: Restart members one at a time, leader last
@@ -12,11 +13,15 @@ command:
     - "etcdops restart etcd-1 etcd-2 etcd-3     # rolling restart"
     - "etcdops restart etcd-2 --yes"
 parameters:
-  hosts: {type: host, many: true, help: The hosts whose etcd is restarted.}
+  hosts: {type: host, many: true, help: The hosts to restart etcd on.}
 requires:
   - bootstrap: {none_on: "${{ hosts }}"}
 steps:
   - id: each
+    phase:
+      title: Restart etcd on ${{ item.name }}
+      running: Restarting etcd on ${{ item.name }}
+      done: Restarted etcd on ${{ item.name }}
     for_each: hosts | sort(attribute='leads, name')
     hosts: ${{ item }}
     steps:
@@ -28,3 +33,5 @@ steps:
         expect: [{service: {running: true}}]
         within: 2m
       - {id: await, include: parts/await-member, with: {host: "${{ host }}"}}
+  - id: result
+    do: {plan.result: {text: "Restarted etcd on ${{ hosts | map(attribute='name') | join(', ') }}"}}

@@ -1,9 +1,10 @@
-title: Stop trusting the certificate authorities that ${{ cluster.name }} no longer uses
+title: Stop trusting the unused CAs of ${{ cluster.name }}
 description: |
-  An authority is used if it has issued a certificate of etcd on any host, or one of the clients that are named. etcd reads the authorities when it
-  starts: one member at a time is restarted, the leader last.
+  Removes unused CAs from the trust bundles. A CA is in use if it issued an etcd certificate on any
+  host, or one of the given client certificates. etcd reads CAs only at startup, so members are
+  restarted one at a time, the leader last.
 parameters:
-  clients: {type: text, many: true, default: "[]", help: "Certificates of clients, as PEM, whose authorities stay trusted."}
+  clients: {type: text, many: true, default: "[]", help: "Client certificates, as PEM, whose CAs stay trusted."}
 facts:
   trust: {hosts: "${{ cluster.hosts }}", do: {authorities.inspect: {drop_unused: true, clients: "${{ clients }}"}}}
   spares:
@@ -18,18 +19,29 @@ requires:
 steps:
   - id: nothing
     when: dropped == ''
-    do: {note: {text: Every trusted authority is in use; there is nothing to do.}}
+    do: {note: {text: Every trusted CA is in use; nothing to do}}
   - id: in_use
     when: dropped == '' and uses != ''
     do:
       note:
-        text: >-
-          Of the certificates in use, ${{ uses }}. Those of hosts are renewed with the key of the new authority by `certs replace-ca`, that of
-          this machine by `certs renew --client --ca-key FILE`.
+        text: "Certificates in use: ${{ uses }}."
+  - id: hosts_first
+    when: dropped == '' and uses != ''
+    do: {plan.next_step: {text: "To move the hosts to a new CA", command: "etcdops certs replace-ca"}}
+  - id: client_first
+    when: dropped == '' and uses != ''
+    do:
+      plan.next_step:
+        text: "To move this machine's client certificate to it"
+        command: "etcdops certs renew --client --ca-key FILE"
   - id: clients
     when: dropped != ''
     do:
-      confirm:
-        question: >-
-          Clients with a certificate of ${{ dropped }} are refused from then on. Does every client have a certificate of another authority?
+      plan.warn:
+        text: >-
+          Clients with a certificate from ${{ dropped }} will be rejected. Make sure that every client has a
+          certificate from another CA.
   - {id: trust, include: parts/change-authorities, with: {drop_unused: true, clients: "${{ clients }}"}}
+  - id: result
+    when: dropped != ''
+    do: {plan.result: {text: "Stopped trusting ${{ dropped }}"}}

@@ -1,9 +1,9 @@
 title: Start etcd on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  Starts etcd where it is stopped. While there is a quorum, one member after another, each healthy and caught up before the next. Without
-  one, there is no waiting in between: a member that starts alone is mute until the others follow.
-  A member whose data is gone is not started: it would found an empty cluster of its own, or vote and know nothing. Afterwards each member
-  must be healthy and have caught up, as far as enough members run for a quorum; then what `etcdops stop` froze is thawed.
+  Starts etcd where it is stopped. If the cluster has quorum, each member must be healthy and caught
+  up before the next one starts. Without quorum, the members are started without waiting in between.
+  A member that has lost its data is not started, because it would bootstrap an empty cluster or
+  vote without data. At the end, configuration management that `etcdops stop` froze is thawed.
 command:
   name: start
   about: Start stopped members
@@ -14,11 +14,15 @@ command:
     - "etcdops start etcd-2"
     - "etcdops start etcd-1 etcd-2 etcd-3       # start a stopped cluster"
 parameters:
-  hosts: {type: host, many: true, help: The hosts whose etcd is started.}
+  hosts: {type: host, many: true, help: The hosts to start etcd on.}
 requires:
   - bootstrap: {none_on: "${{ hosts }}"}
 steps:
   - id: each
+    phase:
+      title: Start etcd on ${{ item.name }}
+      running: Starting etcd on ${{ item.name }}
+      done: Started etcd on ${{ item.name }}
     for_each: hosts
     when: cluster.has_quorum
     hosts: ${{ item }}
@@ -29,6 +33,10 @@ steps:
         within: 2m
       - {id: await, include: parts/await-member, with: {host: "${{ host }}"}}
   - id: together
+    phase:
+      title: Start etcd on ${{ hosts | map(attribute='name') | join(', ') }}
+      running: Starting etcd on ${{ hosts | map(attribute='name') | join(', ') }}
+      done: Started etcd on ${{ hosts | map(attribute='name') | join(', ') }}
     when: not cluster.has_quorum
     steps:
       - id: cold_start
@@ -52,3 +60,5 @@ steps:
     expect: [{served: {by: "${{ hosts }}"}}]
     within: 5m
   - {id: thaw, hosts: "${{ hosts }}", do: {config.thaw: {}}}
+  - id: result
+    do: {plan.result: {text: "Started etcd on ${{ hosts | map(attribute='name') | join(', ') }}"}}

@@ -1,9 +1,9 @@
 title: Stop etcd on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  Stops members one at a time, the leader last, each only after leadership was moved away from it. A stop that would cost the quorum is
-  refused, unless `--accept quorum` is given and the cluster's name typed. Stopped is proved: the unit is inactive, nothing holds the data
-  directory, the ports are closed. Configuration management is frozen first, so that it does not start etcd again, and stays frozen while
-  etcd is stopped: `etcdops start` thaws it.
+  Stops members one at a time, the leader last, and moves leadership away first. A stop that would
+  lose quorum needs `--accept quorum`. Each stop is verified: the unit is inactive, no process holds
+  the data directory, and the ports are closed. Configuration management is frozen so that it cannot
+  start etcd again. `etcdops start` thaws it.
 command:
   name: stop
   about: Stop members one at a time, leader last
@@ -15,10 +15,14 @@ command:
     - "etcdops stop etcd-2 --plan               # show the plan only"
     - "etcdops stop etcd-1 etcd-2 etcd-3 --accept quorum   # stop the whole cluster"
 parameters:
-  hosts: {type: host, many: true, help: The hosts whose etcd is stopped.}
-  disable: {type: bool, default: false, help: Do not start it at the next boot either.}
+  hosts: {type: host, many: true, help: The hosts to stop etcd on.}
+  disable: {type: bool, default: false, help: Also keep etcd from starting at boot.}
 steps:
   - id: each
+    phase:
+      title: Stop etcd on ${{ item.name }}
+      running: Stopping etcd on ${{ item.name }}
+      done: Stopped etcd on ${{ item.name }}
     for_each: hosts | sort(attribute='leads, name')
     hosts: ${{ item }}
     steps:
@@ -35,3 +39,10 @@ steps:
         do: {wait: {}}
         expect: [{cluster: {quorum: true, leader: true}}]
         within: 1m
+  - id: result
+    do: {plan.result: {text: "Stopped etcd on ${{ hosts | map(attribute='name') | join(', ') }}"}}
+  - id: later
+    do:
+      plan.next_step:
+        text: "When you are done, start etcd again"
+        command: "etcdops start ${{ hosts | map(attribute='name') | map('quote') | join(' ') }}"

@@ -1,12 +1,12 @@
 title: Change the peer URL of ${{ member.name }} to ${{ peer_url }}
 description: |
-  The member listens for the old and for the new URL before the member list changes, and drops the old one only afterwards. Each of the two restarts
-  happens with leadership elsewhere, and the member is healthy, caught up and proved to listen as configured before the next step. Where it
-  listens for both already, nothing is restarted. The name and address in the URL must lead to the member's host, and its certificate must
-  hold for them.
+  Changes the peer URL of a member without downtime. The member is restarted to listen on both URLs,
+  the member list is updated, and a second restart drops the old URL. Leadership is moved away
+  before each restart. A member that already listens on both URLs is not restarted. The new URL must
+  resolve to the member's host and be covered by its peer certificate.
 parameters:
   member: {type: member, help: The member whose peer URL changes.}
-  peer_url: {type: url, help: "The URL at which the other members will reach it, such as https://etcd-1:2380."}
+  peer_url: {type: url, help: "The new peer URL, such as https://etcd-1:2380."}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
 facts:
   listen: {hosts: "${{ member.host }}", do: {service.listen: {peer_url: "${{ peer_url }}"}}}
@@ -36,16 +36,24 @@ requires:
 steps:
   - id: so_already
     when: same
-    do: {note: {text: "${{ member.name }} has the peer URL ${{ peer_url }} already; nothing to do"}}
+    do: {note: {text: "${{ member.name }} already has the peer URL ${{ peer_url }}; nothing to do"}}
   - id: change
     when: not same
     steps:
-      - {id: backup, when: take_backup, include: backup, with: {copies: false}}
+      - id: backup
+        phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+        when: take_backup
+        include: backup
+        with: {copies: false, purpose: "before-update-${{ member.name }}"}
       - id: move
         hosts: ${{ member.host }}
         hold: {config.freeze: {at_most: 4h}}
         steps:
           - id: listen_on_both
+            phase:
+              title: Restart ${{ member.name }} to listen on both URLs
+              running: Restarting ${{ member.name }} to listen on both URLs
+              done: Restarted ${{ member.name }} to listen on both URLs
             when: facts.listen.changes
             steps:
               - {id: write, do: {etcd.configure: {settings: {listen-peer-urls: "${{ facts.listen.both }}"}}}}
@@ -55,6 +63,10 @@ steps:
                 expect: [{service: {on: "${{ member.host }}", running: true, runs_with: {listen-peer-urls: "${{ facts.listen.both }}"}}}]
                 within: 1m
           - id: update
+            phase:
+              title: Update the member list
+              running: Updating the member list
+              done: Updated the member list
             # Again, now that etcd itself listens there.
             guard:
               - peers:
@@ -68,6 +80,10 @@ steps:
             expect: [{cluster: {healthy: true}}, {members: {agree: true}}]
             within: 1m
           - id: listen_on_new
+            phase:
+              title: Restart ${{ member.name }} to listen only on the new URL
+              running: Restarting ${{ member.name }} to listen only on the new URL
+              done: Restarted ${{ member.name }} to listen only on the new URL
             when: facts.listen.changes
             steps:
               - {id: write_new, do: {etcd.configure: {settings: {listen-peer-urls: "${{ facts.listen.after }}"}}}}
@@ -77,3 +93,11 @@ steps:
                 expect: [{service: {on: "${{ member.host }}", running: true, runs_with: {listen-peer-urls: "${{ facts.listen.after }}"}}}]
                 within: 1m
       - {id: tell, do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}}
+      - id: result
+        do: {plan.result: {text: "Changed the peer URL of ${{ member.name }}"}}
+      - id: elsewhere
+        do:
+          plan.next_step:
+            text: >-
+              Use ${{ peer_url }} for ${{ member.name }} in firewall rules, DNS records and configuration
+              management.

@@ -1,15 +1,16 @@
 title: ${{ 'Downgrade' if down else 'Upgrade' }} ${{ cluster.name }} to etcd ${{ target }}
 description: |
-  Brings all members to another version, one minor version and one member at a time, the leader last. What would keep a version from starting is
-  checked before the first host changes. The settings are validated against the new binary, and change on each host together with it. If the new
-  version cannot read the log, a raft snapshot is written first. If a member does not start, its host restores the previous binaries and settings,
-  and the run stops.
+  Moves all members to another version, one minor version and one member at a time, the leader last.
+  Known obstacles are checked before the first change. Settings are validated against the new binary
+  and changed together with it. If the new version cannot read the WAL, a raft snapshot is written
+  first. If a member does not start, its host rolls back the binaries and settings, and the run
+  stops.
 parameters:
   to: {type: text, help: "The version: 3.6.16, or 3.6 for the newest available 3.6."}
-  binaries: {type: text, default: none, help: "A folder on this machine with etcd's programs, or with a folder of them for each version."}
-  package: {type: text, default: none, help: "The package of apt that has etcd, such as etcd-server."}
+  binaries: {type: text, default: none, help: "A local directory with etcd's binaries, or with one subdirectory per version."}
+  package: {type: text, default: none, help: "The apt package that provides etcd, such as etcd-server."}
   command: {type: text, default: none, help: "A command that installs etcd $VERSION on the host."}
-  down: {type: bool, default: false, help: To an older version.}
+  down: {type: bool, default: false, help: Downgrade to an older version.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
 let:
   target: ${{ facts.path.to }}
@@ -35,21 +36,35 @@ requires:
       log: ${{ facts.path.room.etcd }}
       own: ${{ facts.path.room.own }}
       programs: ${{ facts.path.room.programs }}
-      hint: "files of earlier runs: etcdops clean"
+      hint: "remove the files of earlier runs: etcdops clean"
 steps:
   - id: so_already
     when: not changes and not facts.path.cancels
     do: {note: {text: "all members run etcd ${{ facts.path.to }}; nothing to do"}}
-  - {id: note, when: facts.path.note | length > 0, do: {note: {text: "${{ facts.path.note }}"}}}
-  - {id: backup, when: take_backup and changes, include: backup, with: {copies: false}}
+  - {id: note, do: {plan.warn: {text: "${{ facts.path.note }}"}}}
+  - id: backup
+    phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+    when: take_backup and changes
+    include: backup
+    with: {copies: false, purpose: "before-${{ 'downgrade' if down else 'upgrade' }}"}
   # A downgrade that was stopped is still under way in etcd.
-  - {id: stay, when: facts.path.cancels, do: {cluster.cancel_downgrade: {}}}
+  - id: stay
+    phase:
+      title: Cancel the unfinished downgrade
+      running: Canceling the unfinished downgrade
+      done: Canceled the unfinished downgrade
+    when: facts.path.cancels
+    do: {cluster.cancel_downgrade: {}}
   - id: work
     when: changes
     hosts: ${{ cluster.hosts }}
     hold: {config.freeze: {at_most: 8h}}
     steps:
       - id: send
+        phase:
+          title: Copy the binaries to the hosts
+          running: Copying the binaries to the hosts
+          done: Copied the binaries to the hosts
         for_each: facts.path.versions if facts.path.sent else []
         as: version
         steps:
@@ -60,6 +75,10 @@ steps:
             steps:
               - {id: programs, do: {etcd.send_programs: {version: "${{ version }}", from: "${{ from }}"}}, timeout: 1h}
       - id: to
+        phase:
+          title: Install etcd ${{ version }} and restart the members one at a time
+          running: Installing etcd ${{ version }}, one member at a time
+          done: Installed etcd ${{ version }} on all members
         for_each: facts.path.versions
         as: version
         steps:
@@ -119,3 +138,6 @@ steps:
             do: {wait: {}}
             expect: [{cluster_version: {is: "${{ facts.path.steps[version].series }}", on: "${{ cluster.hosts }}"}}]
             within: 5m
+  - id: result
+    when: changes
+    do: {plan.result: {text: "${{ 'Downgraded' if down else 'Upgraded' }} ${{ cluster.name }} to etcd ${{ target }}"}}

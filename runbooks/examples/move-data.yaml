@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../schema.json
 title: Move the data of ${{ host.name }} to ${{ folder }}
 description: |
-  To another disk, while the other members serve. The old data stays where it was, with `.moved` behind its name, and a link leads to the new place.
+  Moves the data directory to another disk while the other members serve clients. The old directory
+  is kept with the suffix `.moved`, and a symlink points to the new location.
 parameters:
   host: {type: host, help: The host.}
-  folder: {type: path, help: "An empty folder on the new disk, which belongs to etcd's user."}
+  folder: {type: path, help: "An empty directory on the new disk, owned by etcd's user."}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
 requires:
@@ -13,10 +14,19 @@ steps:
   - id: moved
     hosts: ${{ host }}
     steps:
-      - {id: hand_over, do: {leader.move: {away_from: "${{ host }}"}}}
+      - id: hand_over
+        phase:
+          title: Stop etcd on ${{ host.name }}
+          running: Stopping etcd on ${{ host.name }}
+          done: Stopped etcd on ${{ host.name }}
+        do: {leader.move: {away_from: "${{ host }}"}}
       - {id: stop, do: {service.stop: {}}, within: 2m}
       - id: copy
-        title: Copy the data, and put a link in its place
+        phase:
+          title: Copy the data directory to ${{ folder }}
+          running: Copying the data directory to ${{ folder }}
+          done: Copied the data directory to ${{ folder }}
+        title: Copy the data directory and replace it with a symlink
         do:
           host.run:
             script: |
@@ -32,8 +42,21 @@ steps:
             risk: change
             repeatable: true
         timeout: 4h
-      - {id: start, do: {service.start: {}}, expect: [{service: {running: true}}], within: 2m}
+      - id: start
+        phase:
+          title: Start etcd on ${{ host.name }}
+          running: Starting etcd on ${{ host.name }}
+          done: Started etcd on ${{ host.name }}
+        do: {service.start: {}}
+        expect: [{service: {running: true}}]
+        within: 2m
       - id: back
         do: {wait: {}}
         expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
         within: 15m
+  - id: result
+    do: {plan.result: {text: "Moved the data directory of ${{ host.name }}"}}
+  - id: old_data
+    do:
+      plan.next_step:
+        text: "Delete ${{ facts.etcd.data_dir }}.moved on ${{ host.name }} when you no longer need it."

@@ -1,9 +1,10 @@
 title: Move ${{ cluster.name }} to ${{ joining | join(', ') }}
 description: |
-  All hosts make room for new ones, for example with a new operating system. One host after another: a new member joins and catches up, then an old one
-  leaves, the leader last. The cluster serves all the time, and never has fewer members than before. What is on the old hosts is kept, and fenced.
+  Moves the cluster to new hosts without downtime, for example to change the operating system. For
+  each host, a new member joins and catches up before an old one is removed, the leader last. The
+  old hosts are fenced and keep their data.
 parameters:
-  hosts: {type: host, many: true, default: inventory.spare_hosts, help: "The new hosts: in the inventory, with etcd installed and stopped."}
+  hosts: {type: host, many: true, default: inventory.spare_hosts, help: "The new hosts, with etcd installed and stopped."}
 let:
   names: ${{ hosts | map(attribute='name') | list }}
   leaving: ${{ cluster.members | rejectattr('host', 'in', names) | list }}
@@ -13,8 +14,24 @@ requires:
   - cluster: {healthy: true}
   - spares: {free: "${{ hosts | rejectattr('is_member') | map(attribute='name') | list }}", needed: "${{ count }}"}
 steps:
-  - {id: backup, include: backup}
+  - id: result
+    when: count > 0
+    do: {plan.result: {text: "Moved ${{ cluster.name }} to ${{ joining | join(', ') }}"}}
+  - id: clients
+    when: count > 0
+    do: {plan.next_step: {text: "Point clients and load balancers at the new members", command: "etcdops members"}}
+  - id: backup
+    phase:
+      title: Back up the cluster
+      running: Backing up the cluster
+      done: Backed up the cluster
+    include: backup
+    with: {purpose: before-replace-hosts}
   - id: each
+    phase:
+      title: Replace an old member with ${{ item.name }}
+      running: Replacing an old member with ${{ item.name }}
+      done: Replaced an old member with ${{ item.name }}
     for_each: joining
     steps:
       - {id: join, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}

@@ -1,6 +1,6 @@
 title: Wait for etcd on ${{ host.name }}
 description: |
-  After a start: until its member is healthy and has caught up.
+  Waits until the member on a host is healthy and has caught up after a start.
 parameters:
   host: {type: host, help: The host.}
 steps:

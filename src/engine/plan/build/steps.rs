@@ -41,7 +41,11 @@ impl<'a> Builder<'a> {
                 builder.outer_loop = outer;
                 planned
             };
-            return if step.marks_each_item() { each(self, scope) } else { self.in_phase(step, inherited, scope, each) };
+            return if step.marks_each_item() {
+                each(self, scope)
+            } else {
+                self.in_phase(step, inherited, scope, each)
+            };
         }
         if let Some(text) = &step.if_stuck {
             self.stuck = Some(scope.text(text)?);

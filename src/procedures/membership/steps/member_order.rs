@@ -31,6 +31,7 @@ const OUTPUT: &[Output] = &[
         "The new member's value once the old one is removed; empty if its host has no peer URL.",
     ),
     Output::text("why", "The reason for the order."),
+    Output::text("warning", "The reason again if the old member's data differs from the majority's, otherwise empty."),
 ];
 
 /// The order, and its reason.
@@ -127,7 +128,8 @@ impl MemberOrder {
         let model = observed.model();
         let is_outsider =
             |old: &&ModelMember| old.id.zip(majority).is_some_and(|(id, majority)| majority.outsiders().contains(&id));
-        let Order { add_first, why } = match model.find(&self.member)?.filter(is_outsider).zip(majority) {
+        let outsider = model.find(&self.member)?.filter(is_outsider).zip(majority);
+        let Order { add_first, why } = match outsider {
             Some((old, majority)) => Order {
                 add_first: false,
                 why: format!("{}. {} leaves first, so that its data cannot be copied.", majority.summary(), old.name),
@@ -135,7 +137,8 @@ impl MemberOrder {
             None => self.order(&model)?,
         };
         let initial_cluster = self.initial_cluster(site, observed)?;
-        Ok(json!({ "add_first": add_first, "initial_cluster": initial_cluster, "why": why }))
+        let warning = if outsider.is_some() { why.as_str() } else { "" };
+        Ok(json!({ "add_first": add_first, "initial_cluster": initial_cluster, "why": why, "warning": warning }))
     }
 }
 
