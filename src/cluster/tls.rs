@@ -22,8 +22,8 @@ use crate::base::text::plain;
 pub struct PemError(String);
 
 fn no_content(file: &str, path: &Path, wanted: &str, text: &[u8]) -> PemError {
-    let instead = content_type(text).map_or_else(String::new, |found| format!(" (it holds {found})"));
-    PemError(format!("the {file} {} holds no {wanted}{instead}", path.display()))
+    let instead = content_type(text).map_or_else(String::new, |found| format!(" (found {found})"));
+    PemError(format!("the {file} {} contains no {wanted}{instead}", path.display()))
 }
 
 fn damaged(file: &str, path: &Path, why: &str) -> PemError {
@@ -96,7 +96,7 @@ fn identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
         Ok(_) | Err(RustlsError::InconsistentKeys(InconsistentKeys::Unknown)) => {}
         Err(RustlsError::InconsistentKeys(_)) => {
             let (key, cert) = (key_file.display(), cert.display());
-            return Err(PemError(format!("the key {key} does not belong to the certificate {cert}")));
+            return Err(PemError(format!("the key {key} does not match the certificate {cert}")));
         }
         Err(RustlsError::InvalidCertificate(why)) => {
             return Err(damaged("certificate", cert, &format!("{why:?}")));

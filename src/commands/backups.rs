@@ -26,7 +26,7 @@ pub(super) use off_site::TransferProgress;
 /// The time limit for operations on this machine.
 const BOUND: Span = Span::seconds(60);
 /// The advice if a backup was not made.
-const NOTHING_ADDED: &str = "nothing was added; `etcdops backups list` shows what there is";
+const NOTHING_ADDED: &str = "nothing was added. List existing backups: etcdops backups list";
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum BackupsCommand {
@@ -178,10 +178,10 @@ pub(super) fn find<'s>(cluster: &str, library: &'s Shelf, name: &str) -> Result<
 }
 
 fn no_such_backup(cluster: &str, library: &Shelf, name: &str) -> Failure {
-    let failure = Failure::usage(format!("there is no backup `{name}` of {cluster}"));
+    let failure = Failure::usage(format!("backup `{name}` not found in cluster {cluster}"));
     match nearest(name, library.backups.iter().map(|kept| kept.manifest.name.as_str())) {
         Some(close) => failure.hint(format!("did you mean `{close}`?")),
-        None => failure.hint("`etcdops backups list` shows what there is"),
+        None => failure.hint("etcdops backups list"),
     }
 }
 
@@ -242,8 +242,8 @@ impl BackupCommands<'_> {
     }
 
     fn no_backups(&self) -> Failure {
-        Failure::usage(format!("the library has no backup of {}", self.settings.cluster.name))
-            .hint("`etcdops backup` takes one, `etcdops backups add FILE` takes in what others made")
+        Failure::usage(format!("no backups found for cluster {}", self.settings.cluster.name))
+            .hint("take a backup: etcdops backup\nor import a snapshot: etcdops backups add FILE")
     }
 
     async fn list(&self) -> Result<Exit, Failure> {
@@ -254,13 +254,13 @@ impl BackupCommands<'_> {
             ui.json(&backups_view::list_json(cluster, &found, &copies));
             return Ok(Exit::Done);
         } else if found.backups.is_empty() {
-            ui.say(&format!("The library has no backup of {}.", cluster.name));
-            ui.hint("`etcdops backup` takes one");
+            ui.say(&format!("No backups found for cluster {}.", cluster.name));
+            ui.hint("take a backup: etcdops backup");
         } else {
             ui.data(&backups_view::table(ui, &found.backups, self.context.now()));
         }
         for (name, why) in &found.broken {
-            ui.warn(&format!("backup {name} cannot be used: {why}"));
+            ui.warn(&format!("cannot use backup {name}: {why}"));
         }
         self.show_copies(&found, &copies);
         Ok(Exit::Done)
@@ -284,7 +284,7 @@ impl BackupCommands<'_> {
         let op = LibraryOp::Copy { name: kept.manifest.name.clone(), to: folder.display().to_string() };
         self.perform(op).await.map_err(|error| Failure::of(Exit::Refused, &error))?;
         let copy = folder.join(&kept.manifest.name);
-        self.context.ui.say(&format!("Copied to {}, its SHA-256 is right.", copy.display()));
+        self.context.ui.say(&format!("Copied to {} (SHA-256 verified).", copy.display()));
         Ok(Exit::Done)
     }
 }

@@ -119,20 +119,20 @@ pub(super) fn key_location(given: &str) -> Result<String, Failure> {
         return Ok(given.to_owned());
     }
     let whole = std::fs::canonicalize(given);
-    let whole = whole.map_err(|error| Failure::usage(format!("the key of the authority, {given}: {error}")))?;
+    let whole = whole.map_err(|error| Failure::usage(format!("cannot read the CA key {given}: {error}")))?;
     Ok(whole.display().to_string())
 }
 
 /// The text of a file that the operator has named.
 pub(super) fn read(path: &Path) -> Result<String, Failure> {
-    std::fs::read_to_string(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
+    std::fs::read_to_string(path).map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
 }
 
 async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
-    context.ui.status(Some("looks at the certificates"));
+    context.ui.status(Some("Reading certificates"));
     let looks = hosts.iter().map(async |host| {
         let look = Look::on_host(&host.name, op::Certificates);
         let seen = see(&look, &settings.cluster, &transport, settings.look_timeout()).await;
@@ -164,7 +164,7 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     }
     if silent {
         return Err(
-            Failure::new(Exit::Unknown, "no host could be asked for its certificates").hint("etcdops config check")
+            Failure::new(Exit::Unknown, "cannot read the certificates of any host").hint("etcdops config check")
         );
     }
     Ok(if overview.needs_care(now, within) { Exit::Degraded } else { Exit::Done })
@@ -192,10 +192,10 @@ async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failur
     let (name, text) = (args.ca.display(), read(&args.ca)?);
     let found = Certificate::all(&text);
     let [new] = found.as_slice() else {
-        return Err(Failure::usage(format!("{name} holds {} certificates; one is expected", found.len())));
+        return Err(Failure::usage(format!("cannot use {name}: it contains {} certificates, expected 1", found.len())));
     };
     if !new.authority {
-        return Err(Failure::usage(format!("{name} is the certificate of {}, which is not an authority", new.subject)));
+        return Err(Failure::usage(format!("cannot use {name}: {} is not a CA", new.subject)));
     }
     let ca_key = key_location(&args.ca_key)?;
     require_key(&ca_key, &text, &args.ca)?;
@@ -213,8 +213,7 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     if !key.starts_with('/') {
         return Ok(());
     }
-    let read =
-        std::fs::read(key).map_err(|error| Failure::usage(format!("the key of the authority, {key}: {error}")))?;
+    let read = std::fs::read(key).map_err(|error| Failure::usage(format!("cannot read the CA key {key}: {error}")))?;
     let found = Authority::of(&read, &all(new));
     found.map(drop).map_err(|why| {
         Failure::refused(format!("{key} cannot sign for {}: {why}", file.display())).cause("nothing was changed")
@@ -229,11 +228,9 @@ fn require_trust(tls: &TlsFiles, new: &str, file: &Path) -> Result<(), Failure> 
         return Ok(());
     }
     let (own, file) = (own.display().to_string(), file.display().to_string());
-    Err(Failure::refused(format!(
-        "{own} does not trust the new authority: this machine could not reach the renewed hosts"
-    ))
-    .cause("nothing was changed; other clients need both authorities as well")
-    .hint(format!("cat {} >>{}", quote(&file), quote(&own))))
+    Err(Failure::refused(format!("cannot replace the CA: {own} does not contain the new CA"))
+        .cause("This machine and all other clients must trust both CAs first. Nothing was changed.")
+        .hint(format!("cat {} >>{}", quote(&file), quote(&own))))
 }
 
 async fn retire(context: &Context, options: &ActOptions) -> Result<Exit, Failure> {

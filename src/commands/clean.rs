@@ -47,9 +47,8 @@ pub struct CleanArgs {
 
 pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     if args.yes && args.hosts.is_empty() && !args.all_hosts {
-        return Err(Failure::usage("--yes removes old data only from hosts that are named")
-            .cause("nothing was removed")
-            .hint("etcdops clean HOST --yes, or etcdops clean --all-hosts --yes"));
+        return Err(Failure::usage("cannot use --yes without a host name or --all-hosts")
+            .hint("for one host: etcdops clean HOST --yes\nfor all hosts: etcdops clean --all-hosts --yes"));
     }
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
@@ -63,7 +62,7 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     }
     let going: Vec<&CopyDecision> = fates.iter().filter(|fate| fate.goes).collect();
     if going.is_empty() {
-        ui.say("There is nothing to remove.");
+        ui.say("Nothing to delete.");
         return Ok(Exit::Done);
     }
     if args.plan {
@@ -99,7 +98,7 @@ pub(super) async fn offer(
     if yes || !can_ask() {
         let named: BTreeSet<&str> = going.iter().map(|fate| fate.host.as_str()).collect();
         let named = join(["etcdops", "clean"].into_iter().chain(named));
-        ui.hint(&format!("to remove what is not needed any more: {named}"));
+        ui.hint(&format!("to delete data that is no longer needed: {named}"));
         return Ok(());
     }
     match remove(context, settings, transport, (hosts, &going), false).await {
@@ -121,8 +120,8 @@ async fn remove(
 ) -> Result<Exit, Failure> {
     for fate in going.iter().filter(|fate| fate.put_back) {
         let place = format!("{}:{}", fate.host, fate.copy.path);
-        let then = if yes { "it stays, because --yes does not remove it" } else { "after its removal it cannot" };
-        context.ui.warn(&format!("etcdops recover --put-back could start etcd from {place}; {then}"));
+        let then = if yes { "--yes keeps it." } else { "Deleting it removes that option." };
+        context.ui.warn(&format!("`etcdops recover --put-back` could start etcd from {place}. {then}"));
     }
     let going: Vec<&CopyDecision> = going.iter().copied().filter(|fate| !(yes && fate.put_back)).collect();
     if going.is_empty() {
@@ -132,7 +131,7 @@ async fn remove(
     let total = going.iter().map(|fate| fate.copy.size).sum();
     let question = Question {
         text: format!(
-            "Remove {} ({}) from the hosts of {} for good?",
+            "Permanently delete {} ({}) from the hosts of {}?",
             counted(going.len() as u64, "old copy", "old copies"),
             bytes(total),
             settings.cluster.name
@@ -149,9 +148,9 @@ async fn remove(
         };
         if let Some(changed) = going.iter().find(|fate| !still(fate)) {
             let place = format!("{}:{}", changed.host, changed.copy.path);
-            return Err(Failure::refused(format!("{place} may not be removed any more"))
+            return Err(Failure::refused(format!("cannot delete {place}: it is no longer safe to delete"))
                 .cause("nothing was removed")
-                .hint("etcdops clean --plan says why"));
+                .hint("to see why: etcdops clean --plan"));
         }
     }
     delete(context, transport, &going).await
@@ -180,11 +179,11 @@ async fn examine(
     let shelf = listed.map_err(|error| Failure::of(Exit::Refused, &error))?;
     for (host, error) in found.iter().filter_map(|(host, seen)| Some((host, seen.as_ref().err()?))) {
         if aloud {
-            context.ui.warn(&format!("{host} was not looked at: {}", error.message));
+            context.ui.warn(&format!("cannot check {host}: {}", error.message));
         }
     }
     if found.iter().all(|(_, seen)| seen.is_err()) {
-        return Err(Failure::new(Exit::Unknown, "no host could be asked for old data").hint("etcdops config check"));
+        return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint("etcdops config check"));
     }
     let mut fates = decide(&found, &observed, &shelf);
     fates.retain(|fate| hosts.iter().any(|host| host.name == fate.host));
@@ -204,10 +203,10 @@ async fn delete(context: &Context, transport: &RealTransport, going: &[&CopyDeci
     let failures: Vec<String> =
         join_all(removals).await.into_iter().filter_map(|ended| Some(ended.err()?.to_string())).collect();
     if failures.is_empty() {
-        context.ui.say("Removed.");
+        context.ui.say(&format!("Deleted {}.", counted(going.len() as u64, "old copy", "old copies")));
         return Ok(Exit::Done);
     }
-    let failure =
-        Failure::new(Exit::Failed, "not all of it could be removed").hint("etcdops clean --plan shows what is left");
+    let failure = Failure::new(Exit::Failed, "failed to delete some of the old data")
+        .hint("to see what is left: etcdops clean --plan");
     Err(failures.into_iter().fold(failure, Failure::cause))
 }

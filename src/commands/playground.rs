@@ -43,7 +43,7 @@ pub struct UpArgs {
 
 pub async fn run(context: &Context, what: &PlaygroundCommand) -> Result<Exit, Failure> {
     let root = default_root()
-        .ok_or_else(|| Failure::usage("neither $XDG_DATA_HOME nor $HOME says where the playground may be"))?;
+        .ok_or_else(|| Failure::usage("cannot locate the playground: neither $XDG_DATA_HOME nor $HOME is set"))?;
     match what {
         PlaygroundCommand::Up(args) => up(context, args, &root).await,
         PlaygroundCommand::Down => down(context, &root).await,
@@ -77,8 +77,8 @@ async fn up(context: &Context, args: &UpArgs, root: &Path) -> Result<Exit, Failu
 }
 
 /// Shown once, when the playground is made.
-const DIFFERENCES: &str = "Not as on systemd hosts: members are plain processes of yours. Nothing starts them at boot or after they die, and \
-    nothing is masked; what is to be undone later (`--for`) waits in a process, which a reboot ends.";
+const DIFFERENCES: &str = "Playground members are plain processes, not systemd units. They are not masked, and do not restart after a crash or \
+    a reboot. A reboot also cancels changes that are scheduled with `--for`.";
 
 /// If there are other clusters, a command without this option would use one of them.
 fn named(context: &Context) -> &'static str {
@@ -91,14 +91,14 @@ fn up_text(root: &Path, done: &Up, named: &str) -> String {
     let members = count(done.state.members().count(), "member");
     let head = match &done.kind {
         UpKind::New => format!("The playground is up: {members}, etcd {}.", done.state.version),
-        UpKind::StartedAgain(hosts) => format!("The playground is whole again: started {}.", hosts.join(", ")),
+        UpKind::StartedAgain(hosts) => format!("The playground is up again: started {}.", hosts.join(", ")),
         UpKind::Already => {
-            return format!("The playground is up already: {members}, all healthy; nothing was done.");
+            return format!("The playground is already up: {members}, all healthy.");
         }
     };
     format!(
-        "{head}\nIts files, private to you: {}\n\nWhat to type next:\n  \
-         etcdops{named} health\n  etcdops{named} members\n  etcdops playground down    # throw it away",
+        "{head}\nFiles: {}\n\nTry:\n  \
+         etcdops{named} health\n  etcdops{named} members\n  etcdops playground down    # stop and delete it",
         root.display(),
     )
 }
@@ -135,15 +135,15 @@ async fn down(context: &Context, root: &Path) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let Some(done) = done else {
-        ui.data("There is no playground; nothing was done.");
+        ui.data("No playground to delete.");
         return Ok(Exit::Done);
     };
     let stopped = match done.stopped.as_slice() {
-        [] => "Nothing ran.".to_owned(),
+        [] => "No member was running.".to_owned(),
         hosts => format!("Stopped {}.", hosts.join(", ")),
     };
     if !done.killed.is_empty() {
-        ui.warn(&format!("{} did not end when asked, and was killed", done.killed.join(", ")));
+        ui.warn(&format!("killed {} after a graceful stop timed out", done.killed.join(", ")));
     }
     ui.data(&format!("{stopped} Removed {}.", done.removed.display()));
     Ok(Exit::Done)
@@ -152,7 +152,7 @@ async fn down(context: &Context, root: &Path) -> Result<Exit, Failure> {
 async fn status(context: &Context, root: &Path) -> Result<Exit, Failure> {
     let ui = &context.ui;
     let Some(status) = playground::status(root).map_err(|error| failure(&error))? else {
-        return Err(Failure::refused("there is no playground").hint("type `etcdops playground up`"));
+        return Err(Failure::refused("no playground found").hint("etcdops playground up"));
     };
     let transport = playground::connect(root, &status.state);
     let observed = playground::look(root, &status.state, &transport).await;
@@ -164,7 +164,7 @@ async fn status(context: &Context, root: &Path) -> Result<Exit, Failure> {
     }
     let exit = verdict(&observed, &answers);
     if exit != Exit::Done {
-        ui.hint("`etcdops playground up` starts what is dead; `etcdops health` explains the rest");
+        ui.hint("to start stopped members: etcdops playground up\nfor details: etcdops health");
     }
     Ok(exit)
 }
@@ -192,7 +192,7 @@ fn status_table(status: &Status, answers: &[(String, MemberAnswer)]) -> Table {
         let (member, version, tone) = match answer {
             MemberAnswer::Healthy { role, version } => (format!("healthy, {role}"), version.as_str(), Tone::Good),
             MemberAnswer::Ill(why) => (why.clone(), "", Tone::Bad),
-            MemberAnswer::NoProcess => ("does not run".to_owned(), "", Tone::Bad),
+            MemberAnswer::NoProcess => ("not running".to_owned(), "", Tone::Bad),
             MemberAnswer::NoMember => ("none (spare)".to_owned(), "", Tone::Plain),
         };
         table.row([

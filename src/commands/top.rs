@@ -48,7 +48,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
     });
     let selection = args.keys.selection();
     let weighed = |name: &str, source: &DatabasePart| {
-        context.ui.status(Some(&format!("reads {name}")));
+        context.ui.status(Some(&format!("Reading {name}")));
         let weights = weigh(source, &selection, depth);
         context.ui.status(None);
         weights
@@ -64,7 +64,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
             let folder = snapshot(context, &settings).await?;
             let source = DatabasePart::open(&folder.folder().join(FILE));
             source.and_then(|source| weighed("the cluster", &source)).map_err(|damage| {
-                Failure::refused(format!("what {} sent cannot be read: {damage}", settings.cluster.name))
+                Failure::refused(format!("cannot read the snapshot of {}: {damage}", settings.cluster.name))
                     .hint("etcdops health --deep")
             })?
         }
@@ -85,7 +85,7 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<FolderDraft,
     let path = folder.folder().join(FILE).display().to_string();
     let mut failure = Failure::usage(format!("{} has no endpoints", settings.cluster.name)).hint("etcdops config show");
     for endpoint in &settings.cluster.endpoints {
-        context.ui.status(Some(&format!("reads the data through {endpoint}")));
+        context.ui.status(Some(&format!("Downloading a snapshot from {endpoint}")));
         let call = Call {
             to: To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::Snapshot { path: path.clone() } },
             timeout: BOUND,
@@ -154,7 +154,7 @@ fn show(context: &Context, args: &TopArgs, weights: &Weights, before: Option<&We
         all += weight;
     }
     ui.say(&format!(
-        "In all {}, {}; old revisions take {}, which a compaction and `etcdops defrag` give back.",
+        "Total: {}, {}. Old revisions use {}.\nCompaction and defragmentation reclaim the space of old revisions.",
         text::count(usize::try_from(all.keys).unwrap_or(usize::MAX), "key"),
         text::bytes(all.bytes),
         text::bytes(all.old_bytes)

@@ -223,7 +223,7 @@ impl Proof {
             Self::Booted { version, v2_keys: Some(keys) } => {
                 format!(", etcd {version} starts from it, with {} of the v2 API", counted(*keys, "key", "keys"))
             }
-            Self::NotTried(why) => format!(", not proved by boot: {why}"),
+            Self::NotTried(why) => format!(", boot test skipped: {why}"),
         }
     }
 }

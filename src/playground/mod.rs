@@ -33,11 +33,11 @@ use crate::op::CallError;
 /// The playground's errors, with the command to type.
 #[derive(Debug, thiserror::Error)]
 pub enum PlaygroundError {
-    #[error("no etcd is installed here: none is on PATH")]
+    #[error("cannot start the playground: etcd not found on PATH")]
     NoEtcd,
-    #[error("{} is not an executable program", path.display())]
+    #[error("{} is not executable", path.display())]
     NoProgram { path: PathBuf },
-    #[error("{} is not etcd: asked for its version, it printed `{printed}`", path.display())]
+    #[error("{} is not etcd: --version printed `{printed}`", path.display())]
     NotEtcd { path: PathBuf, printed: String },
     #[error("{} is etcd {version}; etcdops works with {} and newer", path.display(), binary::OLDEST)]
     TooOld { path: PathBuf, version: Version },
@@ -45,11 +45,11 @@ pub enum PlaygroundError {
     File(#[from] FileError),
     #[error("{} cannot be read: {why}", path.display())]
     BrokenState { path: PathBuf, why: String },
-    #[error("{} holds things that no playground wrote (such as `{example}`); it is left as it is", path.display())]
+    #[error("cannot use {}: it contains files that are not from a playground, such as `{example}`", path.display())]
     Foreign { path: PathBuf, example: String },
-    #[error("another `etcdops playground` is at work in {}", path.display())]
+    #[error("another `etcdops playground` is running in {}", path.display())]
     Busy { path: PathBuf },
-    #[error("a playground with {there} already exists; {asked} was asked for")]
+    #[error("cannot create a playground with {asked}: one with {there} already exists")]
     Different { there: String, asked: String },
     #[error("a playground has 1 to 9 members, not {asked}")]
     Members { asked: usize },
@@ -63,7 +63,7 @@ pub enum PlaygroundError {
     Held { host: String, pid: u32, path: PathBuf },
     #[error("{host} cannot be started: {source}")]
     Start { host: String, source: CallError },
-    #[error("etcd on {host} ended right after its start{}", last_words(log))]
+    #[error("etcd on {host} exited during startup{}", last_words(log))]
     Died { host: String, log: Vec<String> },
     #[error("the playground is not healthy after {}: {seen}", Span(*waited))]
     NotHealthy { waited: std::time::Duration, seen: String },
@@ -78,24 +78,24 @@ impl PlaygroundError {
     pub fn hint(&self) -> Option<String> {
         let text = match self {
             Self::NoEtcd => {
-                "type `sudo apt-get install etcd-server`, or say where one is: `etcdops playground up --etcd \
-                 /path/to/etcd` (etcd 3.3 or newer)"
+                "install etcd 3.3 or newer: sudo apt-get install etcd-server\n\
+                 or use another binary: etcdops playground up --etcd /path/to/etcd"
             }
             Self::NoProgram { .. } | Self::NotEtcd { .. } | Self::TooOld { .. } => {
-                "`--etcd` takes the etcd program, or the folder that holds it; without it the `etcd` on PATH is used"
+                "give --etcd the etcd binary or its directory, or omit it to use etcd from PATH"
             }
             Self::BrokenState { path, .. } => {
                 let folder = path.parent().unwrap_or(path).display();
                 return Some(format!("look whether an etcd still runs in {folder}; then remove that folder"));
             }
-            Self::Different { .. } => "type `etcdops playground down`, then `etcdops playground up` again",
+            Self::Different { .. } => "delete the existing playground first: etcdops playground down",
             Self::PortTaken { .. } => {
                 "free the port, or type `etcdops playground down` and `etcdops playground up`: a new playground takes \
                  other ports"
             }
-            Self::Busy { .. } => "wait until it has ended; `etcdops playground status` shows what there is",
+            Self::Busy { .. } => "wait for it to finish, then run: etcdops playground status",
             Self::Start { .. } | Self::Died { .. } | Self::NotHealthy { .. } => {
-                "type `etcdops playground status`, or `etcdops playground down` to throw it away"
+                "to inspect it: etcdops playground status\nto delete it: etcdops playground down"
             }
             Self::Held { pid, .. } | Self::StillHeld { pid, .. } | Self::WillNotEnd { pid, .. } => {
                 return Some(format!("look at it with `ps -fp {pid}`, end it, and try again"));

@@ -18,7 +18,7 @@ pub(crate) struct Secrets {
 }
 
 fn unusable(error: &TlsError) -> Failure {
-    Failure::of(Exit::Usage, error).hint("`etcdops config show` shows where the file is named")
+    Failure::of(Exit::Usage, error).hint("to see where this path is set: etcdops config show")
 }
 
 impl Context {
@@ -78,9 +78,8 @@ impl Context {
     async fn ask_sudo_password(&self, settings: &Settings) -> Result<Secret<String>, Failure> {
         let question = format!("Password of sudo on the hosts of {}", settings.cluster.name);
         self.ask_secret(&question).await.ok_or_else(|| {
-            Failure::refused("the password of sudo is not known")
-                .cause("`-K` was given, and there is no terminal to ask on")
-                .hint("run it on a terminal, or allow the ssh user to use sudo without a password")
+            Failure::refused("cannot prompt for the sudo password (-K): no terminal or no input")
+                .hint("run the command in a terminal, or configure passwordless sudo")
         })
     }
 

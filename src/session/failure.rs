@@ -113,7 +113,7 @@ impl Failure {
     pub fn no_cluster(why: NoCluster) -> Self {
         let what = match why {
             NoCluster::NoneConfigured => "no cluster is configured",
-            NoCluster::Ambiguous => "there are several clusters, and none is named",
+            NoCluster::Ambiguous => "no cluster selected: the inventory has more than one",
         };
         Self { no_cluster: Some(why), ..Self::usage(what) }
     }

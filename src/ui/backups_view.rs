@@ -26,7 +26,7 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
         Column::Number("KEYS"),
         Column::Number("SIZE"),
         Column::Name("ETCD"),
-        Column::Name("HOW"),
+        Column::Name("TYPE"),
         Column::Prose("VERIFIED"),
     ]);
     for kept in backups {
@@ -48,7 +48,7 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
         ]);
     }
     let columns = ui.screen.data_columns;
-    table.fitted(columns, &["ETCD", "REVISION", "HOW"]).render(ui.paint(), columns)
+    table.fitted(columns, &["ETCD", "REVISION", "TYPE"]).render(ui.paint(), columns)
 }
 
 fn how(manifest: &Manifest) -> String {
@@ -100,7 +100,7 @@ fn age(taken: jiff::Timestamp, now: jiff::Timestamp) -> String {
 pub fn one(kept: &StoredBackup) -> String {
     let manifest = &kept.manifest;
     let content = &manifest.content;
-    let or = |value: Option<String>| value.unwrap_or_else(|| "not known".to_owned());
+    let or = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
     let size = |bytes: u64| format!("{} ({bytes} bytes)", text::bytes(bytes));
     let members: Vec<String> = content
         .members
@@ -111,23 +111,23 @@ pub fn one(kept: &StoredBackup) -> String {
         ("backup", manifest.name.clone()),
         ("file", kept.path.clone()),
         ("taken", taken(manifest)),
-        ("how", how(manifest)),
+        ("type", how(manifest)),
         ("cluster", manifest.cluster.clone()),
         ("cluster ID", or(manifest.source.cluster_id.map(|id| id.to_string()))),
-        ("from", or(manifest.source.host.clone())),
+        ("source host", or(manifest.source.host.clone())),
         ("member ID", or(manifest.source.member_id.map(|id| id.to_string()))),
-        ("etcd", or(manifest.source.version.map(|version| version.to_string()))),
+        ("etcd version", or(manifest.source.version.map(|version| version.to_string()))),
         ("size", size(manifest.size)),
         ("SHA-256", manifest.sha256.clone()),
         ("BLAKE3", or(manifest.blake3.clone())),
-        ("etcd's hash", content.hash.clone()),
+        ("etcd hash", content.hash.clone()),
         ("revision", content.revision.to_string()),
         ("keys", content.keys.to_string()),
-        ("entries", format!("{} (as etcdctl up to 3.5 counts keys)", content.entries)),
+        ("entries", format!("{} (the key count of etcdctl 3.5 and older)", content.entries)),
         ("applied index", content.applied_index.to_string()),
         ("term", or(content.term.map(|term| term.to_string()))),
         ("storage version", or(content.storage_version.clone())),
-        ("v2 data", if manifest.v2_data { "yes" } else { "none seen" }.to_owned()),
+        ("v2 data", if manifest.v2_data { "yes" } else { "none found" }.to_owned()),
         ("auth", if content.auth { "on" } else { "off" }.to_owned()),
         ("users", content.users.to_string()),
         ("alarms", if content.alarms.is_empty() { "none".to_owned() } else { content.alarms.join(", ") }),
@@ -135,19 +135,19 @@ pub fn one(kept: &StoredBackup) -> String {
     ];
     lines.extend(members.into_iter().map(|member| ("member", member)));
     if let Some(extracted) = &manifest.extracted {
-        lines.push(("taken out of", extracted.from.clone()));
-        let none = || "nothing that its log has".to_owned();
+        lines.push(("extracted from", extracted.from.clone()));
+        let none = || "nothing".to_owned();
         lines.push(("missing", manifest.missing_parts().unwrap_or_else(none)));
     }
     if let Some(encrypted) = &manifest.encrypted {
         lines.extend(encrypted.to.iter().map(|key| ("encrypted to", key.clone())));
         lines.push(("encrypted size", size(encrypted.size)));
-        lines.push(("its SHA-256", encrypted.sha256.clone()));
-        lines.push(("content read", or(encrypted.content_read.map(rfc3339))));
+        lines.push(("file SHA-256", encrypted.sha256.clone()));
+        lines.push(("last decrypted", or(encrypted.content_read.map(rfc3339))));
     }
     if let Some(salvaged) = &manifest.salvaged {
         lines.push(("missing", salvaged.words()));
-        lines.push(("from the log", counted(salvaged.from_log, "key", "keys")));
+        lines.push(("from the WAL", counted(salvaged.from_log, "key", "keys")));
     }
     if let Some(run) = &manifest.run {
         lines.push(("run", run.to_string()));
@@ -161,7 +161,7 @@ pub fn one(kept: &StoredBackup) -> String {
 fn taken(manifest: &Manifest) -> String {
     let at = rfc3339(manifest.taken);
     match manifest.how {
-        How::Added => format!("{at} or earlier, by the time of its file"),
+        How::Added => format!("{at} or earlier (file modification time)"),
         How::Live | How::Cold => at,
     }
 }
@@ -174,7 +174,7 @@ fn verified_words(manifest: &Manifest) -> String {
         return "no".to_owned();
     };
     let boot = proof.boot.as_ref().map_or_else(String::new, Proof::words);
-    let by = proof.digest.map_or_else(String::new, |digest| format!(" by its {}", digest.name()));
+    let by = proof.digest.map_or_else(String::new, |digest| format!(" ({})", digest.name()));
     let suspicion = manifest.suspicion().map_or_else(String::new, |warning| format!("; {warning}"));
     format!("{}{by}{boot}{suspicion}", rfc3339(proof.at))
 }
@@ -183,20 +183,21 @@ fn verified_words(manifest: &Manifest) -> String {
 pub fn proved(kept: &StoredBackup) -> String {
     let manifest = &kept.manifest;
     let at = manifest.verified.as_ref().map(|verified| verified.at);
-    let how = match &manifest.encrypted {
-        Some(encrypted) if encrypted.content_read != at => {
-            "the encrypted file is as it was stored (its content was not read: no private key for it here)"
-        }
-        _ => "every page is whole",
-    };
-    format!(
-        "{}: {how}; revision {}, {}, {}; verified {}",
+    let boot = manifest.verified.as_ref().and_then(|verified| verified.boot.as_ref());
+    let mut lines = vec![format!(
+        "Verified {}: revision {}, {}, {}{}",
         manifest.name,
         manifest.content.revision,
         counted(manifest.content.keys, "key", "keys"),
         text::bytes(manifest.size),
-        verified_words(manifest)
-    )
+        boot.map_or_else(String::new, Proof::words)
+    )];
+    if manifest.encrypted.as_ref().is_some_and(|encrypted| encrypted.content_read != at) {
+        lines.push("Only the checksum was verified. Reading the content needs the private key.".to_owned());
+    }
+    lines.extend(manifest.damage.iter().map(|damage| format!("DAMAGED: {damage}")));
+    lines.extend(manifest.suspicion());
+    lines.join("\n  ")
 }
 
 /// `copies`: the off-site copies, by place.
@@ -219,7 +220,7 @@ fn copies_json(place: &OffSiteCopies) -> Value {
 
 /// The kept and removed backups, with the reasons.
 pub fn fates(fates: &[BackupDecision]) -> Table {
-    let mut table = Table::new([Column::Name("BACKUP"), Column::Name("FATE"), Column::Prose("WHY")]);
+    let mut table = Table::new([Column::Name("BACKUP"), Column::Name("ACTION"), Column::Prose("REASON")]);
     for fate in fates {
         table.row([Cell::new(fate.name.as_str()), Cell::fate(fate.keep), Cell::new(fate.why.as_str())]);
     }

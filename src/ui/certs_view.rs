@@ -11,11 +11,11 @@ use crate::procedures::certs::listing::{FoundCertificate, Overview};
 /// `names`: adds a column with the names for which each certificate is valid.
 pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) -> Table {
     let mut columns = vec![
-        Column::Name("ENDS"),
+        Column::Name("EXPIRES"),
         Column::Name("LEFT"),
         Column::Name("CERTIFICATE"),
         Column::Prose("USED AS"),
-        Column::Prose("PLACE"),
+        Column::Prose("FILES"),
     ];
     if names {
         columns.push(Column::Prose("NAMES"));

@@ -10,10 +10,10 @@ use crate::procedures::maintenance::old_copies::CopyDecision;
 pub fn table(fates: &[CopyDecision]) -> Table {
     let mut table = Table::new([
         Column::Name("HOST"),
-        Column::Name("COPY"),
+        Column::Name("PATH"),
         Column::Number("SIZE"),
-        Column::Name("FATE"),
-        Column::Prose("WHY"),
+        Column::Name("ACTION"),
+        Column::Prose("REASON"),
     ]);
     for fate in fates {
         table.row([

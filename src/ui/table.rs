@@ -50,7 +50,7 @@ impl Cell {
 
     /// Whether a file is kept or removed.
     pub(super) fn fate(stays: bool) -> Self {
-        if stays { Self::toned("stays", Tone::Good) } else { Self::toned("goes", Tone::Warning) }
+        if stays { Self::toned("keep", Tone::Good) } else { Self::toned("delete", Tone::Warning) }
     }
 }
 

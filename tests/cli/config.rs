@@ -77,7 +77,7 @@ fn inventories_are_looked_for_in_order() {
     cli.run(["config", "show", "--config", "flag.yaml"]).code(0).shows(&["cluster of-the-flag"]);
     cli.run(["config", "show", "--config", "none.yaml"])
         .code(2)
-        .says(&["cannot read the inventory none.yaml", "--config names it"]);
+        .says(&["cannot read the inventory none.yaml", "check the path in --config"]);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn an_inventory_that_others_may_have_planted_is_used_only_by_name() {
     let mode = |mode: u32| std::fs::set_permissions(cli.work(), std::fs::Permissions::from_mode(mode)).unwrap();
     mode(0o1777);
     cli.run(["config", "show"]).code(2).says(&[
-        "may belong to another user",
+        "cannot trust the inventory",
         "everybody may write to",
         "--config ./etcdops.yaml",
     ]);
@@ -110,7 +110,7 @@ fn every_mistake_of_a_file_is_shown_with_its_line_and_a_hint() {
         "did you mean `data_dir`?",
         "etcdops.yaml:6:16",
         "begins with `-`",
-        "has 3 mistakes",
+        "has 3 errors",
     ]);
     for (text, part) in [
         ("", "the file is empty"),
@@ -127,8 +127,8 @@ fn an_unknown_cluster_is_told_with_the_nearest_name() {
     let cli = Cli::new();
     cli.write("etcdops.yaml", ONE);
     cli.run(["config", "show", "--cluster", "tool-k8s"]).code(2).says(&[
-        "there is no cluster `tool-k8s`",
-        "the clusters of ./etcdops.yaml: tools-k8s",
+        "cluster `tool-k8s` not found",
+        "clusters in ./etcdops.yaml: tools-k8s",
         "did you mean `--cluster tools-k8s`?",
     ]);
 }
@@ -156,7 +156,7 @@ fn a_wrong_key_file_is_found_before_anything_is_asked() {
     cli.write("etcdops.yaml", ONE);
     cli.write("not-a-key", "hello\n");
     let words = ["config", "check", "--cert", "not-a-key", "--key", "none", "--timeout", "1s"];
-    cli.run(words).code(2).shows(&["the certificate not-a-key holds no certificate"]);
+    cli.run(words).code(2).shows(&["the certificate not-a-key contains no certificate"]);
 }
 
 #[test]

@@ -114,7 +114,7 @@ fn unknown_names_get_the_nearest_known_one() {
                 2,
                 &["no cluster `tool-k8s`", "did you mean `--cluster tools-k8s`?"],
             ),
-            (&["health"], 2, &["several clusters", "tools-k8s, paws"]),
+            (&["health"], 2, &["no cluster selected", "tools-k8s, paws"]),
             (&["run", "restrat", "--cluster", "paws"], 2, &["no runbook `restrat`", "did you mean `restart`?"]),
             (&["runbooks", "show", "restrat"], 2, &["did you mean `restart`?"]),
             (
@@ -141,7 +141,7 @@ fn malformed_values_are_named() {
             (&["health", "--timeout", "soon"], 2, &["`soon` is not a length of time"]),
             (&["health", "-o", "xml"], 2, &["table, json, nagios"]),
             (&["run", "restart", "--cluster", "paws", "--set", "hosts"], 2, &["NAME=VALUE"]),
-            (&["health", "--config", "nowhere.yaml"], 2, &["nowhere.yaml", "--config names it"]),
+            (&["health", "--config", "nowhere.yaml"], 2, &["nowhere.yaml", "check the path in --config"]),
             (&["apply", "etcdops.yaml"], 2, &["etcdops.yaml is not a plan"]),
             (
                 &["recover", "--cluster", "paws", "--from-backup", "s3://bucket/etcd/paws/b"],

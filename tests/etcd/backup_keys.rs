@@ -39,7 +39,7 @@ fn keys_are_listed_compared_and_printed_as_they_are() {
     let get = ["backups", "get", "/app/\u{1b}[31mred", "--from", "new"];
     assert_eq!(cli.run(get).code(0).stdout, "\u{1b}]0;title\u{7}");
     let missing = cli.run(["backups", "get", "/app/gone", "--from", "new"]).code(3).stderr;
-    assert!(missing.contains("backup new has no key /app/gone"), "{missing}");
+    assert!(missing.contains("key /app/gone not found in backup new"), "{missing}");
 
     let difference = cli.run(["backups", "diff", "old", "new"]).code(0).stdout;
     let expected = "- /app/gone\n+ /registry/pods/shop/new\n~ /registry/pods/shop/web\n";

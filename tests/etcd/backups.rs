@@ -63,7 +63,7 @@ fn what_others_made_is_taken_in_proved_by_boot_and_copied_and_a_changed_byte_is_
     assert_eq!(fs::read(cli.work().join("elsewhere/by-hand/snapshot.db")).unwrap(), fs::read(&path).unwrap());
     // Made by others: no rule removes it.
     let pruned = cli.run(["backups", "prune", "--plan"]);
-    assert!(pruned.code == 0 && !pruned.stdout.contains("goes"), "{pruned:?}");
+    assert!(pruned.code == 0 && !pruned.stdout.contains("delete"), "{pruned:?}");
 
     pages_that_another_reader_has_read_are_read_again(&cli);
     let own = cli.work().join("library/c/by-hand/snapshot.db");
@@ -99,13 +99,13 @@ fn damage_is_told_where_it_cannot_be_recorded(cli: &Cli) {
     fs::rename(cli.work().join("elsewhere/by-hand"), &own).unwrap();
     let whole = verified("by-hand");
     assert!(
-        whole.contains("1 backup could not be proved") && whole.contains("it is whole, but that could not be recorded"),
+        whole.contains("cannot verify 1 backup") && whole.contains("it is whole, but that could not be recorded"),
         "{whole}"
     );
     change(&own.join("snapshot.db"), 5000);
     let damaged = verified("by-hand");
     assert!(
-        damaged.contains("1 backup cannot be trusted") && damaged.contains("which could not be recorded"),
+        damaged.contains("1 backup failed verification") && damaged.contains("which could not be recorded"),
         "{damaged}"
     );
 }
@@ -290,7 +290,7 @@ fn without_etcd_here_a_boot_is_not_tried_and_that_is_no_failure() {
     cli.set("PATH", "/nonexistent");
     assert_eq!(cli.run(["backups", "add", &path.to_string_lossy(), "--name", "b"]).code, 0);
     let verified = cli.run(["backups", "verify", "--boot"]);
-    assert!(verified.code == 0 && verified.stderr.contains("not proved by boot: no etcd here"), "{verified:?}");
+    assert!(verified.code == 0 && verified.stderr.contains("boot test skipped: no etcd here"), "{verified:?}");
 }
 
 #[test]

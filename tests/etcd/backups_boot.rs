@@ -81,10 +81,10 @@ fn what_is_in_the_way_of_a_boot_is_not_held_against_the_backup() {
         pretend(&cli, program, &format!("{version}\n{ends}"));
         let told = cli.run(["backups", "verify", "b", "--boot"]).code(1).says(&[
             why,
-            "1 backup could not be proved",
-            "nothing is recorded",
+            "cannot verify 1 backup",
+            "no corruption was found",
         ]);
-        assert!(!told.stderr.contains("cannot be trusted"), "{told:?}");
+        assert!(!told.stderr.contains("failed verification"), "{told:?}");
         assert_eq!(manifest(&cli, "b"), before, "{why}");
         fs::remove_file(cli.work().join("bin").join(program)).unwrap();
     }
@@ -154,7 +154,7 @@ fn what_etcd_says_of_the_data_is_held_against_the_backup() {
     let _ = cli
         .run(["backups", "verify", "corrupt", "--boot"])
         .code(1)
-        .says(&["1 backup cannot be trusted", "crc mismatch"]);
+        .says(&["1 backup failed verification", "crc mismatch"]);
     let _ = cli.run(["backups", "show", "corrupt"]).shows(&["DAMAGED"]);
     fs::remove_file(cli.work().join("bin/etcd")).unwrap();
 
@@ -163,8 +163,10 @@ fn what_etcd_says_of_the_data_is_held_against_the_backup() {
     let file = snapshot_of(&stranger, "stranger.db");
     // `snapshot restore FILE …`: of another file.
     pretend(&cli, "etcdutl", &format!("{version}\nshift 3\nexec $REAL snapshot restore {} \"$@\"", file.display()));
-    let _ =
-        cli.run(["backups", "verify", "other", "--boot"]).code(1).says(&["1 backup cannot be trusted", "has the hash"]);
+    let _ = cli
+        .run(["backups", "verify", "other", "--boot"])
+        .code(1)
+        .says(&["1 backup failed verification", "has the hash"]);
 }
 
 /// Up to the latest revision, and gone from the database when this returns.
@@ -242,8 +244,8 @@ fn a_cold_copy_is_booted_too() {
             let _ = cli.run(["backups", "add", &data, "--name", "cold"]).code(0);
             let older = wrote == "3.7.3" && version == USUAL;
             let said = match (v2, older) {
-                (true, _) if version == "3.7.3" => "not proved by boot: etcd 3.7.3 here reads no v2 data".to_owned(),
-                (_, true) => format!("not proved by boot: etcd {version} here is older than the backup's data"),
+                (true, _) if version == "3.7.3" => "boot test skipped: etcd 3.7.3 here reads no v2 data".to_owned(),
+                (_, true) => format!("boot test skipped: etcd {version} here is older than the backup's data"),
                 // A member goes from version to version, one minor at a time; the log of an older one is beyond it.
                 _ if wrote != version && version == "3.7.3" => "another version wrote the data".to_owned(),
                 _ => format!("etcd {version} starts from it"),
@@ -285,9 +287,9 @@ fn what_etcdctl_backup_made_is_booted_with_its_keys() {
             }
             let said = match (wrote, version) {
                 ("3.4.23", "3.3.25") => {
-                    "not proved by boot: etcd 3.3.25 here is older than the backup's data".to_owned()
+                    "boot test skipped: etcd 3.3.25 here is older than the backup's data".to_owned()
                 }
-                (_, "3.7.3") => "not proved by boot: etcd 3.7.3 here reads no v2 data".to_owned(),
+                (_, "3.7.3") => "boot test skipped: etcd 3.7.3 here reads no v2 data".to_owned(),
                 _ => format!("etcd {version} starts from it, with 1 key of the v2 API"),
             };
             let told = cli.run(["backups", "verify", "--all", "--boot"]).code(0);

@@ -86,15 +86,13 @@ fn an_encrypted_backup_is_read_with_its_key_and_checked_without() {
     );
     assert!(fs::read(file).unwrap().starts_with(b"age-encryption.org/v1"));
 
-    let _ = cli
-        .run(["backups", "verify", name])
-        .code(0)
-        .says(&["the encrypted file is as it was stored", "its content was not read"]);
-    let _ = cli.run(["backups", "verify", name, "--boot"]).code(0).says(&["not proved by boot"]);
+    let _ =
+        cli.run(["backups", "verify", name]).code(0).says(&["Only the checksum was verified", "needs the private key"]);
+    let _ = cli.run(["backups", "verify", name, "--boot"]).code(0).says(&["boot test skipped"]);
     let _ = cli
         .run(["backups", "verify", name, "--boot", "--identity", "key"])
         .code(0)
-        .says(&["every page is whole", &format!("etcd {USUAL} starts from it")]);
+        .says(&[&format!("Verified {name}"), &format!("etcd {USUAL} starts from it")]);
     // The copy is encrypted, too, and can be added again: with its manifest as it is, without it only with the key.
     let _ = cli.run(["backups", "copy", name, "library/elsewhere"]).code(0);
     let copy = format!("library/elsewhere/{name}/snapshot.db.zst.age");
@@ -113,7 +111,7 @@ fn an_encrypted_backup_is_read_with_its_key_and_checked_without() {
     bytes[last] ^= 1;
     fs::remove_file(file).unwrap();
     write_private(file, &bytes).unwrap();
-    let _ = cli.run(["backups", "verify", name]).code(1).says(&["cannot be trusted"]);
+    let _ = cli.run(["backups", "verify", name]).code(1).says(&["failed verification"]);
 }
 
 #[test]

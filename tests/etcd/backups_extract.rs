@@ -63,10 +63,7 @@ fn a_database_is_taken_out_with_what_only_the_log_has() {
     let only_in_log = added["log_end"]["index"].as_u64().unwrap() - added["applied_index"].as_u64().unwrap();
     assert!(only_in_log >= 2, "{added:#}");
     let from_log = "also from 2 entries that only the log of backup cold had";
-    tells(
-        &extract(&cli, &["cold"], 0),
-        &["cold-db: every page is whole", from_log, "etcdops recover --from-backup cold-db"],
-    );
+    tells(&extract(&cli, &["cold"], 0), &["Verified cold-db", from_log, "etcdops recover --from-backup cold-db"]);
     let (cold, made) = (json(&cli, "cold"), json(&cli, "cold-db"));
     for same in ["cluster", "taken", "how", "cluster_id", "member_id", "members"] {
         assert_eq!(made[same], cold[same], "{same}: {made:#}");
@@ -81,7 +78,7 @@ fn a_database_is_taken_out_with_what_only_the_log_has() {
     assert_eq!(made["members"][0]["name"], "e1");
     let own = cli.work().join("library/c/cold-db");
     assert_eq!((mode(&own), mode(&own.join("snapshot.db"))), (0o700, 0o600));
-    let _ = cli.run(["backups", "show", "cold-db"]).code(0).shows(&["taken out of    cold", from_log]);
+    let _ = cli.run(["backups", "show", "cold-db"]).code(0).shows(&["extracted from  cold", from_log]);
     let _ =
         cli.run(["backups", "verify", "cold-db", "--boot"]).code(0).says(&[&format!("etcd {USUAL} starts from it")]);
 
@@ -93,7 +90,7 @@ fn a_database_is_taken_out_with_what_only_the_log_has() {
     etcds.kill(0);
     add(&cli, &etcds, "whole");
     let said = extract(&cli, &["whole", "--name", "all"], 0);
-    tells(&said, &["It holds all that the log of the copy has"]);
+    tells(&said, &["The backup contains every write in the WAL"]);
     let made = json(&cli, "all");
     assert_eq!(missing(&made), 0, "{made:#}");
     assert_eq!(made["keys"], 3);
@@ -112,7 +109,7 @@ fn refused_and_nothing_is_left(cli: &Cli) {
     assert_eq!(folders(cli), before);
     refused(&["all"], "etcdops recover --from-backup all");
     refused(&["cold", "--name", ".hidden"], "no dot at the beginning");
-    tells(&extract(cli, &["nothing"], 2), &["there is no backup `nothing`"]);
+    tells(&extract(cli, &["nothing"], 2), &["backup `nothing` not found"]);
 
     let archive = cli.work().join("library/c/cold/data.tar");
     let whole = fs::read(&archive).unwrap();
@@ -174,10 +171,7 @@ fn of_a_mixed_copy_the_v3_part_is_taken_and_of_a_v2_copy_nothing() {
     add(&cli, &mixed, "mixed");
     tells(
         &extract(&cli, &["mixed"], 0),
-        &[
-            "It holds all that the log of the copy has",
-            "data of the v2 API is not in it: that comes back from backup mixed",
-        ],
+        &["The backup contains every write in the WAL", "To recover v2 data, restore backup mixed"],
     );
     assert_eq!(json(&cli, "mixed-db")["v2_data"], false);
 

@@ -101,7 +101,7 @@ fn declined(cli: &Cli) {
         .env("TERM", "xterm")
         .current_dir(cli.work());
     let mut terminal = Terminal::of(command);
-    terminal.sees("Remove 2 backups for good?");
+    terminal.sees("Permanently delete 2 backups?");
     terminal.types("n\r");
     terminal.ends(4);
 }
@@ -120,10 +120,10 @@ fn a_backup_is_removed_by_its_name_alone() {
     let _ = cli
         .run(["backups", "remove", "their", "--yes"])
         .code(2)
-        .says(&["there is no backup `their`", "did you mean `theirs`?"]);
+        .says(&["backup `their` not found", "did you mean `theirs`?"]);
     let _ = cli.run(["backups", "remove", "theirs"]).code(3).says(&["nothing was removed"]);
     assert_eq!(folders(&cli), 2);
-    let _ = cli.run(["backups", "remove", "theirs", "--yes"]).code(0).says(&["1 backup removed."]);
+    let _ = cli.run(["backups", "remove", "theirs", "--yes"]).code(0).says(&["Deleted 1 backup."]);
     assert_eq!((names(&cli), folders(&cli)), (vec![own], 1));
 }
 

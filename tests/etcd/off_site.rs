@@ -80,7 +80,7 @@ impl World {
 fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     let world = World::new("");
     let cli = &world.cli;
-    let _ = cli.run(["config", "check"]).shows(&["s3://etcd-backups/etcd can be written and read"]);
+    let _ = cli.run(["config", "check"]).shows(&["s3://etcd-backups/etcd is readable and writable"]);
     assert_eq!(entries(&world.storage.copies("c")), [""; 0], "the trial leaves nothing");
     let _ = cli.run(["backup", "--plan"]).code(0).shows(&["copy new backups, encrypted, to s3://etcd-backups/etcd"]);
     world.backup();
@@ -98,7 +98,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     let _ = cli.run(["backups", "list"]).code(0).shows(&["Only in s3://etcd-backups/etcd:", &name]);
     let listed: Value = serde_json::from_str(&cli.run(["backups", "list", "-o", "json"]).code(0).stdout).unwrap();
     assert_eq!(listed["copies"][0]["backups"][0]["name"], name.as_str(), "{listed:#}");
-    let _ = cli.run(["backups", "fetch"]).code(0).says(&["is in the library, its SHA-256 is right"]);
+    let _ = cli.run(["backups", "fetch"]).code(0).says(&["(SHA-256 verified)"]);
     let _ = cli.run(["backups", "get", "secret", "--from", &name]).code(0).stdout(VALUE);
 
     // What is damaged or missing here comes back, too.
@@ -118,7 +118,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
     etcdops::base::files::replace(&file, &bytes).unwrap();
-    let _ = cli.run(["backups", "fetch", &name]).code(3).says(&["the copy is damaged", "the library is as it was"]);
+    let _ = cli.run(["backups", "fetch", &name]).code(3).says(&["the copy is damaged", "backup store is unchanged"]);
     assert_eq!(entries(&cli.work().join("library/c")), [""; 0]);
     etcdops::base::files::replace(&file, &bytes[..last]).unwrap();
     let _ = cli.run(["backups", "list"]).code(0).shows(&["DAMAGED: the copy"]);
@@ -135,7 +135,7 @@ fn a_copy_that_fails_is_reported_until_it_succeeds() {
     // The backup itself is there, and nothing of it is blocked.
     let _ = world.cli.run(["backups", "verify"]).code(0);
     world.storage.up();
-    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).says(&["copy   "]);
+    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).says(&["upload "]);
     assert_eq!(world.copies(), [""; 0]);
     let _ = world.cli.run(["backups", "sync"]).code(0).says(&["up to date"]);
     assert_eq!((world.complaint(), world.copies().len()), (None, 1));
@@ -252,5 +252,5 @@ fn the_role_of_this_machine_is_used_only_if_the_inventory_says_so() {
     world.cli.set("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata());
     let _ = world.cli.run(["config", "check"]).code(2).shows(&["there are no credentials"]);
     world.inventory(&world.storage.place(", instance_role: true"));
-    let _ = world.cli.run(["config", "check"]).shows(&["s3://etcd-backups/etcd can be written and read"]);
+    let _ = world.cli.run(["config", "check"]).shows(&["s3://etcd-backups/etcd is readable and writable"]);
 }

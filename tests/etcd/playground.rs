@@ -99,10 +99,10 @@ fn up_twice_status_and_down_twice() {
         .up("3.4.23")
         .code(0)
         .shows(&["The playground is up: 3 members, etcd 3.4.23", "etcdops health", "etcdops playground down"])
-        .says(&["Not as on systemd hosts", "boot"]);
+        .says(&["not systemd units", "boot"]);
     assert_eq!(fs::metadata(play.folder()).unwrap().permissions().mode() & 0o777, 0o700);
     let pids: Vec<u32> = (1..=3).map(|number| play.pid(number)).collect();
-    let _ = play.run(&["playground", "up"]).code(0).shows(&["is up already", "nothing was done"]);
+    let _ = play.run(&["playground", "up"]).code(0).shows(&["is already up", "all healthy"]);
     assert_eq!(pids, (1..=3).map(|number| play.pid(number)).collect::<Vec<_>>());
     let status = play.run(&["playground", "status"]).code(0);
     assert_eq!(status.stdout.matches("running").count(), 3, "{}", status.stdout);
@@ -114,7 +114,7 @@ fn up_twice_status_and_down_twice() {
     let left: Vec<_> = fs::read_dir(play.cli.folder("data").join("etcdops")).unwrap().collect();
     assert!(left.is_empty(), "{left:?}");
     let _ = play.run(&["playground", "down"]).code(0).shows(&["no playground"]);
-    let _ = play.run(&["playground", "status"]).code(3).says(&["there is no playground", "etcdops playground up"]);
+    let _ = play.run(&["playground", "status"]).code(3).says(&["no playground found", "etcdops playground up"]);
 }
 
 #[test]
@@ -126,9 +126,9 @@ fn a_killed_member_is_shown_and_started_again_with_its_data() {
     wait_for("two of three have a leader", || play.run(&["playground", "status"]).code == 10);
     let seen = play.run(&["playground", "status"]).code(10).says(&["etcdops playground up"]);
     let row = seen.stdout.lines().find(|line| line.starts_with("etcd-2")).unwrap();
-    assert!(row.contains("dead") && row.contains("does not run"), "{row}");
+    assert!(row.contains("dead") && row.contains("not running"), "{row}");
     let others = [play.pid(1), play.pid(3)];
-    let _ = play.run(&["playground", "up"]).code(0).shows(&["whole again: started etcd-2"]);
+    let _ = play.run(&["playground", "up"]).code(0).shows(&["up again: started etcd-2"]);
     assert_eq!(others, [play.pid(1), play.pid(3)]);
     // As after a power cut: nothing runs, everything is on the disk.
     for number in 1..=3 {
@@ -166,7 +166,7 @@ fn every_version_one_member_and_a_spare() {
         let status = play.status();
         assert_eq!(status["hosts"][0]["role"], "leader", "{status:#}");
         assert_eq!(status["hosts"][1]["process"], "stopped", "{status:#}");
-        let _ = play.run(&["playground", "up"]).code(0).shows(&["is up already"]);
+        let _ = play.run(&["playground", "up"]).code(0).shows(&["is already up"]);
         let _ = play
             .run(&["playground", "up", "--members", "3"])
             .code(3)
@@ -184,7 +184,7 @@ fn no_etcd_and_no_real_etcd_are_told_and_leave_nothing() {
     let _ = play.run(&["playground", "up", "--etcd", "/nowhere/etcd"]).code(2).says(&["/nowhere/etcd", "--etcd"]);
     play.cli.set("PATH", "/nowhere");
     let _ = play.run(&["playground", "up"]).code(3).says(&[
-        "no etcd is installed",
+        "etcd not found on PATH",
         "apt-get install etcd-server",
         "--etcd",
     ]);

@@ -161,7 +161,7 @@ fn a_backup_with_a_flipped_bit_is_found_by_either_digest() {
     let is_whole = |digest: &str| {
         etcdops::base::files::replace(&file, &whole).unwrap();
         let verified = cli.run(["backups", "verify", "b"]);
-        assert!(verified.code == 0 && verified.stderr.contains(&format!("by its {digest}")), "{verified:?}");
+        assert!(verified.code == 0 && verified.stderr.contains(&format!("({digest})")), "{verified:?}");
     };
     let bits = whole.len() * 8;
     let is_found = |bit: usize| {
@@ -191,7 +191,7 @@ fn a_backup_with_a_flipped_bit_is_found_by_either_digest() {
     let digests = [&manifest()["verified"]["digest"], &manifest()["damage"]].map(Value::to_string);
     assert_eq!(digests, ["\"blake3\"", "null"], "{:#}", manifest());
     let shown = cli.run(["backups", "show", "b"]).code(0).stdout;
-    assert!(shown.contains(blake3.as_str().unwrap()) && shown.contains("by its BLAKE3"), "{shown}");
+    assert!(shown.contains(blake3.as_str().unwrap()) && shown.contains("(BLAKE3)"), "{shown}");
 }
 
 /// The verdict on a database after one used page of this kind was changed, and the number of that page. An unreferenced one may be changed

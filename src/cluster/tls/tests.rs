@@ -85,10 +85,10 @@ fn a_key_of_another_certificate_is_refused() {
     let (cert, _) = folder.pair("a");
     let (_, key) = folder.pair("b");
     let message = error(&files(None, Some((&cert, &key))));
-    assert!(message.contains("does not belong to the certificate"), "{message}");
+    assert!(message.contains("does not match the certificate"), "{message}");
     let other_kind = KeyPair::generate_for(&PKCS_ED25519).unwrap().serialize_pem();
     let key = folder.write("ed.key", &other_kind);
-    assert!(error(&files(None, Some((&cert, &key)))).contains("does not belong"));
+    assert!(error(&files(None, Some((&cert, &key)))).contains("does not match"));
 }
 
 #[test]
@@ -108,17 +108,17 @@ fn each_wrong_file_has_its_error() {
     let bad_key = folder.write("bad", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n");
     for (files, part) in [
         (files(Some(&missing), None), "cannot read the CA bundle"),
-        (files(Some(&empty), None), "holds no certificate"),
-        (files(Some(&key), None), "it holds a `PRIVATE KEY`"),
+        (files(Some(&empty), None), "contains no certificate"),
+        (files(Some(&key), None), "found a `PRIVATE KEY`"),
         (files(Some(&garbage), None), "damaged"),
         (files(Some(&torn), None), "damaged"),
         (files(None, Some((&cert, &missing))), "cannot read the key"),
-        (files(None, Some((&cert, &empty))), "holds no private key"),
-        (files(None, Some((&cert, &cert))), "it holds a `CERTIFICATE`"),
+        (files(None, Some((&cert, &empty))), "contains no private key"),
+        (files(None, Some((&cert, &cert))), "found a `CERTIFICATE`"),
         (files(None, Some((&cert, &locked))), "passphrase"),
         (files(None, Some((&cert, &old_locked))), "passphrase"),
         (files(None, Some((&cert, &bad_key))), "cannot be used"),
-        (files(None, Some((&key, &key))), "holds no certificate"),
+        (files(None, Some((&key, &key))), "contains no certificate"),
     ] {
         let message = error(&files);
         assert!(message.contains(part), "{part}: {message}");

@@ -35,7 +35,7 @@ impl BackupCommands<'_> {
             }
             if kept.manifest.is_cold() {
                 ui.say(&ui.with_cluster_flags(&format!(
-                    "Revision and keys are those of its database. A restore also applies what only its log has, if that is certain: etcdops recover --from-backup {}",
+                    "The revision and key count exclude the WAL. A restore also applies committed WAL entries.\nTo restore: etcdops recover --from-backup {}",
                     kept.manifest.name
                 )));
             }
@@ -51,7 +51,7 @@ pub(in crate::commands) fn way_in(file: &Path, error: &CallError, then: &str) ->
         error.fault == Fault::Garbage && (file.is_dir() || source.is_ok_and(|source| Database::begins(&source)))
     };
     let salvage =
-        || format!("take what can still be read: etcdops backups salvage {}", quote(&file.display().to_string()));
+        || format!("to recover the readable parts: etcdops backups salvage {}", quote(&file.display().to_string()));
     unpack_hint(file, then).or_else(|| is_damaged().then(salvage))
 }
 

@@ -18,7 +18,7 @@ impl BackupCommands<'_> {
         let name = name.map_or_else(|| safe_name(&format!("{}-db", from.name)), str::to_owned);
         let exit = self.derive(LibraryOp::Extract { from: from.name.clone(), name }, &from.name).await?;
         if from.v2_data {
-            let text = format!("data of the v2 API is not in it: that comes back from backup {}", from.name);
+            let text = format!("the new backup has no v2 data. To recover v2 data, restore backup {}", from.name);
             self.context.ui.warn(&text);
         }
         Ok(exit)
@@ -35,7 +35,7 @@ impl BackupCommands<'_> {
     /// Makes the new backup, and shows what it lacks.
     async fn derive(&self, op: LibraryOp, from: &str) -> Result<Exit, Failure> {
         let ui = &self.context.ui;
-        ui.status(Some(&format!("reads {from}")));
+        ui.status(Some(&format!("Reading {from}")));
         let made = self.perform(op).await.map_err(|error| Failure::of(Exit::Refused, &error).hint(NOTHING_ADDED))?;
         ui.status(None);
         let LibraryAnswer::Found(Some(made)) = made else {
@@ -48,7 +48,7 @@ impl BackupCommands<'_> {
         ui.say(&backups_view::proved(&made));
         match made.manifest.lacks() {
             Some(lacks) => ui.warn(&lacks),
-            None => ui.say("It holds all that the log of the copy has."),
+            None => ui.say("The backup contains every write in the WAL."),
         }
         ui.hint(&format!("etcdops recover --from-backup {}", made.manifest.name));
         Ok(Exit::Done)

@@ -115,14 +115,14 @@ fn json_lists<'k>(
 pub(in crate::commands) fn open(cluster: &ClusterConfig, kept: &StoredBackup) -> Result<DatabasePart, Failure> {
     let name = &kept.manifest.name;
     let Some(library) = Library::of(cluster) else {
-        return Err(Failure::usage(format!("{} has no backup library", cluster.name)));
+        return Err(Failure::usage(format!("cluster {} has no backup store", cluster.name)));
     };
     let plain = library.plain(kept).map_err(|error| Failure::of(Exit::Refused, &error))?;
     DatabasePart::open(plain.path()).map_err(|damage| unreadable(name, &damage))
 }
 
 pub(in crate::commands) fn unreadable(name: &str, damage: &Damage) -> Failure {
-    Failure::refused(format!("backup {name} cannot be read: {damage}")).hint(format!("etcdops backups verify {name}"))
+    Failure::refused(format!("cannot read backup {name}: {damage}")).hint(format!("etcdops backups verify {name}"))
 }
 
 impl BackupCommands<'_> {
@@ -132,7 +132,7 @@ impl BackupCommands<'_> {
         let name = kept.manifest.name.as_str();
         let ui = &self.context.ui;
         let source = open(&self.settings.cluster, kept)?;
-        ui.status(Some(&format!("reads {name}")));
+        ui.status(Some(&format!("Reading {name}")));
         let damaged = |damage: Damage| unreadable(name, &damage);
         let mut keys = Keys::read(&source, &selection.selection()).map_err(damaged)?;
         ui.status(None);
@@ -159,12 +159,12 @@ impl BackupCommands<'_> {
         let name = kept.manifest.name.as_str();
         let ui = &self.context.ui;
         let source = open(&self.settings.cluster, kept)?;
-        ui.status(Some(&format!("reads {name}")));
+        ui.status(Some(&format!("Reading {name}")));
         let value = value_of(&source, &shown_bytes(key)).map_err(|damage| unreadable(name, &damage))?;
         ui.status(None);
         let Some(value) = value else {
-            return Err(Failure::refused(format!("backup {name} has no key {key}"))
-                .hint(format!("`etcdops backups keys {name}` lists them")));
+            return Err(Failure::refused(format!("key {key} not found in backup {name}"))
+                .hint(format!("etcdops backups keys {name}")));
         };
         if ui.is_json() {
             ui.json(&json!({ "schema": KEYS, "backup": name, "key": key, "value": visible_bytes(&value) }));
@@ -181,7 +181,7 @@ impl BackupCommands<'_> {
         let old = self.find(&found, Some(names[0]))?;
         let new = self.find(&found, Some(names[1]))?;
         let ui = &self.context.ui;
-        ui.status(Some("compares the backups"));
+        ui.status(Some("Comparing backups"));
         let (one, other) = (open(&self.settings.cluster, old)?, open(&self.settings.cluster, new)?);
         let both = format!("{} or {}", old.manifest.name, new.manifest.name);
         let damaged = |damage: Damage| unreadable(&both, &damage);

@@ -24,7 +24,7 @@ impl BackupCommands<'_> {
         if self.settings.cluster.backups.copies.is_empty() {
             return Ok(Vec::new());
         }
-        self.context.ui.status(Some("asks for the copies"));
+        self.context.ui.status(Some("Listing off-site copies"));
         let answer = self.watched(LibraryOp::Copies, self.settings.look_timeout()).await;
         match answer.map_err(|error| Failure::of(Exit::Refused, &error))? {
             LibraryAnswer::Copies(copies) => Ok(copies),
@@ -39,7 +39,7 @@ impl BackupCommands<'_> {
             let there = match &place.found {
                 Ok(there) => there,
                 Err(why) => {
-                    ui.warn(&format!("the copies in {} are not known: {why}", place.to));
+                    ui.warn(&format!("cannot list the copies in {}: {why}", place.to));
                     ui.hint("etcdops config check");
                     continue;
                 }
@@ -53,10 +53,10 @@ impl BackupCommands<'_> {
             if !only.is_empty() {
                 let table = backups_view::table(ui, only, self.context.now());
                 ui.data(&format!("\nOnly in {}:\n{table}", place.to));
-                ui.hint("`etcdops backups fetch` and `etcdops recover --from-backup` bring them back");
+                ui.hint("to download one: etcdops backups fetch BACKUP");
             }
             for (name, why) in &there.broken {
-                ui.warn(&format!("copy {name} cannot be used: {why}"));
+                ui.warn(&format!("cannot use off-site copy {name}: {why}"));
             }
         }
     }
@@ -76,11 +76,11 @@ impl BackupCommands<'_> {
             let deletions = due.deletions(&found.abandoned);
             work += due.send.len() + deletions.len();
             for name in &due.send {
-                ui.say(&format!("copy   {name} to {}", place.to));
+                ui.say(&format!("upload {name} to {}", place.to));
             }
             for name in &deletions {
                 let reason = if due.remove.contains(name) { "no rule keeps it" } else { "its upload was interrupted" };
-                ui.say(&format!("remove {name} from {}: {reason}", place.to));
+                ui.say(&format!("delete {name} from {}: {reason}", place.to));
             }
             leaving.extend(deletions.iter().map(|name| format!("{}/{name}", place.to)));
             only.insert(place.to.clone(), deletions);
@@ -89,24 +89,25 @@ impl BackupCommands<'_> {
         if plan {
             if let Some((to, why)) = unknown {
                 return Err(
-                    Failure::refused(format!("the copies in {to} are not known: {why}")).hint("etcdops config check")
+                    Failure::refused(format!("cannot list the copies in {to}: {why}")).hint("etcdops config check")
                 );
             }
             if work == 0 {
-                ui.say("Every copy is up to date.");
+                ui.say("All off-site copies are up to date.");
             }
             return Ok(Exit::Done);
         }
         if !leaving.is_empty() {
-            let question = format!("Remove {} for good?", counted(leaving.len() as u64, "copy", "copies"));
+            let question =
+                format!("Permanently delete {}?", counted(leaving.len() as u64, "off-site copy", "off-site copies"));
             confirm_yes_no(self.context, question, leaving, yes, "nothing was copied or removed").await?;
         }
         self.watched(LibraryOp::Send { only: Some(only) }, LONGEST).await.map_err(|error| {
             Failure::of(Exit::Failed, &error)
-                .cause("what had been copied before stays; the rest is copied by the next `etcdops backup`, or by this command again")
+                .cause("Completed uploads are kept. The next backup or sync uploads the rest.")
                 .hint("etcdops config check")
         })?;
-        ui.say("Every copy is up to date.");
+        ui.say("All off-site copies are up to date.");
         Ok(Exit::Done)
     }
 
@@ -120,31 +121,28 @@ impl BackupCommands<'_> {
         for place in &copies {
             match &place.found {
                 Ok(there) => all.backups.extend(there.backups.iter().cloned()),
-                Err(why) => self.context.ui.warn(&format!("the copies in {} are not known: {why}", place.to)),
+                Err(why) => self.context.ui.warn(&format!("cannot list the copies in {}: {why}", place.to)),
             }
         }
         crate::etcd_files::off_site::newest_first(&mut all.backups);
         all.backups.dedup_by(|one, other| one.manifest.name == other.manifest.name);
         if all.backups.is_empty() {
-            return Err(Failure::refused("there is no copy to fetch").hint("etcdops config check"));
+            return Err(Failure::refused("no off-site copies found").hint("etcdops config check"));
         }
         let name = self.find(&all, name)?.manifest.name.clone();
         let answer = self.watched(LibraryOp::Bring { name }, LONGEST).await;
-        let answer = answer.map_err(|error| Failure::of(Exit::Refused, &error).cause("the library is as it was"))?;
+        let answer =
+            answer.map_err(|error| Failure::of(Exit::Refused, &error).cause("The local backup store is unchanged."))?;
         if let LibraryAnswer::Found(Some(kept)) = answer {
-            self.context
-                .ui
-                .say(&format!("{} is in the library, its SHA-256 is right: {}", kept.manifest.name, kept.path));
+            self.context.ui.say(&format!("Fetched {} to {} (SHA-256 verified).", kept.manifest.name, kept.path));
         }
         Ok(Exit::Done)
     }
 
     fn no_places(&self) -> Failure {
-        Failure::usage(format!(
-            "the inventory names no place for copies of the backups of {}",
-            self.settings.cluster.name
-        ))
-        .hint("backups: {encrypt: {to: age1…}, copies: s3://BUCKET/PREFIX}")
+        Failure::usage(format!("no off-site storage is configured for cluster {}", self.settings.cluster.name)).hint(
+            "add this to the cluster in the inventory:\nbackups: {encrypt: {to: age1…}, copies: s3://BUCKET/PREFIX}",
+        )
     }
 
     /// An operation whose progress is shown.

@@ -27,14 +27,14 @@ impl BackupCommands<'_> {
         if ui.is_json() {
             ui.json(&backups_view::fates_json(&self.settings.cluster, &fates));
         } else if fates.is_empty() {
-            ui.say("There is nothing to prune.");
+            ui.say("No backups to prune.");
         } else {
             ui.data(&backups_view::fates(&fates).render(ui.paint(), ui.screen.data_columns));
         }
         if plan || leaving.is_empty() {
             return Ok(Exit::Done);
         }
-        let question = format!("Remove {} for good?", text::count(leaving.len(), "backup"));
+        let question = format!("Permanently delete {}?", text::count(leaving.len(), "backup"));
         confirm_yes_no(self.context, question, leaving.clone(), yes, UNDONE).await?;
         self.delete(leaving).await
     }
@@ -73,7 +73,7 @@ impl BackupCommands<'_> {
     async fn delete(&self, names: Vec<String>) -> Result<Exit, Failure> {
         let count = text::count(names.len(), "backup");
         self.perform(LibraryOp::Remove { names }).await.map_err(|error| Failure::of(Exit::Failed, &error))?;
-        self.context.ui.say(&format!("{count} removed."));
+        self.context.ui.say(&format!("Deleted {count}."));
         Ok(Exit::Done)
     }
 }
@@ -83,10 +83,10 @@ fn questions(cluster: &str, shelf: &Shelf, leaving: &[String], now: Timestamp) -
         Some(StoredBackup { manifest, .. }) => {
             format!("{name}: taken {}, revision {}", rfc3339(manifest.taken), manifest.content.revision)
         }
-        None => format!("{name}: its manifest cannot be read"),
+        None => format!("{name}: unreadable manifest"),
     };
     let all = Question {
-        text: format!("Remove {} of {cluster} for good?", text::count(leaving.len(), "backup")),
+        text: format!("Permanently delete {} of {cluster}?", text::count(leaving.len(), "backup")),
         detail: leaving.iter().map(described).collect(),
         kind: QuestionKind::Typed(cluster.to_owned()),
     };
@@ -94,9 +94,9 @@ fn questions(cluster: &str, shelf: &Shelf, leaving: &[String], now: Timestamp) -
     let own = newest.map(|StoredBackup { manifest, .. }| Question {
         text: match manifest.source.cluster_id {
             Some(id) => {
-                format!("{} is the newest verified backup of cluster {id}. Remove it all the same?", manifest.name)
+                format!("{} is the newest verified backup of cluster {id}. Delete it anyway?", manifest.name)
             }
-            None => format!("{} is the newest verified backup without a cluster ID. Remove it anyway?", manifest.name),
+            None => format!("{} is the newest verified backup without a cluster ID. Delete it anyway?", manifest.name),
         },
         detail: Vec::new(),
         kind: QuestionKind::Typed(manifest.name.clone()),

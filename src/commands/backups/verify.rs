@@ -31,7 +31,7 @@ impl BackupCommands<'_> {
         }
         for kept in chosen {
             let name = kept.manifest.name.clone();
-            self.context.ui.status(Some(&format!("reads {name}")));
+            self.context.ui.status(Some(&format!("Verifying {name}")));
             let op = LibraryOp::Verify { name: name.clone(), boot, run: None };
             // Dropping the call also ends a temporary etcd and deletes its folder.
             let ended = tokio::select! {
@@ -40,7 +40,7 @@ impl BackupCommands<'_> {
             };
             self.context.ui.status(None);
             let Some(ended) = ended else {
-                let what = format!("stopped while {name} was read; nothing is recorded of it");
+                let what = format!("interrupted before {name} was verified");
                 return Err(Failure::new(Exit::Declined, what));
             };
             rows.push((name, ended.err()));
@@ -73,11 +73,11 @@ impl BackupCommands<'_> {
         let (what, hint) = match (damaged.len(), unchecked.len()) {
             (0, 0) => return Ok(Exit::Done),
             (0, open) => (
-                format!("{} could not be proved", text::count(open, "backup")),
-                "no fault was found, but nothing is recorded: remove the obstacle, then etcdops backups verify",
+                format!("cannot verify {}", text::count(open, "backup")),
+                "no corruption was found. Fix the error above, then run: etcdops backups verify",
             ),
             (damaged, _) => {
-                (format!("{} cannot be trusted", text::count(damaged, "backup")), "take another one: etcdops backup")
+                (format!("{} failed verification", text::count(damaged, "backup")), "take a new backup: etcdops backup")
             }
         };
         let causes = damaged.into_iter().chain(unchecked);

@@ -22,8 +22,8 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     };
     let (name, old) = (path.display().to_string(), read(&path)?);
     if old.contains("PRIVATE KEY") {
-        return Err(Failure::refused(format!("{name} holds the private key too"))
-            .hint("put the certificate into a file of its own"));
+        return Err(Failure::refused(format!("cannot renew {name}: the file also contains the private key"))
+            .hint("move the key to a separate file"));
     }
     let transport = context.connect(&settings).await?;
     let issued = issue(&settings, &transport, args, &old).await?;

@@ -23,19 +23,18 @@ pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
     };
     let to = format!("encrypted to {}", text::count(recipients.names().len(), "key"));
     let Some((path, keys)) = keys else {
-        let why = "no private key is configured, so a recovery needs --identity FILE; try that file now: etcdops backups verify --identity FILE";
+        let why = "no private key is configured. Test the key that a recovery will need: etcdops backups verify --identity FILE";
         return found(CheckVerdict::Warning, format!("{to}; {why}"));
     };
     match keys.map(|keys| try_out(&recipients, &keys)) {
         Ok(Ok(())) => found(CheckVerdict::Ok, format!("{to}; {path} decrypts them")),
-        Ok(Err(why)) => found(
-            CheckVerdict::Wrong,
-            format!("{to}; {path} does not decrypt them, and a recovery could not read them: {why}"),
-        ),
-        Err(error @ KeyError::Passphrase(_)) => {
-            found(CheckVerdict::Warning, format!("{to}; the private key was not tried: {error}"))
+        Ok(Err(why)) => {
+            found(CheckVerdict::Wrong, format!("{to}; {path} does not decrypt them, so a recovery would fail: {why}"))
         }
-        Err(error) => found(CheckVerdict::Wrong, format!("{to}; a recovery could not read them: {error}")),
+        Err(error @ KeyError::Passphrase(_)) => {
+            found(CheckVerdict::Warning, format!("{to}; the private key was not tested: {error}"))
+        }
+        Err(error) => found(CheckVerdict::Wrong, format!("{to}; a recovery would fail to decrypt them: {error}")),
     }
 }
 
@@ -50,7 +49,7 @@ pub(super) async fn copies(cluster: &ClusterConfig) -> Vec<Finding> {
             let to = &place.to;
             match library.try_place(place).await {
                 Ok(from) => {
-                    let text = format!("{to} can be written and read, with the credentials of {from}");
+                    let text = format!("{to} is readable and writable with credentials from {from}");
                     finding("here", "copies", CheckVerdict::Ok, text)
                 }
                 Err(error) => finding("here", "copies", CheckVerdict::Wrong, format!("{to}: {}", error.message)),

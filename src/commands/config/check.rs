@@ -59,13 +59,13 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
         match tls::read(files) {
             Ok(material) if material.authorities.is_empty() && material.identity.is_none() => {}
             Ok(material) => {
-                let identity = if material.identity.is_some() { ", a certificate with its key" } else { "" };
+                let identity = if material.identity.is_some() { ", client certificate and key" } else { "" };
                 let authorities = material.authorities.len() as u64;
-                let trusted = counted(authorities, "trusted authority", "trusted authorities");
+                let trusted = counted(authorities, "trusted CA", "trusted CAs");
                 let own = material.own_certificate();
                 // One that is not valid yet needs the right time, not a renewal.
                 let has_expired = own.as_ref().is_some_and(|own| own.not_after < now);
-                let remedy = if has_expired { "; a new one: etcdops certs renew --client" } else { "" };
+                let remedy = if has_expired { "; renew it: etcdops certs renew --client" } else { "" };
                 found.push(match own.and_then(|own| own.why_not_valid(now)) {
                     Some(why) => finding(
                         "here",
@@ -139,10 +139,8 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
         found.push(match (seen.standing, &seen.cause) {
             (Standing::Healthy, _) => finding(place, "etcd", CheckVerdict::Ok, &seen.endpoint),
             (_, Some(cause)) => finding(place, "etcd", CheckVerdict::Wrong, &cause.message),
-            (Standing::Unhealthy, None) => {
-                finding(place, "etcd", CheckVerdict::Warning, "it answers, but is not healthy")
-            }
-            (Standing::Unreachable, None) => finding(place, "etcd", CheckVerdict::Wrong, "no answer"),
+            (Standing::Unhealthy, None) => finding(place, "etcd", CheckVerdict::Warning, "reachable but unhealthy"),
+            (Standing::Unreachable, None) => finding(place, "etcd", CheckVerdict::Wrong, "unreachable"),
         });
     }
     found.sort_by_key(|one| {
@@ -190,7 +188,7 @@ fn no_shell(host: &Host, error: &CallError) -> Finding {
 /// `is_new`: etcd has never had a member there, and must not run before `add-member` starts it.
 fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> {
     let name = &host.name;
-    let mut found = vec![finding(name, "shell", CheckVerdict::Ok, "ssh and sudo work")];
+    let mut found = vec![finding(name, "shell", CheckVerdict::Ok, "SSH and sudo work")];
     if host.shell == Shell::Local {
         found.clear();
     }
@@ -199,7 +197,7 @@ fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> 
         return found;
     }
     if !seen.exists {
-        let text = format!("there is no unit `{}`; name it with `service: {{unit: …}}`", host.service.unit);
+        let text = format!("unit `{}` not found; set `service: {{unit: NAME}}` in the inventory", host.service.unit);
         found.push(finding(name, "unit", CheckVerdict::Wrong, text));
         return found;
     }
@@ -211,9 +209,8 @@ fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> 
     }
     found.extend((!is_new).then(|| check_data_dir(host, seen)));
     if let (Some(version), true) = (seen.version, seen.tools.is_empty()) {
-        let text = format!(
-            "neither etcdutl nor etcdctl is installed; for backups of etcd {version} another host must restore"
-        );
+        let text =
+            format!("neither etcdutl nor etcdctl is installed, so this host cannot restore etcd {version} backups");
         found.push(finding(name, "tools", CheckVerdict::Warning, text));
     }
     found
@@ -222,15 +219,16 @@ fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> 
 fn check_data_dir(host: &Host, seen: &ServiceSeen) -> Finding {
     let tell = |verdict, text: String| finding(&host.name, "data directory", verdict, text);
     match (&host.data_dir, &seen.data_dir) {
-        (Some(listed), Some(used)) if used != listed && seen.data_dir_link.as_ref() != Some(listed) => {
-            tell(CheckVerdict::Wrong, format!("the inventory says {listed}, etcd uses {used}; take the wrong line out"))
-        }
+        (Some(listed), Some(used)) if used != listed && seen.data_dir_link.as_ref() != Some(listed) => tell(
+            CheckVerdict::Wrong,
+            format!("etcd uses {used}, but the inventory says {listed}; correct or remove `data_dir`"),
+        ),
         (_, Some(used)) if seen.data_dir_exists => tell(CheckVerdict::Ok, used.clone()),
         (_, Some(used)) => tell(CheckVerdict::Warning, format!("{used} does not exist")),
         (Some(listed), None) => {
-            tell(CheckVerdict::Warning, format!("{listed}: the unit does not say which one it uses"))
+            tell(CheckVerdict::Warning, format!("cannot verify {listed}: the unit sets no data directory"))
         }
-        (None, None) => tell(CheckVerdict::Warning, "the unit does not say; name it with `data_dir`".to_owned()),
+        (None, None) => tell(CheckVerdict::Warning, "not set in the unit; set `data_dir` in the inventory".to_owned()),
     }
 }
 
@@ -346,7 +344,7 @@ mod tests {
         assert!(has("good", "data directory", CheckVerdict::Ok, "/var/lib/etcd"), "{found:#?}");
         assert!(has("good", "unit", CheckVerdict::Ok, "active"), "{found:#?}");
         assert!(has("wrong-dir", "data directory", CheckVerdict::Wrong, "etcd uses /var/lib/etcd"), "{found:#?}");
-        assert!(has("no-unit", "unit", CheckVerdict::Wrong, "no unit `etcd`"), "{found:#?}");
+        assert!(has("no-unit", "unit", CheckVerdict::Wrong, "unit `etcd` not found"), "{found:#?}");
         assert!(has("no-ssh", "shell", CheckVerdict::Wrong, "key verification failed"), "{found:#?}");
         let silent = found.iter().find(|one| one.place == "silent").unwrap();
         assert_eq!(silent.text, "no answer", "this command does not name itself");

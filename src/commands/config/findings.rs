@@ -48,21 +48,26 @@ pub(super) fn print(ui: &Ui, settings: &Settings, found: &[Finding]) {
         return;
     }
     let mut table =
-        Table::new([Column::Name("PLACE"), Column::Name("WHAT"), Column::Name("VERDICT"), Column::Prose("DETAIL")]);
+        Table::new([Column::Name("HOST"), Column::Name("CHECK"), Column::Name("STATUS"), Column::Prose("DETAIL")]);
     for one in found {
         let (word, tone) = match one.verdict {
             CheckVerdict::Ok => ("ok", Tone::Good),
             CheckVerdict::Warning => ("warning", Tone::Warning),
-            CheckVerdict::Wrong => ("wrong", Tone::Bad),
+            CheckVerdict::Wrong => ("error", Tone::Bad),
         };
-        table.row([Cell::new(&one.place), Cell::new(one.what), Cell::toned(word, tone), Cell::new(&one.text)]);
+        let host = if one.place == "here" { "(local)" } else { &one.place };
+        table.row([Cell::new(host), Cell::new(one.what), Cell::toned(word, tone), Cell::new(&one.text)]);
     }
     ui.data(&table.render(ui.paint(), ui.screen.data_columns));
-    for (replaces, what) in [(false, "To paste"), (true, "In the place of what these hosts have now")] {
+    for (replaces, what) in [(false, "Add"), (true, "Replace")] {
         let lines = found.iter().filter(|one| one.replaces == replaces).filter_map(|one| one.line.as_ref());
         let lines: Vec<String> = lines.map(|line| format!("      {line}")).collect();
         if !lines.is_empty() {
-            ui.data(&format!("\n{what} below `hosts:` of {}:\n\n{}", settings.cluster.name, lines.join("\n")));
+            ui.data(&format!(
+                "\n{what} these entries under `hosts:` of cluster {}:\n\n{}",
+                settings.cluster.name,
+                lines.join("\n")
+            ));
         }
     }
 }

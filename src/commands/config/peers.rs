@@ -44,7 +44,7 @@ fn of_member(host: &Host, member: &Member) -> Option<Finding> {
     let written = host.peer_url.as_deref()?.trim_end_matches('/');
     let url = member.peer_urls.first()?;
     let same = member.peer_urls.iter().any(|url| url.trim_end_matches('/') == written);
-    let text = format!("the inventory says {written}, the member there has {url}");
+    let text = format!("the member uses {url}, but the inventory says {written}");
     (!same).then(|| missing_line(&host.name, text, &format!("peer_url: \"{url}\"")))
 }
 
@@ -53,9 +53,7 @@ fn of_spare(host: &Host, service: Option<&ServiceSeen>, is_https: bool) -> Optio
     let scheme = if is_https { "https" } else { "http" };
     if let Some(url) = &host.peer_url {
         let right = url.replacen(if is_https { "http:" } else { "https:" }, &format!("{scheme}:"), 1);
-        let text = format!(
-            "no member runs there yet; the peer URLs of all members begin with {scheme}, this one does not: {url}"
-        );
+        let text = format!("this spare host has {url}, but all members use {scheme}");
         return (right != *url).then(|| missing_line(&host.name, text, &format!("peer_url: \"{right}\"")));
     }
     let own = service.and_then(|service| service.settings.get("initial-advertise-peer-urls"));
@@ -67,7 +65,7 @@ fn of_spare(host: &Host, service: Option<&ServiceSeen>, is_https: bool) -> Optio
         Shell::Local => &host.name,
     };
     let at = Address { is_https, host: machine.clone(), port: 2380 };
-    let text = "no member runs there yet, and its peer URL is unknown: it cannot become one".to_owned();
+    let text = "this spare host needs a peer URL before it can join".to_owned();
     Some(missing_line(&host.name, text, &format!("peer_url: \"{}\"", at.url())))
 }
 
@@ -77,7 +75,7 @@ fn of_unlisted_member(member: &Member, policy: &UrlPolicy) -> Finding {
     let keys = [("client_url", client), ("peer_url", peer)];
     let keys: Vec<String> = keys.iter().filter_map(|(key, url)| Some(format!("{key}: \"{}\"", (*url)?))).collect();
     let name = if member.name.is_empty() { member.id.to_string() } else { member.name.clone() };
-    missing_line(&machine, format!("member {name} is on no host of the inventory"), &keys.join(", "))
+    missing_line(&machine, format!("the host of member {name} is not in the inventory"), &keys.join(", "))
 }
 
 #[cfg(test)]

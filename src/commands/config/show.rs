@@ -31,7 +31,7 @@ pub(super) fn print(ui: &Ui, settings: &Settings) {
     }
     let place = settings.file.as_ref().map_or_else(String::new, |file| format!(" ({file})"));
     ui.data(&format!("cluster {}{place}", settings.cluster.name));
-    let mut table = Table::new([Column::Name("KEY"), Column::Prose("VALUE"), Column::Name("FROM")]);
+    let mut table = Table::new([Column::Name("KEY"), Column::Prose("VALUE"), Column::Name("SOURCE")]);
     for one in values {
         let text = match one.value {
             Value::String(text) => text,

@@ -35,7 +35,7 @@ pub fn decide(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Back
     let ahead = ahead.iter().map(|kept| BackupDecision {
         name: kept.manifest.name.clone(),
         keep: true,
-        why: "dated in the future: a clock was wrong, or is".to_owned(),
+        why: "dated in the future (check the clocks)".to_owned(),
     });
     ahead.chain(by_rules(dated, keep)).collect()
 }
@@ -49,10 +49,10 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<BackupDecision> {
     let taken = newest(|manifest| manifest.is_restorable() && manifest.source.cluster_id.is_some());
     let (verified, restorable) = (newest(|_| true), taken.or_else(|| newest(Manifest::is_restorable)));
     if let Some(place) = verified {
-        reasons[place].push("the newest verified one".to_owned());
+        reasons[place].push("newest verified backup".to_owned());
     }
     if let Some(place) = restorable.filter(|_| restorable != verified) {
-        reasons[place].push("the newest verified one that a recovery chooses automatically".to_owned());
+        reasons[place].push("default backup for recovery".to_owned());
     }
     for (place, why) in last_of_clusters(backups) {
         if reasons[place].is_empty() {
@@ -70,7 +70,7 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<BackupDecision> {
     let no_rules = *keep == Keep::default();
     let fate = |(kept, reasons): (&StoredBackup, Vec<String>)| {
         let why = if no_rules {
-            Some("no rule says what to keep".to_owned())
+            Some("no retention policy is set".to_owned())
         } else if !reasons.is_empty() {
             Some(reasons.join(", "))
         } else {
@@ -156,12 +156,12 @@ fn counts(kept: &StoredBackup) -> bool {
 /// The reason why no rule may remove this backup.
 fn exempt(kept: &StoredBackup) -> Option<String> {
     let why = match kept.manifest.how {
-        _ if kept.manifest.damage.is_some() => "damaged: look at it before you remove it",
-        _ if kept.manifest.is_logical() => "written from another backup: no rule removes it",
-        _ if kept.manifest.is_suspect() => "suspect, taken during a CORRUPT alarm: no rule removes it",
-        How::Cold => "copied from a stopped member: no rule removes it",
-        How::Added => "made by others: no rule removes it",
-        How::Live if kept.manifest.verified.is_none() => "never verified: no rule removes it",
+        _ if kept.manifest.damage.is_some() => "corrupt (never pruned)",
+        _ if kept.manifest.is_logical() => "derived from another backup (never pruned)",
+        _ if kept.manifest.is_suspect() => "suspect, taken during a CORRUPT alarm (never pruned)",
+        How::Cold => "offline backup (never pruned)",
+        How::Added => "imported (never pruned)",
+        How::Live if kept.manifest.verified.is_none() => "not verified (never pruned)",
         How::Live => return None,
     };
     Some(why.to_owned())
@@ -198,7 +198,7 @@ mod tests {
         // 12:30 today; the days before end at 23:30.
         assert_eq!(kept(&backups, &keep), ["b0", "b1", "b13", "b37"]);
         let fates = decide(&backups, &keep, NOW);
-        assert_eq!(fates[0].why, "the newest verified one, last 1 of 2, daily 1 of 3");
+        assert_eq!(fates[0].why, "newest verified backup, last 1 of 2, daily 1 of 3");
         assert_eq!(fates[2].why, "no rule keeps it");
         let monthly = Keep { monthly: Some(12), ..Keep::default() };
         assert_eq!(kept(&backups, &monthly), ["b0"]);
@@ -241,8 +241,8 @@ mod tests {
             backups[1].manifest.damage = Some("page 3".to_owned());
             assert_eq!(kept(&backups, &none), ["b0", "b1", "b2"], "{form:?}");
             let fates = decide(&backups, &none, NOW);
-            assert_eq!(fates[0].why, "the newest verified one");
-            assert_eq!(fates[2].why, "the newest verified one that a recovery chooses automatically");
+            assert_eq!(fates[0].why, "newest verified backup");
+            assert_eq!(fates[2].why, "default backup for recovery");
         }
         // A bare database comes back: it is both.
         let mut backups = hourly(3);
@@ -271,7 +271,7 @@ mod tests {
         assert_eq!(leaving(&backups, &two, now), ["b4"]);
         let fates = decide(&backups, &two, now);
         assert!(fates[1].why.contains("in the future"), "{fates:?}");
-        assert_eq!(fates[2].why, "the newest verified one, last 1 of 2");
+        assert_eq!(fates[2].why, "newest verified backup, last 1 of 2");
         assert!(leaving(&backups, &two, Timestamp::MIN).is_empty());
     }
 

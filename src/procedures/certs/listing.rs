@@ -69,7 +69,7 @@ impl Overview {
         for (host, seen) in seen {
             match seen {
                 Ok(seen) => seen.files.iter().for_each(|file| overview.add(host, file)),
-                Err(error) => overview.troubles.push(format!("{host} was not looked at: {}", error.message)),
+                Err(error) => overview.troubles.push(format!("cannot check {host}: {}", error.message)),
             }
         }
         let end = |found: &FoundCertificate| (found.certificate.not_after, found.certificate.subject.clone());
@@ -138,9 +138,9 @@ impl Overview {
             let first = of.first()?;
             let names = names(&of);
             let verb = match names.len() {
-                _ if first.certificate.not_after < now => "ended",
-                1 => "ends",
-                _ => "end",
+                _ if first.certificate.not_after < now => "expired",
+                1 => "expires",
+                _ => "expire",
             };
             let left = days_left(first.certificate.not_after, now);
             let text = format!("{}: {verb} {left} ({})", names.join(", "), rfc3339(first.certificate.not_after));
@@ -218,7 +218,7 @@ mod tests {
         let due = overview.due(now, SignedDuration::from_hours(24 * 30));
         let hints: Vec<String> = due.iter().map(|due| due.hint.to_string()).collect();
         assert_eq!(hints, ["etcdops certs renew etcd-1", "etcdops certs renew --client"]);
-        assert_eq!(due[0].text, "etcd-1: ends in 12 days (2026-01-01T00:00:00Z)");
+        assert_eq!(due[0].text, "etcd-1: expires in 12 days (2026-01-01T00:00:00Z)");
         assert!(overview.due(now, SignedDuration::from_hours(24)).is_empty());
         // The clock of this machine was set back, or that of the authority was ahead.
         let before = "1970-01-01T00:00:00Z".parse().unwrap();
@@ -238,7 +238,7 @@ mod tests {
             ("etcd-2".to_owned(), Err(error))
         };
         let long = Overview::of(&[seen(file("cert-file", "/server.crt", &made("etcd-1", 2040))), down()]);
-        assert_eq!(long.troubles, ["etcd-2 was not looked at: no answer within 5 s"]);
+        assert_eq!(long.troubles, ["cannot check etcd-2: no answer within 5 s"]);
         assert!(!long.needs_care(now, month));
         let soon = Overview::of(&[seen(file("cert-file", "/server.crt", &made("etcd-1", 2026))), down()]);
         assert!(soon.needs_care(now, month));

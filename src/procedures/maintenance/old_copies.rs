@@ -155,12 +155,12 @@ fn backup_covers(shelf: &Shelf) -> Vec<Cover> {
 /// The same for programs, which any release of etcd has. Those that an upgrade replaced are the quickest way back.
 fn judge_programs(host: &str, copy: &OldCopy, observed: &Observed) -> Result<String, String> {
     if !copy.path.contains("/programs-before-") {
-        return Ok("a program that a run sent".to_owned());
+        return Ok("binary uploaded by a run".to_owned());
     }
     if healthy_on(observed, host) {
-        return Ok("programs from before an upgrade; etcd is healthy there".to_owned());
+        return Ok("binaries from before an upgrade, and etcd is healthy".to_owned());
     }
-    Err("programs from before an upgrade: they go once etcd is healthy there".to_owned())
+    Err("binaries from before an upgrade, kept until etcd is healthy".to_owned())
 }
 
 fn healthy_on(observed: &Observed, host: &str) -> bool {
@@ -172,35 +172,35 @@ fn healthy_on(observed: &Observed, host: &str) -> bool {
 fn judge(copy: &OldCopy, covering: Option<&str>, shelf: &Shelf) -> Result<String, String> {
     if copy.in_use {
         let run = copy.run.as_deref().unwrap_or("a run");
-        return Err(format!("{run} is not over: etcdops runs list"));
+        return Err(format!("{run} is unfinished: etcdops runs list"));
     }
     let name = copy.path.rsplit('/').next();
     if name.is_some_and(|name| name.starts_with(".etcdops-") || name.ends_with(".etcdops-part")) {
-        return Ok("an upload or a restore that broke off".to_owned());
+        return Ok("left by an interrupted upload or restore".to_owned());
     }
     if let Some(sha256) = &copy.backup {
         let mut manifests = shelf.backups.iter().map(|kept| &kept.manifest);
         return match manifests.find(|manifest| manifest.is_good() && manifest.sha256 == *sha256) {
             Some(manifest) => Ok(format!("made from backup {}", manifest.name)),
-            None if copy.is_archive() => Err(
-                "old data of another host, for --old-data-to: it goes once the library has it (etcdops backups add)"
-                    .to_owned(),
-            ),
-            None => Err("the library has no verified backup of the same content".to_owned()),
+            None if copy.is_archive() => {
+                Err("old data of another host (--old-data-to), kept until it is imported (etcdops backups add)"
+                    .to_owned())
+            }
+            None => Err("no verified backup has the same content".to_owned()),
         };
     }
     let Some(held) = &copy.holds else {
-        return Err("no database was found in it".to_owned());
+        return Err("contains no database".to_owned());
     };
     let Some(cluster) = held.cluster.filter(|_| held.intact()) else {
         return Err(format!("it cannot be read: {}", held.damage.join("; ")));
     };
     if held.is_blank() {
-        return Ok("no key was ever written to it".to_owned());
+        return Ok("contains no writes".to_owned());
     }
-    covering.map(|name| format!("{name} has all of it")).ok_or_else(|| {
+    covering.map(|name| format!("{name} has all of its data")).ok_or_else(|| {
         format!(
-            "no healthy member and no verified backup surely has all of it (cluster {cluster}, revision {}): it goes once the library has \
+            "may be the only copy of its data (cluster {cluster}, revision {}), kept until you import \
              it (etcdops backups add)",
             held.revision
         )
@@ -217,7 +217,7 @@ fn keep_logs_with_their_data(fates: &mut [CopyDecision]) {
         let own = ending(fate);
         if let Some(data) = data.iter().find(|data| own.is_some() && ending(data) == own) {
             fate.goes = data.goes;
-            fate.why = format!("the log of {}", data.copy.path);
+            fate.why = format!("WAL of {}", data.copy.path);
         }
     }
 }

@@ -35,7 +35,8 @@ pub fn load(global: &GlobalOptions, surroundings: &Surroundings) -> Result<Loade
         .or_else(|| Some((PathBuf::from(surroundings.environment.get("ETCDOPS_CONFIG")?), "$ETCDOPS_CONFIG")));
     let mut loaded = match named {
         Some((path, by)) => {
-            let bytes = fs::read(&path).map_err(|error| unreadable(&path, &error).hint(format!("{by} names it")))?;
+            let bytes =
+                fs::read(&path).map_err(|error| unreadable(&path, &error).hint(format!("check the path in {by}")))?;
             parse(&path, &bytes, surroundings)?
         }
         None => first_place(surroundings)?,
@@ -73,9 +74,9 @@ fn read(path: &Path, surroundings: &Surroundings) -> Result<Option<Loaded>, Fail
 
 fn untrusted(path: &Path, why: &str) -> Failure {
     let name = path.display();
-    Failure::usage(format!("the inventory {name} may belong to another user, and it names commands to run as you"))
+    Failure::usage(format!("cannot trust the inventory {name}: another user could make it run commands as you"))
         .cause(why)
-        .hint(format!("if you know it: `--config {name}`; otherwise type the command in another folder"))
+        .hint(format!("if you trust this file, add --config {name}"))
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
@@ -86,7 +87,7 @@ fn parse(path: &Path, bytes: &[u8], surroundings: &Surroundings) -> Result<Loade
     let name = path.to_string_lossy();
     let name = name.strip_prefix("./").unwrap_or(&name);
     let wrong = |source: &SourceFile, problems: &[Diagnostic]| {
-        let count = count(problems.len(), "mistake");
+        let count = count(problems.len(), "error");
         Failure::usage(format!("the inventory {name} has {count}")).exhibit(render(
             problems,
             source,
@@ -119,7 +120,7 @@ fn add_playground(loaded: &mut Loaded, surroundings: &Surroundings) {
             let ours = clusters.filter(|entry| entry.config.name == PLAYGROUND);
             loaded.inventory.clusters.extend(ours);
         }
-        Err(failure) => loaded.notes.push(format!("the playground is left out: {}", failure.what)),
+        Err(failure) => loaded.notes.push(format!("ignoring the playground: {}", failure.what)),
     }
 }
 
@@ -189,15 +190,15 @@ fn has_endpoint(entry: &ClusterEntry, given: &str) -> bool {
 }
 
 fn no_such(name: &str, loaded: &Loaded) -> Failure {
-    let failure = Failure::usage(format!("there is no cluster `{}`", name.escape_debug()));
+    let failure = Failure::usage(format!("cluster `{}` not found", name.escape_debug()));
     let names = loaded.inventory.names();
     if names.is_empty() {
-        return failure.cause("no inventory was found").hint("name one with `--config FILE`");
+        return failure.cause("no inventory was found").hint("add --config FILE, or create an inventory: etcdops init");
     }
-    let place = loaded.file.as_ref().map_or_else(String::new, |file| format!(" of {}", file.display()));
+    let place = loaded.file.as_ref().map_or_else(String::new, |file| format!(" in {}", file.display()));
     let near = loaded.inventory.nearest(name);
     failure
-        .cause(format!("the clusters{place}: {}", names.join(", ")))
+        .cause(format!("clusters{place}: {}", names.join(", ")))
         .maybe_hint(near.map(|near| format!("did you mean `--cluster {near}`?")))
 }
 
@@ -205,8 +206,8 @@ fn several(loaded: &Loaded) -> Failure {
     let names = loaded.inventory.names();
     let example = names.first().copied().unwrap_or_default();
     Failure::no_cluster(NoCluster::Ambiguous)
-        .cause(format!("the clusters: {}", names.join(", ")))
-        .hint(format!("name one, for example `--cluster {example}`"))
+        .cause(format!("clusters: {}", names.join(", ")))
+        .hint(format!("select one, for example with --cluster {example}"))
 }
 
 fn none_configured(surroundings: &Surroundings) -> Failure {
@@ -214,6 +215,6 @@ fn none_configured(surroundings: &Surroundings) -> Failure {
     Failure::no_cluster(NoCluster::NoneConfigured)
         .cause(format!("no inventory was found in {}", places.join(", ")))
         .hint(
-            "`etcdops init` finds a cluster and writes the inventory; without one: `--endpoints https://HOST:2379`; to try things out: `etcdops playground up`",
+            "create an inventory: etcdops init\nor connect without one: add --endpoints https://HOST:2379\nor start a local test cluster: etcdops playground up",
         )
 }

@@ -39,9 +39,10 @@ impl Settings {
             PasswordSource::Ask => {
                 let question = format!("Password of the etcd user {user} for {}", self.cluster.name);
                 ask(&question).await.ok_or_else(|| {
-                    Failure::refused(format!("the password of the etcd user {user} is not known"))
-                        .cause("there is no terminal to ask on")
-                        .hint("give `--password-file FILE`, or set ETCDOPS_PASSWORD")
+                    Failure::refused(format!(
+                        "cannot prompt for the password of etcd user {user}: no terminal or no input"
+                    ))
+                    .hint("use --password-file FILE, or set ETCDOPS_PASSWORD")
                 })?
             }
         };

@@ -176,7 +176,7 @@ fn errors_name_the_malformed_flag_or_variable() {
         (&[], &[("ETCDOPS_TIMEOUT", "soon")], "$ETCDOPS_TIMEOUT"),
         (&["--discovery-srv", "a b"], &[], "white space"),
         (&["--discovery-srv", "x.test"], &[("ETCDOPS_RESOLVER", "nowhere")], "$ETCDOPS_RESOLVER"),
-        (&["--config", "/nonexistent/etcdops.yaml"], &[], "--config names it"),
+        (&["--config", "/nonexistent/etcdops.yaml"], &[], "check the path in --config"),
     ] {
         let (exit, text) = World::new(ONE).with(variables).fail(words);
         assert_eq!(exit, Exit::Usage, "{text}");
@@ -188,7 +188,7 @@ fn errors_name_the_malformed_flag_or_variable() {
 fn a_broken_inventory_is_shown_whole() {
     let (exit, text) = World::new("clusters:\n  c: {endpoint: [x], api: dirct}\n").fail(&[]);
     assert_eq!(exit, Exit::Usage);
-    assert!(text.contains("has 3 mistakes") || text.contains("has 2 mistakes"), "{text}");
+    assert!(text.contains("has 3 errors") || text.contains("has 2 errors"), "{text}");
     assert!(text.contains("did you mean `endpoints`?") && text.contains("did you mean `direct`?"), "{text}");
     assert!(text.contains("etcdops.yaml:2:"), "{text}");
     let world = World::new("");
@@ -282,7 +282,7 @@ clusters:
     assert_eq!(world.resolve(&["--cluster", "playground"]).unwrap().cluster.name, "playground");
     world.write("playground/inventory.yaml", "nonsense: 1\n");
     let settings = world.resolve(&[]).unwrap();
-    assert!(settings.notes[0].contains("playground is left out"), "{:?}", settings.notes);
+    assert!(settings.notes[0].contains("ignoring the playground"), "{:?}", settings.notes);
 }
 
 #[test]

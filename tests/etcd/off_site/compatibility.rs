@@ -34,7 +34,7 @@ fn every_upload_has_a_checksum_unless_that_is_disabled() {
 
     let recorder = record(&world, "");
     world.cli.set("AWS_REQUEST_CHECKSUM_CALCULATION", "when_required");
-    let _ = world.cli.run(["config", "check"]).shows(&["can be written and read"]);
+    let _ = world.cli.run(["config", "check"]).shows(&["is readable and writable"]);
     let [upload] = with_method(&recorder, "put ").try_into().unwrap();
     assert!(!upload.contains("x-amz-checksum"), "{upload}");
 }

@@ -58,7 +58,7 @@ fn objects_of_other_programs_are_never_deleted() {
     for (name, content) in foreign {
         put_old(&root.join(name), content);
     }
-    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).says(&["Every copy is up to date"]);
+    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).says(&["All off-site copies are up to date"]);
     let _ = world.cli.run(["backups", "sync", "--yes"]).code(0);
     world.backup();
     for (name, content) in foreign {
@@ -78,7 +78,7 @@ fn deleted_copies_are_named_in_the_plan_and_in_the_record() {
     put(&root.join("running").join(MARKER), &upload_marker("running"));
     put_old(&root.join("running").join(FILE), "half");
 
-    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).says(&["remove abandoned from", "interrupted"]);
+    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).says(&["delete abandoned from", "interrupted"]);
     let plan = world.cli.run(["backup", "--plan"]).code(0).shows(&["delete", &expired, "abandoned"]);
     assert!(!plan.stdout.contains("running"), "{plan:?}");
     let _ = world.cli.run(["backup", "--yes"]).code(0).shows(&["deleted", &expired, "abandoned"]);
