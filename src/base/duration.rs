@@ -26,7 +26,7 @@ pub struct Span(pub Duration);
 
 /// A text that is not a length of time.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("`{text}` is not a length of time: {why}; write for example `30s`, `1m30s` or `4h`")]
+#[error("`{text}` is not a duration: {why} (examples: `30s`, `1m30s`, `4h`)")]
 pub struct SpanError {
     text: String,
     why: &'static str,
@@ -59,37 +59,41 @@ impl FromStr for Span {
         let mut total: u128 = 0;
         let mut shortest_so_far = u128::MAX;
         if rest.is_empty() {
-            return Err(fail("it is empty"));
+            return Err(fail("the value is empty"));
         }
         while !rest.is_empty() {
-            let digits = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());
+            let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
             let (number, tail) = rest.split_at(digits);
-            if number.is_empty() {
-                return Err(fail("a whole number is expected before each unit"));
+            let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+            if whole.is_empty() || fraction.is_empty() || fraction.contains('.') {
+                return Err(fail("expected a number before each unit"));
             }
             let letters = tail.find(|c: char| !c.is_ascii_lowercase()).unwrap_or(tail.len());
             let (unit, tail) = tail.split_at(letters);
             if unit.is_empty() && tail.is_empty() {
-                return Err(fail("it has no unit"));
+                return Err(fail("the unit is missing"));
             }
             let length = UNITS
                 .iter()
                 .find(|(name, _)| *name == unit)
                 .map(|(_, length)| *length)
-                .ok_or_else(|| fail("the units are d, h, m, s, ms, us and ns"))?;
+                .ok_or_else(|| fail("valid units are d, h, m, s, ms, us and ns"))?;
             if length >= shortest_so_far {
-                return Err(fail("each unit may be used once, the longest first"));
+                return Err(fail("use each unit once, largest first"));
             }
             shortest_so_far = length;
-            let number: u128 = number.parse().map_err(|_| fail("it is too long"))?;
-            total = number
+            let whole: u128 = whole.parse().map_err(|_| fail("the value is too large"))?;
+            // Rounds down to whole nanoseconds.
+            let fraction = fraction.bytes().rev().fold(0, |sum, digit| (sum + u128::from(digit - b'0') * length) / 10);
+            total = whole
                 .checked_mul(length)
+                .and_then(|part| part.checked_add(fraction))
                 .and_then(|part| total.checked_add(part))
-                .ok_or_else(|| fail("it is too long"))?;
+                .ok_or_else(|| fail("the value is too large"))?;
             rest = tail;
         }
-        let seconds = u64::try_from(total / 1_000_000_000).map_err(|_| fail("it is too long"))?;
-        let nanoseconds = u32::try_from(total % 1_000_000_000).map_err(|_| fail("it is too long"))?;
+        let seconds = u64::try_from(total / 1_000_000_000).map_err(|_| fail("the value is too large"))?;
+        let nanoseconds = u32::try_from(total % 1_000_000_000).map_err(|_| fail("the value is too large"))?;
         Ok(Self(Duration::new(seconds, nanoseconds)))
     }
 }
@@ -136,7 +140,7 @@ impl JsonSchema for Span {
         json_schema!({
             "type": "string",
             "description": "a length of time, for example 30s, 1m30s, 250ms, 4h or 2d",
-            "pattern": "^([0-9]+(d|h|m|s|ms|us|ns))+$",
+            "pattern": "^([0-9]+([.][0-9]+)?(d|h|m|s|ms|us|ns))+$",
         })
     }
 }
@@ -148,9 +152,17 @@ mod tests {
 
     #[test]
     fn reads_what_people_write() {
-        for (text, milliseconds) in
-            [("30s", 30_000), ("1m30s", 90_000), ("250ms", 250), ("4h", 14_400_000), ("2d", 172_800_000), ("0s", 0)]
-        {
+        for (text, milliseconds) in [
+            ("30s", 30_000),
+            ("1.5s", 1_500),
+            ("0.25h", 900_000),
+            ("1m0.001s", 60_001),
+            ("1m30s", 90_000),
+            ("250ms", 250),
+            ("4h", 14_400_000),
+            ("2d", 172_800_000),
+            ("0s", 0),
+        ] {
             assert_eq!(text.parse(), Ok(Span::milliseconds(milliseconds)), "{text}");
         }
         assert_eq!(Span::seconds(90).to_string(), "1m30s");
@@ -164,7 +176,9 @@ mod tests {
             "30",
             "s",
             "-3s",
-            "1.5s",
+            "1.s",
+            ".5s",
+            "1.2.3s",
             "1 s",
             "3x",
             "30s1m",

@@ -41,6 +41,8 @@ pub(super) enum ValueKind {
     /// A backup of the library, or a file.
     BackupsAndFiles,
     Guards,
+    /// Commands and topics, for `help`.
+    Topics,
     /// `name=value`.
     Parameters,
 }
@@ -54,6 +56,7 @@ impl ValueKind {
             ("endpoints", _) => Self::Endpoints,
             ("accept", _) => Self::Guards,
             ("from_backup", _) => Self::BackupsAndFiles,
+            (_, "TOPIC") => Self::Topics,
             (_, "NAME=VALUE") => Self::Parameters,
             ("dead", _) | (_, "HOST" | "HOSTS") => Self::Hosts,
             (_, "MEMBER" | "MEMBERS" | "ID") => Self::Members,
@@ -69,6 +72,14 @@ impl ValueKind {
 fn guards() -> Vec<(String, String)> {
     let names = crate::engine::registry::acceptable();
     names.map(|(name, doc)| (name.to_owned(), doc)).collect()
+}
+
+fn topics() -> Vec<(String, String)> {
+    let program = super::command();
+    let commands = program.get_subcommands().filter(|command| !command.is_hide_set()).map(|command| {
+        (command.get_name().to_owned(), command.get_about().map(ToString::to_string).unwrap_or_default())
+    });
+    commands.chain(super::help::TOPICS.map(|(name, about)| (name.to_owned(), about.to_owned()))).collect()
 }
 
 /// The command line so far, and the files on this machine that know names.
@@ -105,6 +116,7 @@ impl CompletionSource {
             ValueKind::Runbooks => Self::runbooks(),
             ValueKind::Backups | ValueKind::BackupsAndFiles => self.backups(),
             ValueKind::Guards => guards(),
+            ValueKind::Topics => topics(),
             ValueKind::Parameters => self.parameters(current),
         };
         found.retain(|(name, _)| name.starts_with(current));
@@ -145,7 +157,7 @@ impl CompletionSource {
         self.entries().into_iter().flat_map(of).collect()
     }
 
-    /// The members of the last record, otherwise those that etcd names at once; then the hosts.
+    /// The members of the last record, otherwise those that etcd names at once. If none is known, the hosts.
     fn members(&self) -> Vec<(String, String)> {
         let mut found = Vec::new();
         let entries = self.entries();
@@ -159,16 +171,14 @@ impl CompletionSource {
                 None if only => ask(&entry.config),
                 None => Vec::new(),
             };
-            found.extend(members.into_iter().flat_map(|member| {
-                let id = member.id.to_string();
-                let name = (!member.name.is_empty()).then(|| (member.name.clone(), id.clone()));
-                name.into_iter().chain([(id, member.name)])
-            }));
-        }
-        for (host, cluster) in self.hosts() {
-            if !found.iter().any(|(name, _)| *name == host) {
-                found.push((host, cluster));
+            if members.is_empty() {
+                found.extend(entry.config.hosts.into_iter().map(|host| (host.name, entry.config.name.clone())));
             }
+            // A member has no name until its first start.
+            found.extend(members.into_iter().map(|member| match member.id.to_string() {
+                id if member.name.is_empty() => (id, "not started".to_owned()),
+                id => (member.name, id),
+            }));
         }
         found
     }

@@ -4,17 +4,17 @@ pub(super) const HEALTH: &str = "\
 Examples:
   etcdops health
   etcdops health --watch 5s
-  etcdops health --endpoints https://etcd-1:2379 --cacert ca.crt --cert me.crt --key me.key
-  etcdops health -o nagios --timeout 5s
-  etcdops health --all                    # every cluster of the inventory, the worst first
-  etcdops health --all -o prometheus      # for a textfile collector
-  etcdops health --no-ssh                 # ask etcd's own ports only";
+  etcdops health --endpoints https://etcd-1:2379 --cacert ca.crt
+  etcdops health --no-ssh                  # query only etcd's ports
+  etcdops health --all                     # all clusters, worst first
+  etcdops health --all -o prometheus       # metrics for a textfile collector
+  etcdops health -o nagios --timeout 5s";
 
 pub(super) const INIT: &str = "\
 Examples:
-  etcdops init                            # from etcdctl's variables, or you are asked
+  etcdops init                             # prompt for what is missing
   etcdops init https://etcd-1:2379 --cacert ca.crt --cert me.crt --key me.key
-  etcdops init control-1                  # a host that ssh reaches, such as one of kubeadm
+  etcdops init control-1                   # read the settings over SSH
   etcdops init --discovery-srv example.org --spare etcd-4 --yes";
 
 pub(super) const MEMBERS: &str = "\
@@ -29,23 +29,25 @@ Examples:
 
 pub(super) const UPGRADE: &str = "\
 Examples:
-  etcdops upgrade --to 3.6 --binaries /srv/etcd --plan     # /srv/etcd/3.6.16/etcd and its siblings
-  etcdops upgrade --to 3.5.35 --package etcd-server
+  etcdops upgrade --to 3.6 --binaries /srv/etcd # uses /srv/etcd/3.6.16/etcd
+  etcdops upgrade --to 3.5.35 --package etcd-server --plan
   etcdops upgrade --to 3.6.16 --command 'install-etcd $VERSION'";
 
 pub(super) const DOWNGRADE: &str = "\
-Example:
+Examples:
   etcdops downgrade --to 3.5 --binaries /srv/etcd";
 
 pub(super) const ALARMS: &str = "\
 Examples:
   etcdops alarms
-  etcdops alarms disarm                   # refused while their cause is still there";
+  etcdops alarms disarm
+  etcdops alarms disarm nospace";
 
 pub(super) const ADD_MEMBER: &str = "\
 Examples:
-  etcdops add-member etcd-4 --plan        # only show what would be done
-  etcdops add-member etcd-4 --write-inventory";
+  etcdops add-member etcd-4
+  etcdops add-member etcd-4 --plan         # show the plan only
+  etcdops add-member etcd-4 --yes --write-inventory";
 
 pub(super) const REMOVE_MEMBER: &str = "\
 Examples:
@@ -54,61 +56,65 @@ Examples:
 
 pub(super) const REPLACE_MEMBER: &str = "\
 Examples:
-  etcdops replace-member etcd-3           # its data is lost, its host is well
+  etcdops replace-member                   # choose the member from a list
+  etcdops replace-member etcd-3            # rebuild it on the same host
   etcdops replace-member etcd-3 --host etcd-4";
 
 pub(super) const PROMOTE_MEMBER: &str = "\
-Example:
+Examples:
   etcdops promote-member etcd-4";
 
 pub(super) const UPDATE_MEMBER: &str = "\
-Example:
+Examples:
   etcdops update-member etcd-1 --peer-url https://10.0.0.1:2380";
 
 pub(super) const CERTS: &str = "\
 Examples:
-  etcdops certs                           # the first to end comes first
-  etcdops certs renew --ending-in 30d     # with the key that kubeadm keeps on the hosts
+  etcdops certs                            # list certificates by expiry date
+  etcdops certs renew --ending-in 30d      # sign with the CA key on the hosts
   etcdops certs renew --ca-key ~/pki/ca.key --plan
-  etcdops certs renew etcd-1 --command 'vault-agent -config=/etc/vault/etcd.hcl -exit-after-auth'
+  etcdops certs renew etcd-1 --command 'renew-etcd-certs'
   etcdops certs replace-ca --ca new-ca.crt --ca-key new-ca.key
   etcdops certs retire-ca";
 
 pub(super) const CONVERGE: &str = "\
 Examples:
-  etcdops converge --plan                 # a drift check: 7 if anything differs
+  etcdops converge --plan                  # exit with code 7 on drift
   etcdops converge --members 5 --to 3.6";
 
 pub(super) const CREATE_CLUSTER: &str = "\
 Examples:
-  etcdops create-cluster --plan           # of all hosts in the inventory
+  etcdops create-cluster                   # use all hosts in the inventory
   etcdops create-cluster etcd-1 etcd-2 etcd-3
-  etcdops create-cluster --tls            # and makes certificates
+  etcdops create-cluster --tls             # also issue certificates
   etcdops create-cluster --srv example.org";
 
 pub(super) const RECOVER: &str = "\
 Examples:
-  etcdops recover                         # look, show what can be done, ask
-  etcdops recover --start
-  etcdops recover --from-backup --plan    # only show what would be done
-  etcdops recover --salvage               # no copy and no backup is whole";
+  etcdops recover                          # compare the options and choose
+  etcdops recover --force-new-cluster etcd-1
+  etcdops recover --from-backup            # restore the newest backup
+  etcdops recover --from-backup snapshot.db --plan";
 
 pub(super) const BACKUP: &str = "\
 Examples:
   etcdops backup
-  etcdops backup --offline etcd-3         # a cold copy, also of v2 data
-  etcdops backup --install-timer 6h";
+  etcdops backup --yes --quiet             # for cron; prints only the name
+  etcdops backup --install-timer 6h
+  etcdops backup --offline etcd-3          # cold copy, including v2 data";
 
 pub(super) const REHEARSE: &str = "\
 Examples:
   etcdops rehearse
-  etcdops rehearse --plan                 # what is made, how large, what is different
+  etcdops rehearse --plan                  # show the plan and the disk space
   etcdops rehearse --install-timer 7d";
 
 pub(super) const BACKUPS: &str = "\
 Examples:
   etcdops backups list
   etcdops backups verify --boot
+  etcdops backups prune --plan
+  etcdops backups copy BACKUP /mnt/usb
   etcdops backups add snapshot.db
   etcdops backups keys --namespace shop
   etcdops backups get /registry/secrets/shop/token";
@@ -117,59 +123,60 @@ pub(super) const TOP: &str = "\
 Examples:
   etcdops top
   etcdops top --prefix /registry/events
-  etcdops top --backup NIGHTLY --since LAST_WEEK";
+  etcdops top --since BACKUP               # show growth since a backup";
 
 pub(super) const RESTORE_KEYS: &str = "\
 Examples:
-  etcdops restore-keys --namespace shop --from NIGHTLY --plan     # only show what differs
-  etcdops restore-keys --namespace shop --from NIGHTLY
-  etcdops restore-keys --prefix /app/ --delete-extra --from NIGHTLY
-  etcdops restore-keys /app/config --from NIGHTLY";
+  etcdops restore-keys --namespace shop --from BACKUP --plan
+  etcdops restore-keys --prefix /app/ --delete-extra --from BACKUP
+  etcdops restore-keys /app/config --from BACKUP";
 
 pub(super) const CLEAN: &str = "\
 Examples:
-  etcdops clean --plan                    # what would be removed, and what stays
+  etcdops clean --plan                     # show what would be deleted
   etcdops clean
   etcdops clean etcd-2 --yes";
 
 pub(super) const RUN: &str = "\
 Examples:
   etcdops run restart --set hosts=etcd-1,etcd-2
-  etcdops run ./mine.yaml --set host=etcd-1
-  etcdops runbooks list                   # which there are";
+  etcdops run ./my-runbook.yaml --set host=etcd-1
+  etcdops runbooks list                    # list the available runbooks";
 
 pub(super) const PLAN: &str = "\
 Examples:
   etcdops plan restart --set hosts=etcd-1
   etcdops plan restart --set hosts=etcd-1 --plan-out restart.plan
-  etcdops apply restart.plan              # carries out exactly that";
+  etcdops apply restart.plan";
 
 pub(super) const APPLY: &str = "\
-Example:
+Examples:
+  etcdops restart etcd-1 --plan-out restart.plan
   etcdops apply restart.plan";
 
 pub(super) const RESUME: &str = "\
 Examples:
-  etcdops resume                          # the newest run that has not ended
+  etcdops resume                           # the newest unfinished run
   etcdops resume k3f9
-  etcdops resume 2026-11-20-1304-k3f9 --from etcd-1      # begun on another machine";
+  etcdops resume k3f9 --from etcd-1        # a run from another machine";
 
 pub(super) const RUNS: &str = "\
 Examples:
   etcdops runs list
   etcdops runs show --plan
-  etcdops runs show --follow              # what another session does now
+  etcdops runs show --follow               # watch a run in another terminal
   etcdops runs report k3f9 --to report.html
   etcdops runs abandon k3f9";
 
 pub(super) const CONFIG: &str = "\
 Examples:
   etcdops config check
-  etcdops config show --cluster tools-k8s
+  etcdops config show --cluster prod
   etcdops config schema";
 
 pub(super) const RUNBOOKS: &str = "\
 Examples:
+  etcdops runbooks list
   etcdops runbooks new rolling-reboot --from reboot
   etcdops runbooks check rolling-reboot
   etcdops runbooks reference service.stop leader.move";
@@ -179,6 +186,12 @@ Examples:
   etcdops playground up
   etcdops playground up --members 5 --spare 1 --etcd /opt/etcd-v3.6.0
   etcdops playground down";
+
+pub(super) const HELP: &str = "\
+Examples:
+  etcdops help recover
+  etcdops help backups verify
+  etcdops help exit-codes";
 
 #[cfg(test)]
 mod tests {
@@ -202,7 +215,7 @@ mod tests {
         for inner in command().get_subcommands().filter(|inner| !inner.is_hide_set()) {
             let name = inner.get_name();
             let shown = inner.get_after_help().map(ToString::to_string).unwrap_or_default();
-            let lines = shown.lines().map(str::trim).filter(|line| line.starts_with("etcdops "));
+            let lines = shown.lines().map(str::trim).filter(|line| line.starts_with("etcdops ") && !line.contains('|'));
             let mut count = 0;
             for line in lines {
                 count += 1;
@@ -210,7 +223,7 @@ mod tests {
                 assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
             }
             assert!(count > 0 || name == "completions", "{name} has no example");
-            assert!(shown.lines().all(|line| line.chars().count() <= 100), "{name}");
+            assert!(shown.lines().all(|line| line.chars().count() <= 80), "{name}");
         }
     }
 }

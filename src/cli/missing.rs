@@ -16,22 +16,21 @@ use crate::ui::{OutputOptions, Ui, can_ask};
 const UNASKED: [&str; 9] = ["--plan", "--manual", "--yes", "-y", "--plan-out", "-o", "--output", "--quiet", "-q"];
 
 /// The command line with the missing word; `Err`: the operator chose nothing. `None`: no word is missing, or no question is possible.
-pub(super) fn ask(words: &[OsString], error: &clap::Error, program: Command) -> Option<Result<Vec<OsString>, Exit>> {
+pub(super) fn ask(words: &[OsString], error: &clap::Error, command: &Command) -> Option<Result<Vec<OsString>, Exit>> {
     let plain: Vec<&str> = words.iter().filter_map(|word| word.to_str()).collect();
     let is_unasked = |word: &&str| UNASKED.contains(&word.split('=').next().unwrap_or(word));
     if !can_ask() || plain.len() != words.len() || plain.iter().any(is_unasked) {
         return None;
     }
-    let command = named(program, &plain);
     let ui = Ui::new(OutputOptions::default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
     let prompt = Prompt::new(&ui);
     let added = match error.kind() {
         ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            runtime.block_on(subcommand(&prompt, &command))
+            runtime.block_on(subcommand(&prompt, command))
         }
         ErrorKind::MissingRequiredArgument => {
-            let argument = missing_argument(error, &command)?;
+            let argument = missing_argument(error, command)?;
             let known = CompletionSource::from_words(words);
             // Before `block_on`: these look-ups may start a runtime of their own.
             let found = choices(&known, &argument);
@@ -47,17 +46,6 @@ pub(super) fn ask(words: &[OsString], error: &clap::Error, program: Command) -> 
     let shown = whole.iter().skip(1).map(|word| word.to_string_lossy().into_owned());
     ui.say(&format!("\n$ etcdops {}\n", one_line(&join(shown))));
     Some(Ok(whole))
-}
-
-/// The innermost command that the words name.
-fn named(mut command: Command, words: &[&str]) -> Command {
-    command.build();
-    for word in words.iter().skip(1) {
-        if let Some(inner) = command.find_subcommand(word) {
-            command = inner.clone();
-        }
-    }
-    command
 }
 
 fn missing_argument(error: &clap::Error, command: &Command) -> Option<Arg> {

@@ -1,51 +1,95 @@
-//! Help, and usage errors. They suggest no command that changes something, and show hidden characters instead of printing them.
+//! Usage errors. The hint for a typo is a help command, so pasting it never changes a cluster.
 
-use std::ffi::OsString;
+use std::error::Error;
 
-use clap::Parser;
-use clap::error::{ContextKind, ContextValue};
+use clap::Command;
+use clap::error::{ContextKind, ErrorKind};
 
-use super::Cli;
-use crate::base::printable::{one_line, own_colours};
-use crate::session::Exit;
-use crate::ui::{OutputOptions, Ui};
+use super::scan::{Scan, find_flag};
+use crate::base::nearest::nearest;
+use crate::base::printable::one_line;
+use crate::session::Failure;
 
-/// Commands that change nothing, whatever their flags.
-const LOOKS: [&str; 8] = ["init", "health", "members", "logs", "config", "runbooks", "completions", "plan"];
+/// `what` is "command" or "flag".
+pub(super) fn unknown(what: &str, typed: &str) -> Failure {
+    Failure::usage(format!("unknown {what} `{}`", one_line(typed)))
+}
 
-/// The error to show for these words. A mistake in typing must not lead to a command that changes something.
-pub(super) fn safe_error(words: &[OsString], error: clap::Error) -> clap::Error {
-    let mut error = visible(words).unwrap_or(error);
-    if let Some(ContextValue::Strings(mut names)) = error.remove(ContextKind::SuggestedSubcommand) {
-        names.retain(|name| LOOKS.contains(&name.as_str()));
-        if !names.is_empty() {
-            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
-        }
+pub(super) fn unexpected_argument(typed: &str) -> Failure {
+    Failure::usage(format!("unexpected argument `{}`", one_line(typed)))
+}
+
+fn help_command(path: &[&str]) -> String {
+    [&["etcdops", "help"][..], path].concat().join(" ")
+}
+
+/// The error for a word that is not a subcommand of the scanned command. `topics` are other valid words.
+pub(super) fn unknown_command(scan: &Scan<'_>, typed: &str, topics: &[&str]) -> Failure {
+    let below = |name: &str| [&scan.path[..], &[name]].concat().join(" ");
+    let visible = scan.command.get_subcommands().filter(|inner| !inner.is_hide_set());
+    let failure = unknown("command", &below(typed));
+    match nearest(typed, visible.map(Command::get_name).chain(topics.iter().copied())).map(below) {
+        Some(near) => failure.cause(format!("Did you mean `{near}`?")).hint(help_command(&[&near])),
+        None => failure.hint(help_command(&scan.path)),
     }
-    error
 }
 
-/// The error for arguments with hidden characters: clap repeats them in its message, so it is made again with visible ones.
-fn visible(words: &[OsString]) -> Option<clap::Error> {
-    let shown: Vec<String> = words.iter().map(|word| one_line(&word.to_string_lossy())).collect();
-    let is_same = std::iter::zip(words, &shown).all(|(word, shown)| word.as_os_str() == shown.as_str());
-    if is_same { None } else { Cli::try_parse_from(shown).err() }
+fn unknown_flag(scan: &Scan<'_>, typed: &str) -> Failure {
+    if find_flag(scan.command, typed).is_some() {
+        return Failure::usage(format!("{typed} must come after `{}`", scan.path.join(" ")));
+    }
+    let visible = scan.command.get_arguments().filter(|arg| !arg.is_hide_set());
+    let names = visible.flat_map(|arg| arg.get_long_and_visible_aliases().unwrap_or_default());
+    match typed.strip_prefix("--").and_then(|name| nearest(name, names)) {
+        Some(near) => unknown("flag", typed).cause(format!("Did you mean `--{near}`?")),
+        None => unknown("flag", typed),
+    }
 }
 
-/// Prints help, the version, or a usage error.
-pub(super) fn show(error: &clap::Error) -> Exit {
-    let ui = Ui::new(OutputOptions::default());
-    let text = |coloured: bool| {
-        let styled = error.render();
-        let text = if coloured { own_colours(&styled.ansi().to_string()) } else { styled.to_string() };
-        let lines: Vec<&str> = text.trim_end().lines().map(str::trim_end).collect();
-        lines.join("\n")
+/// The parser's error in the format of all other errors.
+pub(super) fn explain(scan: &Scan<'_>, error: &clap::Error) -> Failure {
+    let context = |kind| error.get(kind).map(|value| one_line(&value.to_string())).unwrap_or_default();
+    let (argument, value) = (context(ContextKind::InvalidArg), context(ContextKind::InvalidValue));
+    let name = argument.split(' ').next().unwrap_or_default();
+    let invalid = || Failure::usage(format!("invalid value `{value}` for {name}"));
+    let failure = match error.kind() {
+        ErrorKind::InvalidSubcommand => return unknown_command(scan, &context(ContextKind::InvalidSubcommand), &[]),
+        ErrorKind::UnknownArgument if argument.starts_with('-') => unknown_flag(scan, &argument),
+        ErrorKind::UnknownArgument => unexpected_argument(&argument),
+        ErrorKind::InvalidValue if value.is_empty() => Failure::usage(format!("missing value for {argument}")),
+        ErrorKind::InvalidValue => invalid().cause(format!("Valid values: {}", context(ContextKind::ValidValue))),
+        ErrorKind::ValueValidation => match error.source() {
+            Some(source) => Failure::usage(format!("invalid value for {name}")).cause(one_line(&source.to_string())),
+            None => invalid(),
+        },
+        ErrorKind::TooManyValues => Failure::usage(format!("unexpected value `{value}` for {name}")),
+        ErrorKind::MissingRequiredArgument => Failure::usage(format!("missing required argument {argument}")),
+        ErrorKind::ArgumentConflict => {
+            let (prior, command) = (context(ContextKind::PriorArg), context(ContextKind::InvalidSubcommand));
+            Failure::usage(match if argument.is_empty() { &command } else { &argument } {
+                this if *this == prior => format!("cannot use {name} more than once"),
+                this if prior.is_empty() => format!("cannot use {this} with the other arguments"),
+                this => format!("cannot use {this} with {prior}"),
+            })
+        }
+        kind => Failure::usage(kind.as_str().unwrap_or("invalid command line")),
     };
-    if error.use_stderr() {
-        ui.talk(&text(ui.screen.color_talk));
-        Exit::Usage
-    } else {
-        ui.data(&text(ui.screen.color_data));
-        Exit::Done
+    let is_global = find_flag(scan.command, name).is_some_and(clap::Arg::is_global_set);
+    failure.hint(if is_global { help_command(&["flags"]) } else { help_command(&scan.path) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hint_for_a_typo_is_a_help_command() {
+        let program = crate::cli::built();
+        for (typed, meant) in
+            [("statr", "start"), ("stpo", "stop"), ("recovr", "recover"), ("backu", "backup"), ("helth", "health")]
+        {
+            let failure = unknown_command(&Scan::new(&program, &[]), typed, &[]);
+            assert_eq!(failure.hint, Some(format!("etcdops help {meant}")));
+        }
     }
 }

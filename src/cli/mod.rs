@@ -5,15 +5,20 @@
 mod candidates;
 mod complete;
 mod examples;
+mod help;
 mod missing;
 mod mistakes;
 mod nagios;
 mod no_ssh;
+mod scan;
+mod spellings;
+mod values;
 
 use std::ffi::OsString;
 use std::sync::Once;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::base::quote;
 use crate::commands;
@@ -22,24 +27,11 @@ use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::error_view::ErrorView;
 use crate::ui::{Format, OutputOptions, Ui};
+use scan::Scan;
 
-const AFTER_HELP: &str = "\
-Exit codes:
-   0 done, healthy                   10 degraded
-   1 a step failed after changes     11 no quorum
-   2 usage or configuration          12 unknown: nothing could be asked
-   3 refused, nothing changed        70 a bug in etcdops
-   4 declined, nothing changed
-   5 stopped after changes began
-   6 in doubt: look before acting
-   7 `converge --plan`: not as declared
-After a run that ended with 1, 5 or 6 `etcdops resume RUN` carries on.
-
-`etcdops COMMAND --help` has examples.";
-
-/// Carries out whole etcd procedures across hosts: look, plan, ask, act, verify; with a record.
+/// Run etcd maintenance and recovery procedures over SSH
 #[derive(Debug, Parser)]
-#[command(name = "etcdops", version, after_help = AFTER_HELP, max_term_width = 110)]
+#[command(name = "etcdops", version, after_help = help::EXIT_CODES)]
 #[command(propagate_version = true, disable_help_subcommand = true)]
 struct Cli {
     #[command(flatten)]
@@ -51,13 +43,16 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum ProgramCommand {
-    /// Show the health of the cluster and of every member
+    /// Check the cluster and every member
+    ///
+    /// Exits with 0 if the cluster is healthy, 10 if it is degraded, 11 if it has no quorum, and 12 if its state is
+    /// unknown.
     #[command(after_help = examples::HEALTH, alias = "status")]
     Health(commands::health::HealthArgs),
-    /// List the members, even without a quorum
+    /// List members, even without quorum
     #[command(after_help = examples::MEMBERS)]
     Members,
-    /// Find a cluster and its hosts, and write the inventory
+    /// Discover a cluster and write its inventory
     #[command(after_help = examples::INIT)]
     Init(commands::init::InitArgs),
     /// Show the logs of all members, merged by time
@@ -65,88 +60,102 @@ enum ProgramCommand {
     Logs(commands::logs::LogsArgs),
     #[command(flatten)]
     Plain(commands::plain::PlainCommand),
-    /// Bring all members to a newer version of etcd, one at a time
+    /// Upgrade etcd, one member at a time
     #[command(after_help = examples::UPGRADE)]
     Upgrade(commands::upgrade::UpgradeArgs),
-    /// Bring all members back to an older version of etcd, as far as etcd allows it
+    /// Downgrade etcd, one member at a time
     #[command(after_help = examples::DOWNGRADE)]
     Downgrade(commands::upgrade::UpgradeArgs),
-    /// Add a member on a host where etcd is installed and stopped
+    /// Add a member
     #[command(after_help = examples::ADD_MEMBER)]
     AddMember(commands::membership::AddMemberArgs),
-    /// Remove a member, and keep its host from rejoining
+    /// Remove a member and fence its host
+    ///
+    /// Fencing keeps etcd from starting on that host again.
     #[command(after_help = examples::REMOVE_MEMBER)]
     RemoveMember(commands::membership::RemoveArgs),
-    /// Replace a member, dead or alive, on the same host or another one
+    /// Replace a member, on the same host or a new one
+    ///
+    /// The old member can be running or dead. The cluster must have quorum. If it does not, use 'etcdops recover'.
     #[command(after_help = examples::REPLACE_MEMBER)]
     ReplaceMember(commands::membership::ReplaceMemberArgs),
-    /// Turn a learner that has caught up into a voter
+    /// Promote a learner to voter
     #[command(after_help = examples::PROMOTE_MEMBER)]
     PromoteMember(commands::membership::PromoteArgs),
     /// Change the peer URL of a member
     #[command(after_help = examples::UPDATE_MEMBER)]
     UpdateMember(commands::membership::UpdateArgs),
-    /// List etcd's alarms with their meaning and their cure; take them back once their cause is gone
+    /// List and disarm alarms
     #[command(after_help = examples::ALARMS)]
     Alarms(commands::alarms::AlarmsArgs),
-    /// List all certificates of the cluster, renew them, or change their authority
+    /// List and renew certificates, or replace the CA
     #[command(after_help = examples::CERTS)]
     Certs(commands::certs::CertsArgs),
-    /// Bring the cluster to the version and size that the inventory declares; with --plan: exit code 7 if it differs
+    /// Match the size and version declared in the inventory
     #[command(after_help = examples::CONVERGE)]
     Converge(commands::converge::ConvergeArgs),
-    /// Create a new cluster on hosts where etcd is installed
+    /// Bootstrap a new cluster on hosts that have etcd installed
     #[command(after_help = examples::CREATE_CLUSTER)]
     CreateCluster(commands::create_cluster::CreateClusterArgs),
-    /// Recover a lost cluster: show each option and what it loses, then ask
+    /// Recover from quorum loss or data loss (force-new-cluster)
+    ///
+    /// Without a recovery method, this command checks all hosts and backups, shows how much data each option loses,
+    /// and asks you to choose.
     #[command(after_help = examples::RECOVER)]
     Recover(commands::recover::RecoverArgs),
-    /// Take a verified backup
+    /// Take and verify a backup
+    ///
+    /// The backup is saved in the backup store on this machine. Use 'etcdops backups' to manage it.
     #[command(after_help = examples::BACKUP)]
     Backup(commands::backup::BackupArgs),
-    /// Rehearse a recovery from the newest backup, on a temporary cluster of this machine
+    /// Test a restore on a temporary local cluster
     #[command(after_help = examples::REHEARSE)]
     Rehearse(commands::rehearse::RehearseArgs),
-    /// The backup library: list, show, verify, prune, remove, copy, add, extract, salvage, keys, get, diff
+    /// List, verify, prune, sync and inspect existing backups
     #[command(subcommand, after_help = examples::BACKUPS)]
     Backups(commands::backups::BackupsCommand),
-    /// Show what fills the database: keys, bytes and old revisions by prefix, live or in a backup
+    /// Show which key prefixes use the most space
     #[command(after_help = examples::TOP)]
     Top(commands::top::TopArgs),
-    /// Put single keys of a backup back into the running cluster: by prefix, namespace or name
+    /// Restore deleted or overwritten keys into the live cluster
     #[command(after_help = examples::RESTORE_KEYS)]
     RestoreKeys(commands::restore_keys::RestoreKeysArgs),
-    /// Remove old copies of data that earlier runs left on hosts
+    /// Delete old data directories that earlier runs left on hosts
     #[command(after_help = examples::CLEAN)]
     Clean(commands::clean::CleanArgs),
-    /// Run any runbook
+    /// Run a built-in or custom runbook
     #[command(after_help = examples::RUN)]
     Run(commands::run::RunArgs),
-    /// Show the plan of a runbook; with --plan-out, save it for `apply`
+    /// Show or save the plan of a runbook without running it
     #[command(after_help = examples::PLAN)]
     #[command(mut_arg("plan", hide), mut_arg("yes", hide), mut_arg("write_inventory", hide))]
     Plan(commands::run::RunArgs),
-    /// Carry out a saved plan exactly, or refuse if the cluster has changed
+    /// Run a saved plan
+    ///
+    /// The plan runs exactly as saved. It is refused if the cluster has changed since.
     #[command(after_help = examples::APPLY)]
     Apply(commands::run::ApplyArgs),
-    /// Resume a run after a crash, an interruption or a failure
+    /// Resume an interrupted or failed run
     #[command(after_help = examples::RESUME)]
     Resume(commands::resume::ResumeArgs),
-    /// Past and unfinished runs: list, show, abandon
+    /// List, show, report on or abandon runs
     #[command(subcommand, after_help = examples::RUNS)]
     Runs(commands::runs::RunsCommand),
-    /// Show every value of the configuration, or check it on the hosts
+    /// Show or validate the inventory
     #[command(subcommand, after_help = examples::CONFIG)]
     Config(commands::config::ConfigCommand),
-    /// List, show, check and create runbooks; explain their parts
+    /// List, show, validate or create runbooks
     #[command(subcommand, after_help = examples::RUNBOOKS)]
     Runbooks(commands::runbooks::RunbooksCommand),
-    /// Print the completion script of a shell
+    /// Print a shell completion script
     Completions(commands::completions::CompletionsArgs),
-    /// A temporary local cluster of real etcd processes, for trying out every command
+    /// Run a temporary local cluster to try etcdops
     #[command(subcommand, after_help = examples::PLAYGROUND)]
     Playground(commands::playground::PlaygroundCommand),
-    /// Write the files that are made from the program
+    /// Show help for a command or topic
+    #[command(after_help = examples::HELP)]
+    Help(help::HelpArgs),
+    /// Generate man pages and completion scripts
     #[command(subcommand, hide = true)]
     Generate(commands::generate::GenerateCommand),
 }
@@ -190,13 +199,23 @@ async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, F
         ProgramCommand::Runbooks(args) => commands::runbooks::run(context, args),
         ProgramCommand::Completions(args) => commands::completions::run(context, args),
         ProgramCommand::Playground(args) => commands::playground::run(context, args).await,
+        ProgramCommand::Help(args) => help::run(&context.ui, args, &built()),
         ProgramCommand::Generate(args) => commands::generate::run(args, self::command()),
     }
 }
 
 /// The whole command line as clap knows it: for completion, manuals and tests.
 pub fn command() -> clap::Command {
-    Cli::command()
+    values::apply(Cli::command())
+}
+
+/// Checks a command line without running it, including spellings of etcdctl. The first word is the program's name.
+pub fn accepts(words: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error> {
+    match parse(&mut words.iter().map(|word| word.as_ref().to_owned()).collect()) {
+        Ok(_) => Ok(()),
+        Err(Rejected::Parser(error)) => Err(error),
+        Err(Rejected::Spelling(failure)) => Err(clap::Error::raw(ErrorKind::UnknownArgument, failure.what)),
+    }
 }
 
 /// Runs the program with these arguments (the first is its own name) and returns the exit code. Never exits, never panics.
@@ -208,34 +227,77 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
     catch_panics();
     let words: Vec<OsString> = words.into_iter().collect();
     let for_monitoring = nagios::is_requested(&words);
-    let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| parse_and_run(&words, for_monitoring)));
+    let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| parse_and_run(words, for_monitoring)));
     match outcome {
         Ok(exit) => exit.code(),
-        Err(_) if for_monitoring => nagios::unknown("a bug in etcdops: stderr says which").code(),
+        Err(_) if for_monitoring => nagios::unknown("internal error in etcdops (see stderr)").code(),
         Err(_) => Exit::Bug.code(),
     }
 }
 
-fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
-    Cli::try_parse_from(words).map_err(|error| mistakes::safe_error(words, error))
+/// The command tree with global flags and defaults propagated to all subcommands.
+fn built() -> clap::Command {
+    let mut program = command();
+    program.build();
+    program
 }
 
-fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
-    let cli = match parse(words) {
-        Ok(cli) => cli,
-        Err(error) => {
-            match missing::ask(words, &error, command()) {
-                Some(Ok(whole)) => return parse_and_run(&whole, for_monitoring),
-                Some(Err(exit)) => return exit,
-                None => {}
+/// Why a command line does not run a command.
+#[derive(Debug)]
+enum Rejected {
+    /// A usage error, or a request for help or the version.
+    Parser(clap::Error),
+    /// Another tool's spelling, whose meaning differs here.
+    Spelling(Failure),
+}
+
+/// Parses a command line. If it uses spellings of etcdctl, `words` is replaced with its translation.
+fn parse(words: &mut Vec<OsString>) -> Result<Cli, Rejected> {
+    let strictly = |words: &[OsString]| Cli::from_arg_matches(&command().try_get_matches_from(words)?);
+    if let Ok(cli) = strictly(words) {
+        return Ok(cli);
+    }
+    *words = spellings::translate(&built(), words).map_err(Rejected::Spelling)?;
+    strictly(words).map_err(Rejected::Parser)
+}
+
+/// Prints help, the version or a usage error, or prompts for a missing argument and runs the command.
+fn handle_rejected(words: &[OsString], rejected: Rejected, for_monitoring: bool) -> Exit {
+    let ui = Ui::new(OutputOptions::default());
+    let program = built();
+    let scan = Scan::new(&program, words);
+    let failure = match rejected {
+        Rejected::Spelling(failure) => failure,
+        Rejected::Parser(error) => match (missing::ask(words, &error, scan.command), error.kind()) {
+            (Some(Ok(whole)), _) => return parse_and_run(whole, for_monitoring),
+            (Some(Err(exit)), _) => return exit,
+            (None, ErrorKind::DisplayHelp) => {
+                ui.data(&help::Style::of_stdout(&ui).page(&program, &scan));
+                return Exit::Done;
             }
-            let exit = mistakes::show(&error);
-            return if for_monitoring && exit != Exit::Done { nagios::unknown(&error.to_string()) } else { exit };
-        }
+            (None, ErrorKind::DisplayVersion) => {
+                ui.data(&error.to_string());
+                return Exit::Done;
+            }
+            (None, ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) => {
+                ui.talk(&help::Style::of_stderr(&ui).page(&program, &scan));
+                return Exit::Usage;
+            }
+            (None, _) => mistakes::explain(&scan, &error),
+        },
+    };
+    show(&ui, &failure);
+    if for_monitoring { nagios::unknown(&failure.one_line()) } else { failure.exit }
+}
+
+fn parse_and_run(mut words: Vec<OsString>, for_monitoring: bool) -> Exit {
+    let cli = match parse(&mut words) {
+        Ok(cli) => cli,
+        Err(rejected) => return handle_rejected(&words, rejected, for_monitoring),
     };
     let context = Context::new(GlobalOptions { subcommands: subcommands(), ..cli.global });
     if context.ui.manner.format == Format::Prometheus && !matches!(cli.command, Some(ProgramCommand::Health(_))) {
-        show(&context.ui, &Failure::usage("only `health` has metrics").hint("etcdops health --all -o prometheus"));
+        show(&context.ui, &Failure::usage("only `health` supports -o prometheus").hint("etcdops health -o prometheus"));
         return Exit::Usage;
     }
     let result = execute(&context, cli.command.as_ref());
@@ -244,7 +306,7 @@ fn parse_and_run(words: &[OsString], for_monitoring: bool) -> Exit {
         Ok(FollowUp::Command(words)) => {
             context.ui.say(&format!("\n$ {}\n", quote::join(&words)));
             let words: Vec<OsString> = words.into_iter().map(OsString::from).collect();
-            parse_and_run(&words, for_monitoring)
+            parse_and_run(words, for_monitoring)
         }
         Ok(FollowUp::End(Exit::Done)) if context.ui.data_lost() => Exit::Refused,
         Ok(FollowUp::End(exit)) => exit,
@@ -268,11 +330,10 @@ fn execute(context: &Context, command: Option<&ProgramCommand>) -> Result<Follow
     if context.global.no_ssh {
         no_ssh::check(command)?;
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(Exit::Refused, "cannot start").cause(error.to_string()))?;
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().map_err(|error| {
+            Failure::new(Exit::Refused, "failed to start the async runtime").cause(error.to_string())
+        })?;
     let result = match command {
         Some(command) => runtime.block_on(dispatch(context, command)).map(FollowUp::End),
         None => runtime.block_on(commands::home::run(context)),
@@ -318,13 +379,8 @@ mod tests {
     }
 
     #[test]
-    fn a_typo_suggests_no_command_that_changes_something() {
-        let said = |word: &str| super::parse(&["etcdops".into(), word.into()]).unwrap_err().to_string();
-        for word in ["statr", "strat", "stpo", "retsart", "recovr", "add-membr"] {
-            assert!(!said(word).contains("similar"), "{word}: {}", said(word));
-        }
-        assert!(said("helth").contains("'health'"), "{}", said("helth"));
-        assert!(super::parse(&["etcdops".into(), "status".into()]).is_ok());
+    fn status_is_an_alias_of_health() {
+        assert!(super::accepts(&["etcdops", "status"]).is_ok());
     }
 
     /// The commands with the flags of a plan, in order.
@@ -350,7 +406,7 @@ mod tests {
     /// A suggested command has the flags that select the cluster, if it needs them.
     #[test]
     fn each_command_either_needs_a_cluster_or_not() {
-        let alone = ["apply", "completions", "generate", "init", "playground", "resume", "runbooks", "runs"];
+        let alone = ["apply", "completions", "generate", "help", "init", "playground", "resume", "runbooks", "runs"];
         let flags = ClusterFlags { subcommands: super::subcommands(), ..ClusterFlags::default() }.of_cluster("b");
         for name in &flags.subcommands {
             let suggested = flags.add_to_text(&format!("etcdops {name}"));

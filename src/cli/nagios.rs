@@ -11,8 +11,10 @@ const UNKNOWN: u8 = 3;
 /// `health -o nagios`, in any spelling; also if the rest of the line is wrong.
 pub(super) fn is_requested(words: &[OsString]) -> bool {
     let words: Vec<&str> = words.iter().skip(1).filter_map(|word| word.to_str()).collect();
-    let flag = |pair: &[&str]| matches!(pair, ["-o" | "--output", "nagios"]);
-    let joined = |word: &&str| matches!(*word, "-onagios" | "-o=nagios" | "--output=nagios");
+    let flag = |pair: &[&str]| matches!(pair, ["-o" | "--output" | "-w" | "--write-out", "nagios"]);
+    let joined = |word: &&str| {
+        matches!(word.strip_suffix("nagios"), Some("-o" | "-o=" | "--output=" | "-w" | "-w=" | "--write-out="))
+    };
     words.contains(&"health") && (words.windows(2).any(flag) || words.iter().any(joined))
 }
 
@@ -37,6 +39,7 @@ mod tests {
             "etcdops health -onagios --cluster x",
             "etcdops --output nagios --bogus health",
             "etcdops health --output=nagios",
+            "etcdops health -w nagios",
         ] {
             assert!(asked(line), "{line}");
         }

@@ -8,9 +8,11 @@ use crate::session::Failure;
 pub(super) fn check(command: Option<&ProgramCommand>) -> Result<(), Failure> {
     let Some(command) = command else { return Ok(()) };
     let is_supported = match command {
-        ProgramCommand::Health(_) | ProgramCommand::Members | ProgramCommand::Top(_) | ProgramCommand::Config(_) => {
-            true
-        }
+        ProgramCommand::Health(_)
+        | ProgramCommand::Members
+        | ProgramCommand::Top(_)
+        | ProgramCommand::Config(_)
+        | ProgramCommand::Help(_) => true,
         ProgramCommand::Alarms(args) => args.what.is_none(),
         ProgramCommand::Runs(what) => {
             matches!(what, RunsCommand::List | RunsCommand::Show { .. } | RunsCommand::Report { .. })

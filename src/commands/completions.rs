@@ -28,12 +28,15 @@ impl CompletedShell {
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
-Try it in this shell:
-  bash:  source <(etcdops completions bash)
-  zsh:   source <(etcdops completions zsh)
-  fish:  etcdops completions fish | source
-For good: write it to ~/.local/share/bash-completion/completions/etcdops, to a file _etcdops in a
-folder of zsh's $fpath, or to ~/.config/fish/completions/etcdops.fish.")]
+Examples:
+  source <(etcdops completions bash)       # enable in the current shell
+  source <(etcdops completions zsh)
+  etcdops completions fish | source
+
+To enable completion permanently, save the script as:
+  bash  ~/.local/share/bash-completion/completions/etcdops
+  zsh   _etcdops in a directory on $fpath
+  fish  ~/.config/fish/completions/etcdops.fish")]
 pub struct CompletionsArgs {
     /// Shell to complete: bash, zsh or fish
     #[arg(value_enum, hide_possible_values = true)]
@@ -72,12 +75,22 @@ complete -F _etcdops etcdops
 const ZSH: &str = r#"#compdef etcdops
 # Completion of etcdops for zsh. Made by `etcdops completions zsh`.
 _etcdops() {
-    local -a values shown open open_shown
-    local line value
-    for line in "${(@f)$(ETCDOPS_COMPLETE=zsh "${(Q)words[1]}" -- "${(@Q)words[1,CURRENT]}" 2>/dev/null)}"; do
+    local -a lines values shown open open_shown
+    local line value tilde=
+    local -i width=0
+    lines=("${(@f)$(ETCDOPS_COMPLETE=zsh "${(Q)words[1]}" -- "${(@Q)words[1,CURRENT]}" 2>/dev/null)}")
+    # compadd would quote a leading tilde, so keep it out of the matches.
+    compset -P '\~/' && tilde='~/'
+    for line in "${lines[@]}"; do
+        value="${line%%$'\t'*}"
+        (( $#value > width )) && width=$#value
+    done
+    for line in "${lines[@]}"; do
         value="${line%%$'\t'*}"
         [[ -n "$value" ]] || continue
-        line="${line/$'\t'/  -- }"
+        [[ "$line" == *$'\t'* ]] && line="${(r:width:)value}  -- ${line#*$'\t'}"
+        line="${line[1,COLUMNS-1]}"
+        value="${value#"$tilde"}"
         if [[ "$value" == *[=/:,] ]]; then
             open+=("$value")
             open_shown+=("$line")

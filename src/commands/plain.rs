@@ -34,11 +34,13 @@ fn needs_hosts(parameter: &Parameter) -> bool {
     parameter.kind == ParameterType::Host && parameter.many && parameter.default.is_none()
 }
 
-/// The lines below the help of a command.
-fn examples(command: &RunbookCommand) -> Option<String> {
-    let lines = &command.header.examples;
-    let title = if lines.len() == 1 { "Example" } else { "Examples" };
-    (!lines.is_empty()).then(|| format!("{title}:\n  {}", lines.join("\n  ")))
+/// The summaries of commands that only group others.
+const GROUPS: [(&str, &str); 1] = [("debug-log", "Turn debug logging on or off")];
+
+/// The examples of these commands, for the help.
+fn examples<'a>(commands: impl IntoIterator<Item = &'a RunbookCommand>) -> String {
+    let lines = commands.into_iter().flat_map(|command| &command.header.examples);
+    lines.fold("Examples:".to_owned(), |text, line| format!("{text}\n  {line}"))
 }
 
 fn described(name: &'static str, command: &'static RunbookCommand) -> Command {
@@ -92,14 +94,16 @@ impl Subcommand for PlainCommand {
     fn augment_subcommands(mut program: Command) -> Command {
         for command in COMMANDS.iter() {
             program = match command.words() {
-                (name, None) => {
-                    program.subcommand(described(name, command).after_help(examples(command).unwrap_or_default()))
-                }
+                (name, None) => program.subcommand(described(name, command).after_help(examples([command]))),
                 (group, Some(name)) => {
                     if program.find_subcommand(group).is_none() {
                         let empty = Command::new(group).subcommand_required(true).arg_required_else_help(true);
-                        let help = examples(command).unwrap_or_default();
-                        program = program.subcommand(empty.about(&command.header.about).after_help(help));
+                        let help = examples(COMMANDS.iter().filter(|other| other.words().0 == group));
+                        let about = GROUPS
+                            .iter()
+                            .find(|(name, _)| *name == group)
+                            .map_or(command.header.about.as_str(), |(_, about)| *about);
+                        program = program.subcommand(empty.about(about).after_help(help));
                     }
                     program.mut_subcommand(group, |group| group.subcommand(described(name, command)))
                 }

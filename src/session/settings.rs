@@ -17,95 +17,80 @@ use crate::ui::{Format, OutputOptions};
 
 /// Flags that every command has.
 #[derive(Clone, Debug, Default, clap::Args)]
-#[command(next_help_heading = "Global options")]
+#[command(next_help_heading = "Connection")]
 pub struct GlobalOptions {
-    /// The inventory.
-    #[arg(
-        help = "The inventory (default: $ETCDOPS_CONFIG, or etcdops.yaml here, in ~/.config/etcdops/, in /etc/etcdops/)",
-        long,
-        global = true,
-        value_name = "FILE"
-    )]
+    /// Read this inventory (default: etcdops.yaml in the current directory, ~/.config/etcdops or /etc/etcdops)
+    #[arg(long, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
 
-    /// The cluster, if the inventory has several
+    /// Select a cluster from the inventory
     #[arg(long, global = true, value_name = "NAME")]
     pub cluster: Option<String>,
 
-    /// Client URLs, separated by commas
+    /// Connect to these client URLs (comma-separated)
     #[arg(long, global = true, value_name = "URLS", value_delimiter = ',')]
     pub endpoints: Vec<String>,
 
-    /// Find the endpoints through the SRV records of this domain
+    /// Discover endpoints from DNS SRV records
     #[arg(long, global = true, value_name = "DOMAIN")]
     pub discovery_srv: Option<String>,
 
-    /// Suffix of the SRV service name
+    /// Use this suffix in the SRV service name
     #[arg(long, global = true, value_name = "NAME")]
     pub discovery_srv_name: Option<String>,
 
-    /// The trusted CA certificates
-    #[arg(long, global = true, value_name = "FILE")]
+    /// Verify servers with this CA bundle
+    #[arg(long, global = true, value_name = "FILE", help_heading = "Credentials")]
     pub cacert: Option<PathBuf>,
 
-    /// The client certificate
-    #[arg(long, global = true, value_name = "FILE")]
+    /// Authenticate with this client certificate
+    #[arg(long, global = true, value_name = "FILE", help_heading = "Credentials")]
     pub cert: Option<PathBuf>,
 
-    /// The client certificate's key
-    #[arg(long, global = true, value_name = "FILE")]
+    /// Use this key for the client certificate
+    #[arg(long, global = true, value_name = "FILE", help_heading = "Credentials")]
     pub key: Option<PathBuf>,
 
-    /// The etcd user.
-    #[arg(
-        help = "The etcd user; the password comes from --password-file, $ETCDOPS_PASSWORD or a question",
-        long,
-        global = true,
-        value_name = "NAME"
-    )]
+    /// Authenticate as this etcd user. Prompts for the password unless a file or variable provides it
+    #[arg(long, global = true, value_name = "NAME", help_heading = "Credentials")]
     pub user: Option<String>,
 
-    /// The file with the password, readable only by you
-    #[arg(long, global = true, value_name = "FILE")]
+    /// Read the etcd password from FILE (mode 600)
+    #[arg(long, global = true, value_name = "FILE", help_heading = "Credentials")]
     pub password_file: Option<PathBuf>,
 
-    /// The private key (of age or ssh) that opens encrypted backups, readable only by you
-    #[arg(long, global = true, value_name = "FILE")]
+    /// Decrypt backups with this age or SSH private key (mode 600)
+    #[arg(long, global = true, value_name = "FILE", help_heading = "Credentials")]
     pub identity: Option<PathBuf>,
 
-    /// Ask for the password of sudo on the hosts
-    #[arg(short = 'K', long, global = true)]
+    /// Prompt for the sudo password of the hosts
+    #[arg(short = 'K', long, global = true, help_heading = "Credentials")]
     pub ask_sudo_password: bool,
 
-    /// Never start ssh (read-only commands only)
+    /// Never use SSH (read-only commands only)
     #[arg(long, global = true)]
     pub no_ssh: bool,
 
-    /// The time limit.
-    #[arg(
-        help = "Time limit (500ms, 30s, 2m): the whole command if it only reads (default: 10s), each etcd call otherwise (default: 5s)",
-        long,
-        global = true,
-        value_name = "TIME"
-    )]
+    /// Limit a whole read-only command (default: 10s), or each etcd request of any other command (default: 5s)
+    #[arg(long, global = true, value_name = "DURATION")]
     pub timeout: Option<Span>,
 
-    /// How results are printed: table or json; of `health` also nagios (one line and a plugin's exit codes) and prometheus
+    /// Print results as table or json. health also supports nagios and prometheus
     #[arg(short, long, global = true, value_name = "FORMAT", value_enum, default_value_t)]
-    #[arg(hide_possible_values = true, hide_default_value = true)]
+    #[arg(hide_possible_values = true, help_heading = "Output")]
     pub output: Format,
 
-    /// When colours are used: auto, always or never
+    /// Use color: auto, always or never
     #[arg(long, global = true, value_name = "WHEN", value_enum, default_value_t)]
-    #[arg(hide_possible_values = true, hide_default_value = true)]
+    #[arg(hide_possible_values = true, help_heading = "Output")]
     pub color: ColorWhen,
 
-    /// Only results, warnings and errors
-    #[arg(short, long, global = true, conflicts_with = "verbose")]
+    /// Print only results, warnings and errors
+    #[arg(short, long, global = true, conflicts_with = "verbose", help_heading = "Output")]
     pub quiet: bool,
 
-    /// Show more; twice: even more
-    #[arg(short, long, global = true, action = clap::ArgAction::Count)]
+    /// Show every step and more detail (-vv for more)
+    #[arg(short, long, global = true, action = clap::ArgAction::Count, help_heading = "Output")]
     pub verbose: u8,
 
     /// The names of all subcommands, which `cli` fills in after parsing.
@@ -220,8 +205,8 @@ pub(crate) async fn resolve_in(
     let given = overrides::endpoints(inputs)?;
     let (mut entry, mut notes) = choose::cluster(global, surroundings, loaded, given.as_ref())?;
     notes.extend(ignored);
-    notes.extend(overrides::ignored_variables(inputs));
     overrides::tls(inputs, &mut entry)?;
+    notes.extend(overrides::ignored_variables(inputs, &entry.config.tls));
     overrides::identity(inputs, &mut entry);
     if let Some(given) = given {
         given.apply(&mut entry)?;
@@ -261,9 +246,8 @@ async fn discover_endpoints(
     let resolver = surroundings.resolver()?;
     let bound = timeout.map_or(LONGEST_DISCOVERY, |span| span.0.min(LONGEST_DISCOVERY));
     let found = discover::endpoints(&discovery, resolver, bound).await.map_err(|error| {
-        let hint =
-            "check this machine's resolver (/etc/resolv.conf), or name the members: --endpoints https://HOST:2379";
-        Failure::refused("cannot find the endpoints").cause(error).hint(hint)
+        let hint = "check /etc/resolv.conf, or use --endpoints https://HOST:2379";
+        Failure::refused("failed to discover endpoints").cause(error).hint(hint)
     })?;
     let is_plain = !found.endpoints.iter().any(|url| url.starts_with("https:"));
     if is_plain && entry.config.tls.is_used() {

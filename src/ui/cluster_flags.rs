@@ -37,7 +37,7 @@ impl ClusterFlags {
             // The record of the run is on a host of the cluster.
             ["resume" | "runs", rest @ ..] if rest.contains(&"--from") => &self.all,
             ["apply" | "resume", ..] | ["runs", "abandon", ..] => &self.access,
-            ["completions" | "generate" | "init" | "playground" | "runbooks" | "runs", ..] => &[],
+            ["completions" | "generate" | "help" | "init" | "playground" | "runbooks" | "runs", ..] => &[],
             _ => &self.all,
         }
     }

@@ -88,7 +88,7 @@ fn an_inventory_that_others_may_have_planted_is_used_only_by_name() {
     mode(0o1777);
     cli.run(["config", "show"]).code(2).says(&[
         "cannot trust the inventory",
-        "everybody may write to",
+        "is world-writable",
         "--config ./etcdops.yaml",
     ]);
     cli.run(["config", "show", "--config", "./etcdops.yaml"]).code(0).shows(&["cluster tools-k8s"]);
@@ -139,7 +139,7 @@ fn secrets_are_refused_where_others_can_read_them() {
     cli.write("etcdops.yaml", ONE);
     let refused = cli.run(["config", "show", "--user", "root:hunter2"]).code(2);
     assert!(!refused.stderr.contains("hunter2"), "{}", refused.stderr);
-    let _ = refused.says(&["--user takes no password", "--password-file"]);
+    let _ = refused.says(&["cannot take a password in --user", "--password-file"]);
     let password = cli.write("password", "hunter2\n");
     std::fs::set_permissions(&password, std::fs::Permissions::from_mode(0o644)).unwrap();
     let words = ["--user", "root", "--password-file", "password", "--timeout", "2s"];

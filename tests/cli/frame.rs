@@ -6,13 +6,23 @@ use std::process::Stdio;
 use crate::support::cli::Cli;
 
 #[test]
-fn help_goes_to_stdout_and_names_the_exit_codes() {
+fn help_goes_to_stdout_and_points_to_the_topics() {
     let ran = Cli::new().run(["--help"]).code(0).stderr("");
     for line in ran.stdout.lines() {
         assert!(line.chars().count() <= 100, "{line}");
         assert_eq!(line, line.trim_end());
     }
-    let _ = ran.shows(&["Usage: etcdops", "completions", "--discovery-srv", "Exit codes:", "70 a bug"]);
+    let _ = ran.shows(&["Usage: etcdops", "completions", "etcdops help exit-codes", "etcdops help flags"]);
+    let _ = Cli::new().run(["help", "flags"]).code(0).shows(&["--discovery-srv"]);
+    let _ = Cli::new().run(["help", "exit-codes"]).code(0).shows(&["Exit codes:", "70  Internal error"]);
+}
+
+#[test]
+fn a_leading_tilde_in_a_file_flag_is_the_home_directory() {
+    let cli = Cli::new();
+    cli.write("../home/mine.yaml", INVENTORY);
+    let ran = cli.run(["config", "show", "--config=~/mine.yaml", "--cluster", "paws", "--cacert", "~/ca.crt"]);
+    let _ = ran.code(0).shows(&["$ROOT/home/ca.crt"]);
 }
 
 #[test]
@@ -33,10 +43,10 @@ fn a_wrong_word_gets_the_nearest_right_one() {
         .run(["completion", "bash"])
         .code(2)
         .stdout("")
-        .says(&["unrecognized subcommand 'completion'", "'completions'"]);
+        .says(&["unknown command `completion`", "`completions`"]);
     let _ = Cli::new().run(["completions", "bash", "--timeout", "5"]).code(2).says(&[
-        "'--timeout <TIME>'",
-        "`5` is not a length of time",
+        "invalid value for --timeout",
+        "`5` is not a duration",
         "`30s`",
     ]);
     let _ = Cli::new().run(["completions", "tcsh"]).code(2).says(&["bash, zsh, fish"]);
@@ -112,7 +122,7 @@ fn unknown_names_get_the_nearest_known_one() {
             (
                 &["health", "--cluster", "tool-k8s"],
                 2,
-                &["no cluster `tool-k8s`", "did you mean `--cluster tools-k8s`?"],
+                &["cluster `tool-k8s` not found", "did you mean `--cluster tools-k8s`?"],
             ),
             (&["health"], 2, &["no cluster selected", "tools-k8s, paws"]),
             (&["run", "restrat", "--cluster", "paws"], 2, &["no runbook `restrat`", "did you mean `restart`?"]),
@@ -138,7 +148,7 @@ fn malformed_values_are_named() {
             (&["health", "--endpoints", "ftp://etcd-1"], 2, &["ftp"]),
             (&["health", "--endpoints", "https://etcd-1:99999"], 2, &["99999"]),
             (&["health", "--watch", "10ms"], 2, &["the shortest interval is 100ms"]),
-            (&["health", "--timeout", "soon"], 2, &["`soon` is not a length of time"]),
+            (&["health", "--timeout", "soon"], 2, &["`soon` is not a duration"]),
             (&["health", "-o", "xml"], 2, &["table, json, nagios"]),
             (&["run", "restart", "--cluster", "paws", "--set", "hosts"], 2, &["NAME=VALUE"]),
             (&["health", "--config", "nowhere.yaml"], 2, &["nowhere.yaml", "check the path in --config"]),

@@ -131,6 +131,10 @@ fn completes_everything(name: &str) {
     for (typed, whole) in expected {
         assert_eq!(shell.complete(typed), whole, "{name}: {typed}");
     }
+    // The shell expands the tilde only if the completion has left it unquoted.
+    cli.write("../home/ca.crt", "");
+    let whole = format!("etcdops health --cacert {}/ca.crt", cli.folder("home").display());
+    assert_eq!(shell.complete("etcdops health --cacert ~/ca."), whole, "{name}");
 }
 
 #[test]
@@ -181,10 +185,9 @@ fn names_come_from_the_inventory_and_the_folders() {
         assert!(runbooks.contains(&name.to_owned()), "no {name} in {runbooks:?}");
     }
     assert_eq!(offered(&cli, &["run", "own-say", "--set", ""]), ["greeting=", "host=", "loud=", "who="]);
-    assert_eq!(
-        offered(&cli, &["run", "own-say", "--cluster", "tools-k8s", "--set", "who="]),
-        ["who=first-member", "who=8211f1d0f64f3269", "who=tools-k8s-etcd-01", "who=tools-k8s-etcd-02"]
-    );
+    assert_eq!(offered(&cli, &["run", "own-say", "--cluster", "tools-k8s", "--set", "who="]), ["who=first-member"]);
+    assert_eq!(offered(&cli, &["replace-member", "--cluster", "tools-k8s", ""]), ["first-member"]);
+    assert_eq!(offered(&cli, &["help", "ex"]), ["exit-codes"]);
 }
 
 /// Nothing is known of the members, and what listens never answers.
@@ -226,11 +229,11 @@ fn members_are_asked_for_where_nothing_is_known() {
     let name = loop {
         let found = offered(&cli, &["run", "own-say", "--set", "who="]);
         // A busy machine may need a second TAB.
-        if found.len() > 1 || Instant::now() > deadline {
+        if found != ["who=127.0.0.1"] || Instant::now() > deadline {
             break found;
         }
     };
-    assert!(name.len() >= 3, "{name:?}");
+    assert!(name.len() == 1 && name != ["who=127.0.0.1"], "{name:?}");
     drop(etcd);
     assert_eq!(offered(&cli, &["run", "own-say", "--set", "who="]), name, "kept for when etcd is away");
 }

@@ -230,7 +230,7 @@ fn a_command_asks_for_everything_that_it_was_not_given() {
     let mut menu = world.terminal("runbooks");
     menu.sees(MENU);
     menu.types("show\r");
-    let shown = menu.sees("Its name, or a file");
+    let shown = menu.sees("Runbook name or file");
     assert!(shown.contains("$ etcdops runbooks show"), "{shown}");
     menu.sees(MENU);
     menu.types("move-lea\r");

@@ -1,1 +1,2 @@
 //! Golden screens at 80 columns. After a change of text, run these tests with `INSTA_UPDATE=always` and review the diff.
+mod help;

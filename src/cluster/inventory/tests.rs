@@ -238,7 +238,7 @@ fn each_invalid_value_is_reported() {
         ("tls: {ca: ~ops/ca.pem}", "not expanded"),
         ("backups: {store: $HOME/backups}", "not expanded"),
         ("tls:", "nothing"),
-        ("timeout: soon", "not a length of time"),
+        ("timeout: soon", "not a duration"),
         ("timeout: 5", "it has no unit"),
         ("backups: {keep: {last: -1}}", "whole number"),
         ("discovery_srv: {name: x}", "`domain` is missing"),

@@ -20,7 +20,7 @@ pub struct CommandHeader {
     /// Its place in the help, among the commands that are made from runbooks (default: after the others).
     #[serde(default)]
     pub position: Option<usize>,
-    /// Lines below its help. The first command of a group has those of the group, which also shares its `about`.
+    /// Example command lines for its help. A group shows the examples of all its commands.
     #[serde(default)]
     pub examples: Vec<String>,
     #[serde(default)]

@@ -147,7 +147,7 @@ pub(super) fn cluster(
         }
         if let Some(file) = loaded.file.as_ref().filter(|_| !given.is_flag()) {
             let (by, file) = (given.origin(), file.display());
-            notes.push(format!("the endpoints of {by} belong to no cluster of {file}: nothing of that file is used"));
+            notes.push(format!("Ignoring {file}: none of its clusters matches {by}."));
         }
         return Ok((ClusterEntry::empty(&given.name()), notes));
     }

@@ -37,7 +37,7 @@ impl Settings {
                 read_private_secret(path).map_err(|error| Failure::of(Exit::Usage, &error))?
             }
             PasswordSource::Ask => {
-                let question = format!("Password of the etcd user {user} for {}", self.cluster.name);
+                let question = format!("Password for etcd user {user} on {}", self.cluster.name);
                 ask(&question).await.ok_or_else(|| {
                     Failure::refused(format!(
                         "cannot prompt for the password of etcd user {user}: no terminal or no input"
@@ -64,7 +64,7 @@ pub(super) fn source(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<Pa
     }
     if entry.config.auth.user.is_none() {
         if inputs.flags.password_file.is_some() {
-            return Err(Failure::usage("a password is given, but no user").hint("add `--user NAME`"));
+            return Err(Failure::usage("cannot use --password-file without a user").hint("add `--user NAME`"));
         }
         return Ok(PasswordSource::NotNeeded);
     }
@@ -90,12 +90,12 @@ type InlinePassword = Option<(Secret<String>, Origin)>;
 fn given_user(inputs: &Inputs<'_>) -> Result<(Option<(String, Origin)>, InlinePassword), Failure> {
     if let Some(user) = &inputs.flags.user {
         if user.contains(':') {
-            return Err(Failure::usage("--user takes no password")
-                .cause("a command line can be read by every user of this machine, and stays in the shell's history")
-                .hint("write `--user NAME` and give `--password-file FILE`, or set ETCDOPS_PASSWORD"));
+            return Err(Failure::usage("cannot take a password in --user")
+                .cause("Other users can read the command line, and it stays in your shell history.")
+                .hint("use `--user NAME` with `--password-file FILE`, or set ETCDOPS_PASSWORD"));
         }
         if user.is_empty() {
-            return Err(Failure::usage("--user is empty"));
+            return Err(Failure::usage("--user must not be empty"));
         }
         return Ok((Some((user.clone(), Origin::Flag("--user"))), None));
     }

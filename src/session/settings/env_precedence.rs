@@ -22,7 +22,7 @@ pub(super) fn effective(inputs: &Inputs<'_>, loaded: &Loaded) -> Result<(Environ
     let flags = overrides::endpoints_of_flags(inputs)?;
     if let Some(given) = flags.filter(|given| inputs.flags.cluster.is_none() && !leads_to(given, entry)) {
         effective.remove("ETCDOPS_CLUSTER");
-        notes.push(format!("{} leads elsewhere than to cluster {name}: {by} is not used", given.origin()));
+        notes.push(format!("Ignoring {by}: {} does not match cluster {name}.", given.origin()));
         return Ok((effective, notes));
     }
     for prefix in weaker {
@@ -33,7 +33,7 @@ pub(super) fn effective(inputs: &Inputs<'_>, loaded: &Loaded) -> Result<(Environ
         let dropped = variables.iter().filter(|variable| effective.remove(variable));
         let dropped: Vec<String> = dropped.map(|variable| format!("${variable}")).collect();
         notes.push(format!(
-            "{by} names cluster {name}, and {variable} leads elsewhere; not used: {}",
+            "Ignoring {}: {by} selects {name}, but {variable} points to another cluster.",
             dropped.join(", ")
         ));
     }
@@ -85,7 +85,9 @@ clusters:
             let (first, second) = (variables[0].0, variables[1].0);
             assert_eq!(
                 notes,
-                [format!("{by} names cluster staging, and ${first} leads elsewhere; not used: ${first}, ${second}")]
+                [format!(
+                    "Ignoring ${first}, ${second}: {by} selects staging, but ${first} points to another cluster."
+                )]
             );
         }
     }
@@ -104,7 +106,7 @@ clusters:
         let (name, endpoints, authority, notes) = meant(&named, &["--endpoints", "https://p1:2379"]);
         assert_eq!((name.as_str(), endpoints), ("prod", vec!["https://p1:2379".to_owned()]));
         assert_eq!(authority, None);
-        assert!(notes[0].contains("$ETCDOPS_CLUSTER is not used"), "{notes:?}");
+        assert!(notes[0].contains("Ignoring $ETCDOPS_CLUSTER"), "{notes:?}");
     }
 
     #[test]
@@ -115,6 +117,6 @@ clusters:
         let inputs = super::Inputs { flags: &global, variables: &world.surroundings.environment };
         let (left, notes) = super::effective(&inputs, &loaded).unwrap();
         assert_eq!(left.get("ETCDCTL_DISCOVERY_SRV_NAME"), None);
-        assert!(notes[0].contains("$ETCDCTL_DISCOVERY_SRV_NAME leads elsewhere"), "{notes:?}");
+        assert!(notes[0].contains("$ETCDCTL_DISCOVERY_SRV_NAME points to another cluster"), "{notes:?}");
     }
 }

@@ -41,13 +41,13 @@ impl Trusted {
         let seen = fs::metadata(place).ok()?;
         let (name, user, group) = (place.display(), seen.uid(), seen.gid());
         if !self.users.contains(&user) {
-            return Some(format!("{name} belongs to another user, with the number {user}"));
+            return Some(format!("{name} is owned by another user (UID {user})."));
         }
         if seen.mode() & ALL_WRITE != 0 {
-            return Some(format!("everybody may write to {name}"));
+            return Some(format!("{name} is world-writable."));
         }
         let strange = seen.mode() & GROUP_WRITES != 0 && !self.groups.contains(&group);
-        strange.then(|| format!("the group with the number {group} may write to {name}, and you are not in it"))
+        strange.then(|| format!("{name} is writable by a group that you are not in (GID {group})."))
     }
 }
 
@@ -74,14 +74,14 @@ mod tests {
         mode(&file, 0o664);
         assert_eq!(doubt(&own), "");
         let no_groups = Trusted { users: own.users.clone(), groups: Vec::new() };
-        assert!(doubt(&no_groups).contains("you are not in it"), "{}", doubt(&no_groups));
+        assert!(doubt(&no_groups).contains("you are not in"), "{}", doubt(&no_groups));
         let no_users = Trusted { users: Vec::new(), groups: own.groups.clone() };
-        assert!(doubt(&no_users).contains("belongs to another user"), "{}", doubt(&no_users));
+        assert!(doubt(&no_users).contains("owned by another user"), "{}", doubt(&no_users));
         mode(&file, 0o666);
-        assert!(doubt(&own).contains("everybody may write"), "{}", doubt(&own));
+        assert!(doubt(&own).contains("world-writable"), "{}", doubt(&own));
         // As /tmp.
         mode(&file, 0o600);
         mode(folder.path(), 0o1777);
-        assert!(doubt(&own).contains("everybody may write"), "{}", doubt(&own));
+        assert!(doubt(&own).contains("world-writable"), "{}", doubt(&own));
     }
 }

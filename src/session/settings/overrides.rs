@@ -8,6 +8,7 @@ use crate::cluster::host::TlsFiles;
 use crate::cluster::inventory::address::{self, AddressError};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::session::Failure;
+use crate::ui::Format;
 
 /// Endpoints, or their source, from a flag or a variable.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +66,7 @@ impl GivenEndpoints {
 }
 
 fn malformed(origin: &Origin, error: AddressError) -> Failure {
-    Failure::usage(format!("{origin}: {}", error.message)).maybe_hint(error.hint)
+    Failure::usage(format!("invalid {origin}: {}", error.message)).maybe_hint(error.hint)
 }
 
 /// The highest level that gives endpoints or a discovery domain.
@@ -107,8 +108,8 @@ fn either(
     match (urls, domain) {
         (None, None) => Ok(None),
         (Some(_), Some(_)) => {
-            let message = format!("{of_urls} and {of_domain} are both given");
-            Err(Failure::usage(message).hint("give one of them"))
+            let message = format!("cannot use both {of_urls} and {of_domain}");
+            Err(Failure::usage(message).hint("remove one of them"))
         }
         (Some(urls), None) => {
             // A malformed one is reported before it selects a cluster.
@@ -144,7 +145,7 @@ pub(super) fn discovery_name(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> R
             Ok(())
         }
         None if matches!(origin, Origin::Flag(_)) => {
-            Err(Failure::usage(format!("{origin} is given without a domain")).hint("add `--discovery-srv DOMAIN`"))
+            Err(Failure::usage(format!("cannot use {origin} without a domain")).hint("add `--discovery-srv DOMAIN`"))
         }
         None => Ok(()),
     }
@@ -181,15 +182,15 @@ pub(super) fn tls(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), F
     }
     let files = &entry.config.tls;
     match (&files.cert, &files.key) {
-        (Some(cert), None) => Err(incomplete_pair("certificate", cert, "--key")),
-        (None, Some(key)) => Err(incomplete_pair("key", key, "--cert")),
+        (Some(cert), None) => Err(incomplete_pair("client certificate", cert, "key", "--key")),
+        (None, Some(key)) => Err(incomplete_pair("client key", key, "certificate", "--cert")),
         _ => Ok(()),
     }
 }
 
-fn incomplete_pair(what: &str, path: &std::path::Path, missing: &str) -> Failure {
-    Failure::usage(format!("the {what} {} is given alone", path.display()))
-        .hint(format!("a certificate and its key belong together: add `{missing} FILE`"))
+fn incomplete_pair(what: &str, path: &std::path::Path, missing: &str, flag: &str) -> Failure {
+    Failure::usage(format!("cannot use the {what} {} without its {missing}", path.display()))
+        .hint(format!("add `{flag} FILE`"))
 }
 
 /// The private key that opens backups.
@@ -210,22 +211,30 @@ pub(super) fn timeout(inputs: &Inputs<'_>) -> Result<Option<(Span, Origin)>, Fai
         (Some(span), _) => Some((span, Origin::Flag("--timeout"))),
         (None, Some(text)) => {
             let span = text.parse::<Span>();
-            let span = span.map_err(|error| Failure::usage(format!("$ETCDOPS_TIMEOUT: {error}")))?;
+            let span = span.map_err(|error| Failure::usage(format!("invalid $ETCDOPS_TIMEOUT: {error}")))?;
             Some((span, Origin::Environment("ETCDOPS_TIMEOUT".into())))
         }
         (None, None) => None,
     };
     match given {
-        Some((span, origin)) if span.0.is_zero() => {
-            Err(Failure::usage(format!("{origin} is zero: nothing could be asked in no time")))
-        }
+        Some((span, origin)) if span.0.is_zero() => Err(Failure::usage(format!("{origin} must be greater than zero"))),
         given => Ok(given),
     }
 }
 
-/// Variables of etcdctl that are not honoured, and why.
-pub(super) fn ignored_variables(inputs: &Inputs<'_>) -> Vec<String> {
-    let variable = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY";
-    let is_set = inputs.variables.get(variable).is_some_and(|value| value != "false");
-    is_set.then(|| format!("${variable} is not honoured: certificates are always verified")).into_iter().collect()
+/// A note for each variable of etcdctl that would have an effect if etcdops read it.
+///
+/// Reading them would change the output format or the TLS settings of existing scripts.
+pub(super) fn ignored_variables(inputs: &Inputs<'_>, tls: &TlsFiles) -> Vec<String> {
+    let is_set = |name: &str| inputs.variables.get(name).is_some_and(|value| value != "false");
+    let wants_json = inputs.variables.get("ETCDCTL_WRITE_OUT") == Some("json") && inputs.flags.output == Format::Table;
+    let variables = [
+        ("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", true, "Certificates are always verified."),
+        ("ETCDCTL_WRITE_OUT", wants_json, "Use -o json."),
+        ("ETCDCTL_CA_FILE", tls.ca.is_none(), "Use --cacert or $ETCDCTL_CACERT."),
+        ("ETCDCTL_CERT_FILE", tls.cert.is_none(), "Use --cert or $ETCDCTL_CERT."),
+        ("ETCDCTL_KEY_FILE", tls.key.is_none(), "Use --key or $ETCDCTL_KEY."),
+    ];
+    let ignored = variables.into_iter().filter(|(name, matters, _)| *matters && is_set(name));
+    ignored.map(|(name, _, advice)| format!("Ignoring ${name}. {advice}")).collect()
 }

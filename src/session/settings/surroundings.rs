@@ -84,8 +84,8 @@ impl Surroundings {
             return Ok(None);
         };
         text.parse().map(Some).map_err(|_| {
-            Failure::usage(format!("$ETCDOPS_RESOLVER is not an address with a port: `{text}`"))
-                .hint("write for example 10.0.0.53:53 or [2001:db8::53]:53")
+            Failure::usage(format!("invalid $ETCDOPS_RESOLVER `{text}`: expected an IP address and a port"))
+                .hint("use a value such as 10.0.0.53:53 or [2001:db8::53]:53")
         })
     }
 }

@@ -102,7 +102,7 @@ fn the_only_cluster_is_the_default_and_one_of_several_must_be_named() {
     let (_, text) = World::new("").fail(&[]);
     assert!(text.contains("--endpoints") && text.contains("etcdops.yaml"), "{text}");
     let (_, text) = World::new("").fail(&["--cluster", "x"]);
-    assert!(text.contains("no cluster `x`"), "{text}");
+    assert!(text.contains("cluster `x` not found"), "{text}");
     let by_variable = World::new(TWO).with(&[("ETCDOPS_CLUSTER", "toolsbeta")]);
     assert_eq!(by_variable.resolve(&[]).unwrap().cluster.name, "toolsbeta");
 }
@@ -168,11 +168,11 @@ fn errors_name_the_malformed_flag_or_variable() {
         (&["--endpoints", "https://a"][..], &[][..], "--endpoints: `https://a` has no port"),
         (&["--endpoints=-oProxyCommand=x:1"], &[], "`-`"),
         (&[], &[("ETCDCTL_ENDPOINTS", "http://a b:1")], "$ETCDCTL_ENDPOINTS"),
-        (&["--endpoints", "a:1", "--discovery-srv", "x"], &[], "both given"),
+        (&["--endpoints", "a:1", "--discovery-srv", "x"], &[], "cannot use both"),
         (&["--endpoints", "a:1", "--discovery-srv-name", "x"], &[], "without a domain"),
         (&["--cert", "/x"], &[], "--key FILE"),
         (&["--key", "/x"], &[], "--cert FILE"),
-        (&["--timeout", "0s"], &[], "--timeout is zero"),
+        (&["--timeout", "0s"], &[], "--timeout must be greater than zero"),
         (&[], &[("ETCDOPS_TIMEOUT", "soon")], "$ETCDOPS_TIMEOUT"),
         (&["--discovery-srv", "a b"], &[], "white space"),
         (&["--discovery-srv", "x.test"], &[("ETCDOPS_RESOLVER", "nowhere")], "$ETCDOPS_RESOLVER"),
@@ -288,7 +288,18 @@ clusters:
 #[test]
 fn skipping_tls_verification_is_ignored_with_a_note() {
     let world = World::new(ONE).with(&[("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true")]);
-    assert!(world.resolve(&[]).unwrap().notes[0].contains("not honoured"));
+    assert!(world.resolve(&[]).unwrap().notes[0].contains("always verified"));
+}
+
+#[test]
+fn write_out_and_v2_variables_are_ignored_with_a_note() {
+    let variables = [("ETCDCTL_WRITE_OUT", "json"), ("ETCDCTL_CA_FILE", "/v2-ca")];
+    let settings = World::new("").with(&variables).resolve(&["--endpoints", "a:2379"]).unwrap();
+    assert_eq!(settings.cluster.endpoints, ["http://a:2379"]);
+    assert_eq!(settings.cluster.tls.ca, None);
+    assert!(settings.notes[0].contains("-o json") && settings.notes[1].contains("--cacert"), "{:?}", settings.notes);
+    let configured = World::new(ONE).with(&variables).resolve(&["-o", "json"]).unwrap();
+    assert_eq!(configured.notes, [""; 0]);
 }
 
 #[test]

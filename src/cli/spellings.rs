@@ -1,0 +1,337 @@
+//! Spellings from etcdctl and other tools. One with the same meaning is translated. Any other is an error that names the right command.
+//!
+//! Only command lines that the parser has rejected are translated, so a row can never change a valid one.
+
+use std::ffi::OsString;
+
+use clap::Command;
+
+use super::scan::{Flag, Scan, find_flag};
+use crate::session::Failure;
+use Meaning::{Differs, Same};
+
+#[derive(Clone, Copy)]
+enum Meaning {
+    /// The spelling of etcdops.
+    Same(&'static str),
+    /// An explanation, and a hint.
+    Differs(&'static str, &'static str),
+}
+
+/// A pattern is leading words (`*` is any word), a flag, or both. The first match wins.
+const SPELLINGS: &[(&[&str], Meaning)] = &[
+    (&["member list", "members list"], Same("members")),
+    (&["endpoint health", "endpoint status", "cluster-health"], Same("health")),
+    (&["alarm list", "alarms list", "alarm"], Same("alarms")),
+    (&["backup list"], Same("backups list")),
+    (&["version"], Same("--version")),
+    (&["-w=simple", "--write-out=simple"], Same("--output=table")),
+    (&["-w", "--write-out"], Same("--output")),
+    (&["--command-timeout", "--total-timeout"], Same("--timeout")),
+    (&["-C", "--endpoint", "--peers"], Same("--endpoints")),
+    (&["--ca-file"], Same("--cacert")),
+    (&["--cert-file"], Same("--cert")),
+    (&["--key-file"], Same("--key")),
+    (&["--dry-run"], Same("--plan")),
+    (
+        &["member add", "members add", "add"],
+        Differs("add-member adds the member, then configures and starts etcd on its host.", "etcdops add-member HOST"),
+    ),
+    (
+        &["member remove", "members remove", "remove"],
+        Differs("remove-member removes the member and fences its host.", "etcdops remove-member MEMBER"),
+    ),
+    (
+        &["member replace", "members replace", "replace"],
+        Differs("replace-member replaces a member, on the same host or a new one.", "etcdops replace-member MEMBER"),
+    ),
+    (
+        &["member update", "members update"],
+        Differs("update-member changes the peer URL of a member.", "etcdops update-member MEMBER --peer-url URL"),
+    ),
+    (
+        &["member promote", "members promote", "promote"],
+        Differs("promote-member promotes a learner once it has caught up.", "etcdops promote-member MEMBER"),
+    ),
+    (&["member"], Differs("Use members to list members. Each membership change is its own command.", "etcdops help")),
+    (&["endpoint hashkv"], Differs("health --deep compares the data hashes of all members.", "etcdops health --deep")),
+    (&["endpoint"], Differs("health shows the status of every endpoint.", "etcdops health")),
+    (
+        &["snapshot restore"],
+        Differs("recover restores a snapshot on all members of the cluster.", "etcdops recover --from-backup FILE"),
+    ),
+    (
+        &["snapshot status"],
+        Differs("Import the snapshot, then inspect it with `backups show`.", "etcdops backups add FILE"),
+    ),
+    (
+        &["snapshot save", "snapshot", "backup --to", "backup --backup-dir", "backup *"],
+        Differs(
+            "backup saves a verified snapshot in the backup store and takes no file name. Use `backups` to list, verify or copy it.",
+            "etcdops backup\netcdops backups copy BACKUP DIR",
+        ),
+    ),
+    (
+        &["restore"],
+        Differs(
+            "You can restore the whole cluster, or only some keys.",
+            "whole cluster: etcdops recover --from-backup\nsome keys: etcdops restore-keys --prefix PREFIX --from BACKUP",
+        ),
+    ),
+    (
+        &["recovery", "force-new-cluster"],
+        Differs("recover shows the recovery options, including force-new-cluster.", "etcdops recover"),
+    ),
+    (&["debug"], Differs("debug-log turns etcd's debug logging on or off.", "etcdops debug-log on")),
+    (&["--debug"], Differs("Use -v for more output, or -vv for even more.", "etcdops help flags")),
+    (
+        &["compact", "compaction"],
+        Differs("defrag can compact the key history before it defragments.", "etcdops defrag --compact"),
+    ),
+    (
+        &["get"],
+        Differs("Use etcdctl to read live keys. etcdops can read a key from a backup.", "etcdops backups get KEY"),
+    ),
+    (
+        &["put", "del", "txn", "lease", "lock", "elect", "user", "role", "auth"],
+        Differs("Use etcdctl to manage keys, leases, locks and users.", "etcdctl --help"),
+    ),
+    (&["watch"], Differs("Use etcdctl to watch keys. etcdops can watch cluster health.", "etcdops health --watch")),
+    (&["restart --all"], Differs("Name the hosts, or omit them to choose from a list.", "etcdops restart HOST...")),
+    (&["start --all"], Differs("Name the hosts, or omit them to choose from a list.", "etcdops start HOST...")),
+    (&["stop --all"], Differs("Name the hosts, or omit them to choose from a list.", "etcdops stop HOST...")),
+    (&["reboot --all"], Differs("Name the hosts, or omit them to choose from a list.", "etcdops reboot HOST...")),
+    (
+        &["logs --tail", "logs --lines", "logs -n"],
+        Differs("Logs are selected by time, not by line count.", "etcdops logs --since 5m"),
+    ),
+    (
+        &["--dial-timeout"],
+        Differs("There is no separate timeout for connecting.", "use --timeout, which includes the time to connect"),
+    ),
+    (
+        &["--insecure-skip-tls-verify"],
+        Differs("etcdops always verifies server certificates.", "pass the cluster's CA certificate with --cacert FILE"),
+    ),
+    (
+        &["--insecure-transport"],
+        Differs("The scheme of an endpoint decides whether TLS is used.", "use --endpoints https://HOST:2379 for TLS"),
+    ),
+    (
+        &["--password"],
+        Differs("Other users can read the command line.", "use --password-file FILE, or set ETCDOPS_PASSWORD"),
+    ),
+];
+
+/// The patterns with their meanings, in order.
+fn patterns() -> impl Iterator<Item = (&'static str, Meaning)> {
+    SPELLINGS.iter().flat_map(|(patterns, meaning)| patterns.iter().map(move |pattern| (*pattern, *meaning)))
+}
+
+/// The accepted spellings of a flag, for its help.
+pub(super) fn aliases(flag: &str) -> Vec<&'static str> {
+    let same = patterns().filter(|(_, meaning)| matches!(meaning, Same(own) if *own == flag));
+    same.map(|(pattern, _)| pattern).collect()
+}
+
+/// The leading words and the flag of a pattern.
+fn parts(pattern: &str) -> (Vec<&str>, Option<&str>) {
+    let (flags, words): (Vec<&str>, Vec<&str>) = pattern.split(' ').partition(|word| word.starts_with('-'));
+    (words, flags.first().copied())
+}
+
+fn starts_with(scan: &Scan<'_>, words: &[&str]) -> bool {
+    words.len() <= scan.words.len()
+        && std::iter::zip(words, &scan.words).all(|(word, (_, typed))| *word == "*" || *word == typed.as_str())
+}
+
+/// The command line in the spelling of etcdops. `program` must be built.
+pub(super) fn translate(program: &Command, line: &[OsString]) -> Result<Vec<OsString>, Failure> {
+    let line = translate_command(&Scan::new(program, line), line)?;
+    translate_flags(&Scan::new(program, &line), &line)
+}
+
+fn translate_command(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>, Failure> {
+    let found = patterns().find_map(|(pattern, meaning)| match parts(pattern) {
+        (words, None) if starts_with(scan, &words) => Some((words, meaning)),
+        _ => None,
+    });
+    let Some((words, meaning)) = found else { return Ok(line.to_vec()) };
+    let typed = &scan.words[..words.len()];
+    let own = match meaning {
+        Same(own) => own,
+        Differs(why, hint) => {
+            let typed: Vec<&str> = typed.iter().map(|(_, word)| word.as_str()).collect();
+            let failure = match typed.split_last() {
+                Some((last, _)) if words.contains(&"*") => super::mistakes::unexpected_argument(last),
+                _ => super::mistakes::unknown("command", &typed.join(" ")),
+            };
+            return Err(failure.cause(why).hint(hint));
+        }
+    };
+    let mut edited = editable(line);
+    for (index, _) in typed {
+        edited[*index].clear();
+    }
+    edited[typed[0].0] = own.split(' ').map(OsString::from).collect();
+    // In `etcdctl endpoint`, --cluster has no value and selects all members, which `health` always does.
+    if words[0] == "endpoint" {
+        for flag in scan.flags.iter().filter(|flag| flag.name == "--cluster" && flag.value.is_none()) {
+            edited[flag.index].clear();
+        }
+    }
+    Ok(edited.concat())
+}
+
+fn translate_flags(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>, Failure> {
+    let mut edited = editable(line);
+    for flag in scan.flags.iter().filter(|flag| find_flag(scan.command, &flag.name).is_none()) {
+        let with_value = flag.value.as_ref().map(|value| format!("{}={value}", flag.name));
+        let found = patterns().find(|(pattern, _)| {
+            let (words, name) = parts(pattern);
+            name.is_some_and(|name| name == flag.name || Some(name) == with_value.as_deref())
+                && starts_with(scan, &words)
+        });
+        match found {
+            Some((_, Same(own))) => rename(scan.command, flag, own, &mut edited),
+            Some((_, Differs(why, hint))) => {
+                return Err(super::mistakes::unknown("flag", &flag.name).cause(why).hint(hint));
+            }
+            None => {}
+        }
+    }
+    Ok(edited.concat())
+}
+
+/// Replaces a flag with `own`, which may include a value. If the command lacks `own`, the error should name the flag as typed.
+fn rename(command: &Command, flag: &Flag, own: &str, edited: &mut [Vec<OsString>]) {
+    let (name, fixed) = own.split_once('=').map_or((own, None), |(name, value)| (name, Some(value)));
+    if find_flag(command, name).is_none() {
+        return;
+    }
+    if fixed.is_some() && flag.is_value_separate {
+        edited[flag.index + 1].clear();
+    }
+    let value = fixed.or(flag.value.as_deref().filter(|_| !flag.is_value_separate));
+    let renamed = value.map_or_else(|| name.to_owned(), |value| format!("{name}={value}"));
+    let bundled = (!flag.bundled.is_empty()).then(|| format!("-{}", flag.bundled));
+    edited[flag.index] = bundled.into_iter().chain([renamed]).map(OsString::from).collect();
+}
+
+/// One list per word, so that replacing a word keeps the indexes of the others.
+fn editable(line: &[OsString]) -> Vec<Vec<OsString>> {
+    line.iter().map(|word| vec![word.clone()]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::{Rejected, built, parse};
+
+    fn words(line: &str) -> Vec<OsString> {
+        format!("etcdops {line}").split(' ').map(OsString::from).collect()
+    }
+
+    fn parsed(line: &str) -> String {
+        match parse(&mut words(line)) {
+            Ok(cli) => format!("{cli:?}"),
+            Err(Rejected::Parser(error)) if !error.use_stderr() => format!("{:?}", error.kind()),
+            Err(rejected) => panic!("{line}: {rejected:?}"),
+        }
+    }
+
+    #[test]
+    fn spellings_with_the_same_meaning_parse_the_same() {
+        for (typed, own) in [
+            ("member list", "members"),
+            ("members list", "members"),
+            ("member list -w table", "members"),
+            ("-w json member list", "members -o json"),
+            ("member -w json list", "members -o json"),
+            ("member list --write-out=json", "members -o json"),
+            ("member list -wjson", "members -o json"),
+            ("member list -qw json", "members -q -o json"),
+            ("-w simple members", "members"),
+            ("members --write-out=simple", "members"),
+            ("endpoint health", "health"),
+            ("endpoint status --cluster -w table", "health"),
+            ("endpoint status --cluster prod", "health --cluster prod"),
+            ("--endpoints=a:2379 --command-timeout 30s endpoint health", "health --endpoints a:2379 --timeout 30s"),
+            (
+                "-C a:1,b:1 --ca-file ca --cert-file=c --key-file k cluster-health",
+                "health --endpoints a:1,b:1 --cacert ca --cert c --key k",
+            ),
+            ("alarm", "alarms"),
+            ("alarm list", "alarms"),
+            ("alarms list", "alarms"),
+            ("alarm disarm --dry-run", "alarms disarm --plan"),
+            ("backup list -w json", "backups list -o json"),
+            ("version", "--version"),
+            ("restart etcd-1 --dry-run", "restart etcd-1 --plan"),
+            ("restart --dry-run etcd-1 --yes", "restart etcd-1 --plan --yes"),
+            ("backups prune --dry-run", "backups prune --plan"),
+            ("restart etcd-1,etcd-2", "restart etcd-1 etcd-2"),
+            ("logs etcd-1,etcd-2", "logs etcd-1 etcd-2"),
+            ("health --timeout 1.5s", "health --timeout 1500ms"),
+            ("recover --force-new-cluster", "recover --from-survivor"),
+            ("recover --force-new-cluster etcd-1 --then-restore", "recover --from-survivor etcd-1 --then-restore"),
+            // Values are never translated.
+            ("--cluster version -w json members", "members --cluster=version -o json"),
+            ("backups get -w json -- --dry-run", "backups get -o json -- --dry-run"),
+        ] {
+            assert_eq!(parsed(typed), parsed(own), "{typed}");
+        }
+    }
+
+    #[test]
+    fn other_spellings_name_the_right_command() {
+        for (typed, hint) in [
+            ("snapshot save x.db", "etcdops backup"),
+            ("--endpoints a:1 snapshot restore x.db --data-dir d", "etcdops recover --from-backup"),
+            ("member add m --peer-urls=http://a:2380", "etcdops add-member"),
+            ("member remove 8211f1d0f64f3269", "etcdops remove-member"),
+            ("member update 8211f1d0f64f3269", "etcdops update-member"),
+            ("member promote 8211f1d0f64f3269", "etcdops promote-member"),
+            ("replace", "etcdops replace-member"),
+            ("restore", "etcdops restore-keys"),
+            ("remove", "etcdops remove-member"),
+            ("add", "etcdops add-member"),
+            ("recovery", "etcdops recover"),
+            ("debug", "etcdops debug-log"),
+            ("get /a", "etcdops backups get"),
+            ("put /a b", "etcdctl"),
+            ("del /a", "etcdctl"),
+            ("backup x.db", "etcdops backups copy"),
+            ("backup --to x.db", "etcdops backups copy"),
+            ("restart --all", "etcdops restart HOST"),
+            ("logs --tail 3", "--since"),
+            ("--dial-timeout 2s member list", "--timeout"),
+            ("health --insecure-skip-tls-verify", "--cacert"),
+            ("health --password=hunter2", "--password-file"),
+        ] {
+            let Err(Rejected::Spelling(failure)) = parse(&mut words(typed)) else { panic!("{typed}") };
+            assert!(!format!("{failure:?}").contains("hunter2"), "{failure:?}");
+            assert!(failure.hint.as_ref().unwrap().contains(hint), "{typed}: {failure:?}");
+        }
+    }
+
+    /// Otherwise the command would make changes that the operator did not expect.
+    #[test]
+    fn dry_run_is_rejected_by_commands_without_a_plan() {
+        for line in ["apply x.plan --dry-run", "resume --dry-run", "backups remove b --dry-run"] {
+            assert!(parse(&mut words(line)).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn no_pattern_hides_a_command_and_every_hint_is_valid() {
+        let program = built();
+        for (pattern, meaning) in patterns() {
+            assert!(program.clone().try_get_matches_from(words(pattern)).is_err(), "{pattern}");
+            let Differs(_, hint) = meaning else { continue };
+            for (_, command) in hint.lines().filter_map(|line| line.split_once("etcdops ")) {
+                assert!(program.clone().try_get_matches_from(words(command)).is_ok(), "{command}");
+            }
+        }
+    }
+}
