@@ -14,7 +14,7 @@ use crate::procedures::health::problems::{name, of_alarms};
 use crate::session::act::{act, given};
 use crate::session::act_options::ActOptions;
 use crate::session::{Context, Exit, Failure};
-use crate::ui::health_view::problem_lines;
+use crate::ui::health_view::alarms_text;
 
 const SCHEMA: &str = "etcdops/alarms/v1";
 
@@ -56,8 +56,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let mut evidence = observe_with_evidence(cluster, &transport, remaining(), Depth::Thorough).await;
     let answers = |seen: &MemberSeen| seen.standing == Standing::Healthy;
     if !evidence.observed.members.iter().any(answers) {
-        return Err(Failure::new(Exit::Unknown, "no member answers as healthy: its alarms are not known")
-            .hint("etcdops health"));
+        return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));
     }
     evidence.compared = compare(&evidence, cluster, &transport, remaining(), false).await;
     // Before 3.4 etcd reports them only to a request that writes to its log, and looking writes nothing.
@@ -83,11 +82,8 @@ fn show(context: &Context, evidence: &Evidence, known: bool, problems: &[Problem
         ui.json(&json!({ "schema": SCHEMA, "alarms": alarms, "problems": problems }));
         return;
     }
-    if known && evidence.alarms.is_empty() {
-        ui.data("No alarm is raised.");
-    }
-    let lines = problem_lines(problems, ui.paint(), ui.screen.prose_width());
-    if !lines.is_empty() {
-        ui.data(&lines.join("\n"));
+    let text = alarms_text(ui, known && evidence.alarms.is_empty(), problems);
+    if !text.is_empty() {
+        ui.data(&text);
     }
 }

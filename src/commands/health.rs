@@ -2,6 +2,7 @@
 
 mod backups;
 mod fleet;
+mod watch;
 
 use std::time::{Duration, Instant};
 
@@ -12,14 +13,17 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::observe::compare::{Comparison, compare};
 use crate::observe::problem::{Problem, Severity};
 use crate::observe::{Depth, Evidence, observe_with_evidence};
+use crate::playground::layout::CLUSTER as PLAYGROUND;
+use crate::procedures::health::notes::Note;
+use crate::procedures::health::problems::and_list;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
-use crate::procedures::health::{data_disks, leftovers, next_start};
+use crate::procedures::health::{data_disks, leftovers, next_start, notes};
 use crate::procedures::maintenance::old_copies;
 use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::session::remembered::{self, last_record};
 use crate::session::settings::Settings;
 use crate::session::{
-    Context, Exit, Failure, failed_starts, folders, marked_runs, signals, stopped_run, unfenced, visited_hosts,
+    Context, Exit, Failure, failed_starts, folders, marked_runs, stopped_run, unfenced, visited_hosts,
 };
 use crate::transport::Transport;
 use crate::ui::cluster_flags::ClusterFlags;
@@ -69,7 +73,7 @@ pub struct HealthArgs {
 
 pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> {
     if args.watch.is_some_and(|interval| interval.0 < SHORTEST_WATCH.0) {
-        return Err(Failure::usage(format!("--watch: the shortest interval is {SHORTEST_WATCH}")));
+        return Err(Failure::usage(format!("invalid --watch interval: the minimum is {SHORTEST_WATCH}")));
     }
     if args.all {
         return fleet::run(context).await;
@@ -85,22 +89,7 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
         };
         return Ok(once(context, &settings, &transport, bound, &mut rounds, mode).await);
     };
-    let (mut seen, whole) = (Exit::Unknown, settings.look_timeout());
-    let watch = async {
-        loop {
-            let begun = Instant::now();
-            seen = once(context, &settings, &transport, whole, &mut rounds, Mode::Again).await;
-            if context.ui.data_closed() {
-                return;
-            }
-            tokio::time::sleep(interval.0.saturating_sub(begun.elapsed())).await;
-        }
-    };
-    tokio::select! {
-        () = watch => {}
-        () = signals::stop() => {}
-    }
-    Ok(seen)
+    Ok(watch::run(context, &settings, &transport, interval).await)
 }
 
 /// The time for the cluster to answer. `given`: by the operator, who knows how long the check may take.
@@ -129,7 +118,7 @@ pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec
     let bound = settings.look_timeout();
     let mut rounds = Rounds::default();
     let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::Once).await;
-    show(context, &settings, &evidence, &health, false);
+    show(context, &settings, &evidence, &health, &advice(&settings, &evidence, &health, &rounds), false);
     Ok((exit(context.ui.manner.format, &health), with_flags(&health, context.ui.cluster_flags()).problems))
 }
 
@@ -147,7 +136,8 @@ async fn once(
     {
         context.ui.say(&same);
     }
-    show(context, settings, &evidence, &health, mode == Mode::Again);
+    let notes = if mode == Mode::Again { Vec::new() } else { advice(settings, &evidence, &health, rounds) };
+    show(context, settings, &evidence, &health, &notes, mode == Mode::Again);
     exit(context.ui.manner.format, &health)
 }
 
@@ -198,7 +188,7 @@ async fn examine(
             Some(early) => early,
             None => leftovers::ask(&others, transport, remaining()).await,
         });
-        health.add(leftovers::unanswered_host(&left));
+        health.add(leftovers::unanswered_host(&left, &evidence.observed));
     }
     visited_hosts::forget_clean(&cluster.name, &left);
     let marked = marked_runs::find(context, &left, transport).await;
@@ -220,6 +210,7 @@ async fn examine(
         let problems = rehearsed.problems(context.now());
         health.add(problems);
     }
+    health.defer_backups();
     failed_starts::replace_advice(context, &cluster.name, &mut health);
     marked_runs::put_first(&mut health, &marked);
     if asked {
@@ -228,13 +219,24 @@ async fn examine(
     (evidence, health)
 }
 
+/// The notes about a cluster of the inventory. The playground is temporary and needs none.
+fn advice(settings: &Settings, evidence: &Evidence, health: &Health, rounds: &Rounds) -> Vec<Note> {
+    let cluster = &settings.cluster;
+    if settings.file.is_none() || cluster.name == PLAYGROUND {
+        return Vec::new();
+    }
+    let single = notes::single_member(cluster, &evidence.observed, health, &unfenced::hosts(&cluster.name));
+    let backup = rounds.library.found.as_ref().and_then(|backups| notes::no_backup(cluster, health, backups));
+    single.into_iter().chain(backup).collect()
+}
+
 /// `None`: they differ, or not all could be compared.
 fn same_data(found: &Comparison) -> Option<String> {
     let [group] = found.groups.as_slice() else { return None };
     found.unknown.is_empty().then(|| {
         format!(
-            "{} hold the same data at revision {}: {}, hash {:08x}.",
-            group.places.join(", "),
+            "The data is identical on {} at revision {}: {}, hash {:08x}.",
+            and_list(&group.places),
             found.revision,
             counted(group.store.keys, "key", "keys"),
             group.store.hash
@@ -246,11 +248,9 @@ fn accept(context: &Context, settings: &Settings, evidence: &Evidence) {
     let ui = &context.ui;
     let name = &settings.cluster.name;
     if remembered::accept(context, settings, &evidence.observed, evidence.keys()) {
-        ui.say(&format!("The state of {name} is accepted as it is seen now."));
+        ui.say(&format!("Accepted the current state of {name}."));
     } else {
-        ui.warn(&format!(
-            "the state of {name} is not accepted: no member reports the cluster's ID and its members; what was known before is kept"
-        ));
+        ui.warn(&format!("cannot accept the state of {name}: no member reports the cluster ID and member list"));
     }
 }
 
@@ -290,7 +290,7 @@ fn with_flags(health: &Health, flags: &ClusterFlags) -> Health {
     health
 }
 
-fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &Health, again: bool) {
+fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &Health, notes: &[Note], again: bool) {
     let ui = &context.ui;
     let cluster = &settings.cluster;
     let observed = &evidence.named(cluster);
@@ -304,9 +304,12 @@ fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &He
         }
         Format::Table if again => {
             let when = crate::base::clock::rfc3339(context.now());
-            ui.refresh(&when, |now| health_view::health_text(now, cluster, observed, &health));
+            ui.data(&format!("{when}\n{}\n", health_view::health_text(ui, cluster, observed, &health)));
         }
-        Format::Table => ui.data(&health_view::health_text(ui, cluster, observed, &health)),
+        Format::Table => {
+            let text = health_view::health_text(ui, cluster, observed, &health);
+            ui.data(&format!("{text}{}", health_view::notes_text(ui, notes)));
+        }
     }
 }
 

@@ -12,15 +12,16 @@ use crate::ui::prompt::Prompt;
 const FIRST: &str = "\
 No cluster is configured yet.
 
-  etcdops init             find a cluster and write the inventory
-  etcdops playground up    a temporary cluster on this machine, for trying out every command
-  etcdops --help           all commands";
+  etcdops init            Find a cluster and write the inventory
+  etcdops playground up   Start a temporary local cluster to try commands on
+  etcdops --help          List all commands";
 
 const USUAL: &str = "
-  etcdops logs --since 10m         the logs of all members, merged
-  etcdops backup                   take a verified backup
-  etcdops replace-member           replace a member, dead or alive
-  etcdops --help                   all commands";
+Common commands:
+  etcdops logs --since 10m   Show the logs of all members
+  etcdops backup             Take and verify a backup
+  etcdops replace-member     Replace a member
+  etcdops --help             List all commands";
 
 /// The words of the command that was chosen to follow, or the exit code.
 pub enum FollowUp {

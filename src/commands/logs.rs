@@ -91,7 +91,12 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
 }
 
 /// The lines of such a host are another one's.
-async fn warn_if_misplaced(context: &Context, settings: &Settings, transport: &dyn Transport, hosts: &[Host]) {
+pub(super) async fn warn_if_misplaced(
+    context: &Context,
+    settings: &Settings,
+    transport: &dyn Transport,
+    hosts: &[Host],
+) {
     for found in misplaced::find(settings, hosts, &Observed::default(), transport).await {
         context.ui.warn(&found.text);
         context.ui.hint(&found.remedy(&settings.cluster.name, "; "));
@@ -141,7 +146,7 @@ async fn poll(
 pub(super) fn select_hosts(settings: &Settings, named: &[String]) -> Result<Vec<Host>, Failure> {
     let cluster = &settings.cluster;
     if cluster.hosts.is_empty() {
-        return Err(Failure::usage("the inventory names no hosts of this cluster").hint("etcdops config show"));
+        return Err(Failure::usage("the inventory has no hosts for this cluster").hint("etcdops config show"));
     }
     // `health` shows members by their names, which may differ from those of their hosts.
     let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
@@ -153,10 +158,10 @@ pub(super) fn select_hosts(settings: &Settings, named: &[String]) -> Result<Vec<
     let named: Vec<String> = named.iter().map(host_of).collect();
     let known: Vec<&str> = cluster.hosts.iter().map(|host| host.name.as_str()).collect();
     if let Some(unknown) = named.iter().find(|name| !known.contains(&name.as_str())) {
-        let failure = Failure::usage(format!("there is no host `{unknown}` in cluster {}", cluster.name));
+        let failure = Failure::usage(format!("host `{unknown}` not found in cluster {}", cluster.name));
         return Err(match nearest(unknown, known.iter().copied()) {
             Some(name) => failure.hint(format!("did you mean `{name}`?")),
-            None => failure.hint(format!("its hosts: {}", known.join(", "))),
+            None => failure.hint(format!("available hosts: {}", known.join(", "))),
         });
     }
     let is_chosen = |host: &&Host| named.is_empty() || named.contains(&host.name);
@@ -200,14 +205,14 @@ impl LogStream {
     fn missed_lines(&self, host: &Host, log: &LogSeen) -> Option<(String, String)> {
         let read = self.read.get(&host.name).unwrap_or(&self.oldest);
         let from = log.from.filter(|from| log.cut && from > read)?;
-        let left_out = format!("{} has logged too much: what is older than {} is left out", host.name, rfc3339(from));
+        let left_out = format!("the log of {} is too long, so lines before {} are omitted", host.name, rfc3339(from));
         let journal = |at: Timestamp| at.strftime("%F %T UTC").to_string();
         let rest = log.found.map_or_else(|| service::manager(host), service::of_kind).log_command(
             host,
             &journal(*read),
             &journal(from),
         );
-        Some((left_out, format!("on {}: {rest}", host.name)))
+        Some((left_out, format!("to read them, run on {}: {rest}", host.name)))
     }
 
     /// The lines that have not been shown yet.
@@ -323,10 +328,10 @@ mod tests {
         let host = Host::named("etcd-1");
         let log = |from: &str, cut| LogSeen { from: from.parse().ok(), cut, ..LogSeen::default() };
         let (told, rest) = stream.missed_lines(&host, &log("2026-11-20T11:58:00Z", true)).unwrap();
-        assert_eq!(told, "etcd-1 has logged too much: what is older than 2026-11-20T11:58:00Z is left out");
+        assert_eq!(told, "the log of etcd-1 is too long, so lines before 2026-11-20T11:58:00Z are omitted");
         assert_eq!(
             rest,
-            "on etcd-1: journalctl -u etcd --since '2026-11-20 11:50:00 UTC' --until '2026-11-20 11:58:00 UTC'"
+            "to read them, run on etcd-1: journalctl -u etcd --since '2026-11-20 11:50:00 UTC' --until '2026-11-20 11:58:00 UTC'"
         );
         assert_eq!(stream.missed_lines(&host, &log("2026-11-20T11:58:00Z", false)), None, "its log begins there");
         assert_eq!(stream.missed_lines(&host, &log("2026-11-01T00:00:00Z", true)), None, "not asked for");

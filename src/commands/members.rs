@@ -8,7 +8,7 @@ use crate::ui::{Format, health_view};
 pub async fn run(context: &Context) -> Result<Exit, Failure> {
     let ui = &context.ui;
     if ui.manner.format == Format::Nagios {
-        return Err(Failure::usage("`members` has no nagios output").hint("etcdops health -o nagios"));
+        return Err(Failure::usage("`members` does not support -o nagios").hint("etcdops health -o nagios"));
     }
     let (settings, transport, bound) = context.connected_to_look().await?;
     let observed = observe(&settings.cluster, &transport, bound, Depth::Thorough).await;
@@ -21,7 +21,7 @@ pub async fn run(context: &Context) -> Result<Exit, Failure> {
     if observed.member_list_known {
         return Ok(Exit::Done);
     }
-    ui.warn("no member reported the member list: these are the endpoints that were asked");
-    ui.hint("`etcdops health` says why each did not answer");
+    ui.warn("cannot get the member list, so the table shows the configured endpoints");
+    ui.hint("to see why they do not respond: etcdops health");
     Ok(Exit::Unknown)
 }

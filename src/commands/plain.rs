@@ -4,11 +4,13 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use serde_json::{Value, json};
 
+use super::debug_log_status;
 use crate::engine::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
 use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
 use crate::session::act::{act, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::{Context, Exit, Failure, choose};
+use crate::ui::Format;
 
 /// One of these commands, as it was typed.
 #[derive(Debug)]
@@ -20,6 +22,11 @@ pub struct PlainCommand {
 
 pub async fn run(context: &Context, typed: &PlainCommand) -> Result<Exit, Failure> {
     let PlainCommand { command, act: options, .. } = typed;
+    if command.runbook == debug_log_status::RUNBOOK && context.ui.manner.format == Format::Table {
+        let hosts = typed.parameters.get("hosts").and_then(Value::as_array).into_iter().flatten();
+        let hosts: Vec<String> = hosts.filter_map(Value::as_str).map(str::to_owned).collect();
+        return debug_log_status::run(context, &hosts).await;
+    }
     let mut parameters = typed.parameters.clone();
     for (name, parameter) in &command.parameters {
         if needs_hosts(parameter) && !parameters.contains_key(name) {

@@ -128,7 +128,7 @@ impl Reports<'_> {
         }
         if !member.started() {
             row.standing = Standing::Unhealthy;
-            row.cause = Some(etcd_cause("added to the cluster, but it has never started"));
+            row.cause = Some(etcd_cause("the member was added, but has never started"));
         }
         row.member = Some(member.clone());
         row.host = host.map(|host| host.name.clone());
@@ -190,11 +190,9 @@ impl Reports<'_> {
         if let Some(status) = endpoint.status_ok().filter(|_| self.member_list_known) {
             let id = Id(status.member_id);
             row.cause = Some(etcd_cause(&if belongs(status, self.cluster_id) {
-                format!(
-                    "no member of its own: member {id} answers here (a load balancer, a second address, or a member since removed)"
-                )
+                format!("member {id} responds there. It may be a load balancer, a second address or a removed member")
             } else {
-                format!("another cluster answers here ({:x})", status.cluster_id)
+                format!("another cluster ({:x}) responds there", status.cluster_id)
             }));
             if !belongs(status, self.cluster_id) {
                 row.standing = Standing::Unhealthy;
@@ -241,7 +239,7 @@ fn set_role(row: &mut MemberSeen, leader: Option<Id>) {
 fn mark_as_separate(row: &mut MemberSeen, found: &SeparateCluster) {
     row.standing = Standing::Unhealthy;
     row.endpoint.clone_from(&found.endpoint);
-    row.cause = Some(etcd_cause("it serves a cluster of its own"));
+    row.cause = Some(etcd_cause("etcd serves a separate cluster"));
     row.own_list = OwnList::Other("a cluster of its own".to_owned());
 }
 
@@ -250,7 +248,7 @@ fn twin_row(endpoint: &EndpointAnswers, found: &SeparateCluster) -> MemberSeen {
     MemberSeen {
         host: found.host.clone(),
         standing: Standing::Unhealthy,
-        cause: Some(etcd_cause("it serves a cluster of its own, with the same IDs")),
+        cause: Some(etcd_cause("etcd serves a separate cluster with the same IDs")),
         ..fill(endpoint)
     }
 }
@@ -268,12 +266,11 @@ fn rank(endpoint: &EndpointAnswers, own_url: bool) -> (bool, bool, bool) {
 
 fn why_not_asked(member: &Member, impostor: Option<&EndpointAnswers>) -> Cause {
     match impostor.and_then(|endpoint| Some((endpoint, endpoint.status_ok()?))) {
-        Some((endpoint, status)) => etcd_cause(&format!(
-            "its client URL {} is answered by another member ({:x})",
-            endpoint.url, status.member_id
-        )),
-        None if member.client_urls.is_empty() => etcd_cause("it has not reported a client URL yet"),
-        None => etcd_cause("not asked"),
+        Some((endpoint, status)) => {
+            etcd_cause(&format!("the client URL {} leads to another member ({:x})", endpoint.url, status.member_id))
+        }
+        None if member.client_urls.is_empty() => etcd_cause("no client URL is published yet"),
+        None => etcd_cause("not queried"),
     }
 }
 

@@ -104,10 +104,14 @@ impl CallError {
         matches!(self.fault, Fault::Connect | Fault::Timeout | Fault::Lost)
     }
 
+    /// Whether the other side could not be reached at all.
+    pub fn is_unreachable(&self) -> bool {
+        self.is_connection_fault() || matches!(self.fault, Fault::Name | Fault::Silent)
+    }
+
     /// What the operator can do about it.
     pub fn next_step(&self) -> Option<String> {
-        let is_unreachable = self.is_connection_fault() || matches!(self.fault, Fault::Name | Fault::Silent);
-        if is_unreachable { Some(FIND_OUT.to_owned()) } else { self.remedy() }
+        if self.is_unreachable() { Some(FIND_OUT.to_owned()) } else { self.remedy() }
     }
 
     /// The fix, if the fault itself implies one.

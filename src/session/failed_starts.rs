@@ -77,11 +77,12 @@ fn advice_after_failure(hint: &Hint, attempts: &[RecentRun]) -> Option<Hint> {
     if outcome == RunOutcome::Done || !STARTS.contains(&newest.runbook.as_str()) {
         return None;
     }
-    let failed = Hint::text(format!("starting did not help at {} (", rfc3339(at)))
-        + etcdops("runs show").arg(newest.run.to_string())
-        + "); why it ended:";
-    let logs = etcdops("logs").args(hosts).args(["--since", "10m"]);
-    Some(failed.line(logs).line(Hint::when("when that is corrected", etcdops("start").args(hosts))))
+    let failed = Hint::when(
+        format!("A start already failed at {}. For details", rfc3339(at)),
+        etcdops("runs show").arg(newest.run.to_string()),
+    );
+    let logs = Hint::when("Find the cause", etcdops("logs").args(hosts).args(["--since", "10m"]));
+    Some(failed.line(logs).line(Hint::when("Fix it, then run", etcdops("start").args(hosts))))
 }
 
 #[cfg(test)]

@@ -81,8 +81,8 @@ fn meaning(sign: &Sign, service: &ServiceSeen) -> (String, Hint) {
     let own = SharedPort::find(|key| service.config.value(key)).filter(|_| sign.words == [PORT_IN_USE]);
     match own {
         Some(shared) => {
-            let hint = then_start("give each of them a port of its own on {host}");
-            (format!("its own settings exclude each other: {shared}"), hint)
+            let hint = then_start("Use a separate port for each setting on {host}");
+            (format!("the configuration has a port conflict ({shared})"), hint)
         }
         None => (sign.text.to_owned(), filled(&(sign.hint)(), service)),
     }
@@ -95,11 +95,11 @@ pub fn killed(service: &ServiceSeen) -> Option<&'static str> {
         return None;
     }
     Some(if logged("State 'stop-sigterm' timed out. Killing.") {
-        "systemd had to kill etcd, which did not end in time when it was stopped"
+        "systemd had to kill etcd because it did not stop in time"
     } else if logged("start operation timed out") {
-        "systemd killed etcd, which was not ready in time"
+        "systemd killed etcd because it was not ready in time"
     } else if logged("oom-kill") {
-        "the kernel killed etcd for lack of memory"
+        "the kernel killed etcd (out of memory)"
     } else {
         "etcd was killed"
     })
@@ -120,9 +120,9 @@ fn ending(service: &ServiceSeen) -> String {
     let fatal = newest_first().find(|line| is_fatal(line));
     match (known_sign(service), fatal.or_else(|| newest_first().find(is_specific))) {
         (Some((sign, line)), _) => {
-            format!("{status}: {}; etcd said: {}", meaning(sign, service).0, plain(line))
+            format!("{status}: {}. Log: {}", meaning(sign, service).0, plain(line))
         }
-        (None, Some(line)) => format!("{status}; its last words: {}", plain(line)),
+        (None, Some(line)) => format!("{status}. Last log line: {}", plain(line)),
         (None, None) => status,
     }
 }
@@ -181,7 +181,7 @@ fn logs() -> Command {
 
 /// A manual repair, followed by the start of etcd.
 fn then_start(repair: impl Into<Hint>) -> Hint {
-    Hint::when(repair.into() + ", then", start())
+    Hint::when(repair.into() + ", then run", start())
 }
 
 fn because(reason: Reason, text: impl Into<String>, hint: impl Into<Hint>) -> Explanation {
@@ -195,43 +195,41 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
         let hint = if is_new {
             etcdops("add-member").arg(SINGLE_HOST).into()
         } else {
-            Hint::when(
-                etcdops("runs list") + "; if the run that fenced it was abandoned",
-                etcdops("recover").arg("--start"),
-            )
+            Hint::when("Find the run that set the fence", etcdops("runs list"))
+                .line(Hint::when("If that run was abandoned", etcdops("recover").arg("--start")))
         };
-        return Some(because(Reason::Fenced, "it is fenced, so that it cannot start", hint));
+        return Some(because(Reason::Fenced, "etcd is fenced and cannot start", hint));
     }
     if let Some((sign, _)) = known_sign(service) {
         let (text, hint) = meaning(sign, service);
         return Some(Explanation { text, hint, reason: sign.reason });
     }
     if let Some(blocked) = &service.config.blocked {
-        return Some(because(Reason::CannotStart, blocked.says.clone(), format!("on {{host}}: {}", blocked.remedy)));
+        return Some(because(Reason::CannotStart, blocked.says.clone(), format!("On {{host}}: {}", blocked.remedy)));
     }
     if let Some(unit) = &service.masked {
         return Some(because(
             Reason::CannotStart,
-            "its unit is masked, so that nothing can start it",
-            Hint::text(format!("on {HOST}: systemctl unmask {unit}")).line(Hint::when("then", start())),
+            "the unit is masked",
+            Hint::text(format!("On {HOST}: systemctl unmask {unit}")).line(Hint::when("Then run", start())),
         ));
     }
     if !service.exists {
-        return Some(because(Reason::CannotStart, "its host has no such unit", etcdops("config check")));
+        return Some(because(Reason::CannotStart, "the etcd unit was not found on the host", etcdops("config check")));
     }
     let recent_logs = || Hint::from(logs().args(["--since", "5m"]));
     if service.start_timed_out() {
         return Some(because(
             Reason::CrashLoop,
-            "systemd ends its start again and again, because it takes too long: etcd does not find the other members, or its database is large",
-            recent_logs().line("for a large database, set a longer TimeoutStartSec= in its unit on {host}"),
+            "etcd keeps exceeding the start timeout of systemd. Either it cannot reach the other members, or its database is large",
+            recent_logs().line("For a large database, raise TimeoutStartSec= in the unit on {host}."),
         ));
     }
     if service.is_restarting() {
         return Some(because(
             Reason::CrashLoop,
-            format!("etcd ends and is started again, over and over{}", ending(service)),
-            recent_logs().line(then_start("fix what it says")),
+            format!("etcd keeps crashing{}", ending(service)),
+            recent_logs().line(then_start("Fix the cause")),
         ));
     }
     if service.is_active() {
@@ -243,25 +241,25 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
 /// The explanation for an inactive unit without a known sign in its log.
 fn stopped(service: &ServiceSeen, is_new: bool) -> Explanation {
     if service.active == "deactivating" {
-        let hint = Hint::when("in a few seconds", etcdops("health"));
-        return because(Reason::Stopped, "etcd is being stopped or restarted at this moment", hint);
+        let hint = Hint::when("Check again in a few seconds", etcdops("health"));
+        return because(Reason::Stopped, "etcd is stopping or restarting", hint);
     }
     if let Some(directory) = missing_data_dir(service, is_new) {
         return Explanation {
-            text: format!("its unit is {} and {directory} holds no data", service.active),
+            text: format!("etcd is not running, and the data directory {directory} holds no data"),
             hint: signs::replace_empty(),
             reason: Reason::DataLost,
         };
     }
     if let Some(killed) = killed(service) {
-        return because(Reason::Stopped, format!("its unit is {}: {killed}", service.active), start());
+        return because(Reason::Stopped, killed, start());
     }
-    let how = match service.exit_status.filter(|status| *status != 0) {
-        Some(_) if service.active == "failed" => ending(service),
-        Some(status) => format!(", exit status {status}"),
-        None => String::new(),
+    let text = match service.exit_status.filter(|status| *status != 0) {
+        Some(_) if service.active == "failed" => format!("etcd exited{}", ending(service)),
+        Some(status) => format!("etcd exited with status {status}"),
+        None => format!("etcd is stopped (unit {})", service.active),
     };
-    because(Reason::Stopped, format!("its unit is {}{how}", service.active), start())
+    because(Reason::Stopped, text, start())
 }
 
 /// etcd is set to join an existing cluster.

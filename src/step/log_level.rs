@@ -21,7 +21,12 @@ const FIRST_LINES_WITHIN: i64 = 10;
 
 /// The newest log lines about a change of the level.
 pub(crate) fn log<'s>(site: &Site<'_>, seen: &'s Observations) -> Answered<'s, LogSeen> {
-    seen.ask(site.host_name(), op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) })
+    seen.ask(site.host_name(), query())
+}
+
+/// The query for these lines.
+pub(crate) fn query() -> op::Log {
+    op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) }
 }
 
 /// The level of a running etcd, upper-case.

@@ -48,7 +48,7 @@ pub fn text(ui: &Ui, rows: &[ClusterRow]) -> String {
     let paint = ui.paint();
     let mut table = Table::new([
         Column::Name("CLUSTER"),
-        Column::Name("STATE"),
+        Column::Name("STATUS"),
         Column::Name("HEALTHY"),
         Column::Name("VERSION"),
         Column::Name("PROBLEM"),
@@ -66,7 +66,7 @@ pub fn text(ui: &Ui, rows: &[ClusterRow]) -> String {
     if let Some(worst) = rows.first().filter(|row| row.rank() < 5) {
         let command = ui.cluster_flags().of_cluster(&worst.cluster).add_to(&etcdops("health").into());
         lines.push(String::new());
-        lines.push(format!("{} {command}", paint.cyan("->")));
+        lines.push(text::wrap("", &format!("For details: {command}"), ui.screen.prose_width()));
     }
     lines.join("\n")
 }
@@ -83,11 +83,19 @@ fn cells(row: &ClusterRow) -> Vec<Cell> {
     let version = versions.min().map_or_else(String::new, |version| version.to_string());
     vec![
         Cell::toned(&row.cluster, Tone::Strong),
-        Cell::toned(health.state(), tone),
-        format!("{} of {}", quorum.healthy, quorum.voters).into(),
+        Cell::toned(status(health), tone),
+        format!("{}/{}", quorum.healthy, quorum.voters).into(),
         version.into(),
         first_problem(health).into(),
     ]
+}
+
+fn status(health: &Health) -> &'static str {
+    if health.alert.is_some() { "critical" } else { word(health.verdict) }
+}
+
+fn word(verdict: ClusterVerdict) -> &'static str {
+    if verdict == ClusterVerdict::NoQuorum { "no quorum" } else { verdict.word() }
 }
 
 fn first_problem(health: &Health) -> String {
@@ -101,12 +109,12 @@ fn first_problem(health: &Health) -> String {
     }
 }
 
-/// `100 clusters: 1 no-quorum, 2 degraded, 97 healthy`.
+/// `100 clusters: 1 no quorum, 2 degraded, 97 healthy`.
 fn headline(rows: &[ClusterRow]) -> String {
     let order = [ClusterVerdict::NoQuorum, ClusterVerdict::Unknown, ClusterVerdict::Degraded, ClusterVerdict::Healthy];
     let counts = order.iter().filter_map(|verdict| {
         let count = rows.iter().filter(|row| row.health.verdict == *verdict).count();
-        (count > 0).then(|| format!("{count} {}", verdict.word()))
+        (count > 0).then(|| format!("{count} {}", word(*verdict)))
     });
     let counts: Vec<String> = counts.collect();
     format!("{}: {}", text::count(rows.len(), "cluster"), counts.join(", "))
@@ -124,10 +132,11 @@ pub fn nagios_line(rows: &[ClusterRow], codes: &[u8]) -> (String, u8) {
     // A cluster that is known to be broken counts more than one that could not be asked.
     let code = [2, 3, 1].into_iter().find(|code| codes.contains(code)).unwrap_or(0);
     let unhealthy = rows.iter().zip(codes).filter(|(_, code)| **code != 0);
-    let states = unhealthy.map(|(row, _)| match (row.health.state(), first_problem(&row.health)) {
+    let states = unhealthy.map(|(row, _)| {
+        let (health, problem) = (&row.health, first_problem(&row.health));
         // Something else than the members needs attention.
-        ("healthy", problem) if !problem.is_empty() => format!("{}: {problem}", row.cluster),
-        (state, _) => format!("{}: {state}", row.cluster),
+        let is_other = health.verdict == ClusterVerdict::Healthy && health.alert.is_none() && !problem.is_empty();
+        format!("{}: {}", row.cluster, if is_other { problem } else { health.state() })
     });
     let states = states.collect::<Vec<_>>().join("; ");
     let states = if states.is_empty() { "all healthy" } else { &states };

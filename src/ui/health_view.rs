@@ -1,6 +1,8 @@
 //! The output of health and the member list: for people, as JSON, as a monitoring plugin's line.
 
 mod document;
+pub mod log_levels;
+pub mod watch;
 
 pub(super) use document::health_document;
 pub use document::{health_json, members_json};
@@ -10,11 +12,14 @@ use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};
 use super::text;
 use crate::base::clock;
+use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::observe::problem::{Problem, Severity};
+use crate::procedures::health::notes::Note;
 use crate::procedures::health::problems::name;
-use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::summary;
+use crate::procedures::health::verdict::{Alert, ClusterVerdict, Health};
 
 /// From this width on, the table shows all columns.
 const WIDE: usize = 140;
@@ -22,9 +27,19 @@ const WIDE: usize = 140;
 fn status(seen: &MemberSeen) -> Cell {
     match seen.standing {
         Standing::Healthy => Cell::toned("healthy", Tone::Good),
+        Standing::Unhealthy if seen.raft_term.is_some() && seen.leader.is_none() => Cell::toned("no leader", Tone::Bad),
         Standing::Unhealthy => Cell::toned("unhealthy", Tone::Bad),
         Standing::Unreachable => Cell::toned("unreachable", Tone::Bad),
     }
+}
+
+fn role(seen: &MemberSeen) -> Cell {
+    seen.role.map_or_else(|| "-".to_owned(), |role| role.to_string()).into()
+}
+
+/// In whole milliseconds, rounded up, so that a response never appears to take no time.
+fn latency(seen: &MemberSeen) -> Cell {
+    shown(seen.latency_ms.map(|took| format!("{:.0} ms", took.ceil().max(1.0)))).into()
 }
 
 fn id(seen: &MemberSeen) -> String {
@@ -60,7 +75,7 @@ fn columns() -> Vec<MemberColumn> {
     vec![
         column(Column::Name("MEMBER"), member_name),
         wide(column(Column::Name("ID"), |seen| id(seen).into())),
-        column(Column::Name("ROLE"), |seen| shown(seen.role).into()),
+        column(Column::Name("ROLE"), role),
         column(Column::Name("STATUS"), status),
         column(Column::Name("VERSION"), |seen| shown(seen.version).into()),
         column(Column::Number("DB SIZE"), |seen| shown(seen.db_size.map(text::bytes)).into()),
@@ -68,7 +83,7 @@ fn columns() -> Vec<MemberColumn> {
         column(Column::Number("REVISION"), |seen| shown(seen.revision).into()),
         detail(column(Column::Number("TERM"), |seen| shown(seen.raft_term).into())),
         detail(column(Column::Number("INDEX"), |seen| shown(seen.raft_index).into())),
-        column(Column::Number("LATENCY"), |seen| shown(seen.latency_ms.map(|took| format!("{took:.1} ms"))).into()),
+        column(Column::Number("LATENCY"), latency),
         column(Column::Name("ALARMS"), |seen| {
             Cell::toned(shown(seen.alarms.as_ref().map(|alarms| alarms.join(","))), Tone::Bad)
         }),
@@ -89,102 +104,119 @@ fn health_table(observed: &Observed, ui: &Ui) -> String {
 }
 
 fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint: Paint) -> String {
-    let (state, alerts) = (health.state(), health.alert.is_some());
-    let state = match health.verdict {
-        ClusterVerdict::Healthy if !alerts => paint.green(state),
-        ClusterVerdict::Degraded if !alerts => paint.yellow(state),
-        _ => paint.red(state),
+    let state = health.alert.as_ref().map_or_else(|| summary::predicate(health.verdict).to_owned(), Alert::predicate);
+    let tone = match health.verdict {
+        ClusterVerdict::Healthy if health.alert.is_none() => Tone::Good,
+        ClusterVerdict::Degraded if health.alert.is_none() => Tone::Warning,
+        _ => Tone::Bad,
     };
-    let quorum = health.quorum;
-    let is_silent = observed.members.iter().all(|seen| seen.standing == Standing::Unreachable);
-    // A single endpoint does not show how many members its cluster has.
-    if !observed.member_list_known && quorum.voters <= 1 && is_silent {
-        return format!("{}: {state}: no member answered", cluster.name);
-    }
-    let mut parts = vec![format!("{} of {} voters healthy", quorum.healthy, quorum.voters)];
-    parts.extend(match health.verdict {
-        // An alert matters more than the number of failures that the cluster tolerates.
-        _ if alerts => None,
-        ClusterVerdict::Healthy | ClusterVerdict::Degraded => {
-            Some(format!("{} needed, tolerates {}", quorum.needed, text::count(quorum.tolerates, "more failure")))
-        }
-        ClusterVerdict::NoQuorum | ClusterVerdict::Unknown => Some(format!("{} needed", quorum.needed)),
-    });
-    let leader = observed.leader.and_then(|id| observed.by_id(id));
-    parts.push(
-        leader.map_or_else(|| "no leader known".to_owned(), |seen| format!("leader {}", text::one_line(&name(seen)))),
-    );
-    let between = if alerts { "; " } else { ": " };
-    format!("{}: {state}{between}{}", cluster.name, parts.join(", "))
+    // An alert matters more than the number of failures that the cluster tolerates.
+    let counts = match health.alert {
+        Some(_) => summary::members_up(observed, health.quorum),
+        None => summary::counts(observed, health.verdict, health.quorum),
+    };
+    format!("{} {}: {counts}", cluster.name, paint.tone(tone, &state))
 }
 
-/// The problems, each with the command to type.
+/// The first sentence behind `label`. Further sentences and the advice are indented below it.
+fn entry(label: &str, body: &str, hint: &Hint, columns: usize) -> String {
+    let body = text::harmless(body);
+    let (first, rest) = body.split_at(body.find(". ").map_or(body.len(), |end| end + 1));
+    let mut wrapped = text::fill(&format!("{label} {first}"), columns).into_iter();
+    let mut lines: Vec<String> = wrapped.next().into_iter().collect();
+    let rest = format!("{} {rest}", wrapped.collect::<Vec<_>>().join(" "));
+    if !rest.trim().is_empty() {
+        lines.push(text::wrap("  ", rest.trim(), columns));
+    }
+    for line in hint.lines() {
+        let run = if line.first_step().is_some() { "Run: " } else { "" };
+        lines.push(text::wrap("  ", &text::harmless(&format!("{run}{line}")), columns));
+    }
+    lines.join("\n")
+}
+
+/// One paragraph for each problem, with its advice.
 pub fn problem_lines(problems: &[Problem], paint: Paint, columns: usize) -> Vec<String> {
-    let mut lines = Vec::new();
-    for problem in problems {
-        let head = match problem.severity {
+    let paragraph = |problem: &Problem| {
+        let label = match problem.severity {
             Severity::Critical => paint.red("critical:"),
             Severity::Warning | Severity::Notice => paint.yellow("warning:"),
         };
-        lines.push(text::wrap(&format!("{head} "), &text::harmless(&problem.text), columns));
-        if !problem.hint.is_empty() {
-            let head = format!("      {} ", paint.cyan("->"));
-            lines.push(text::wrap(&head, &text::harmless(&problem.hint.to_string()), columns));
-        }
-    }
-    lines
+        entry(&label, &problem.text, &problem.hint, columns)
+    };
+    problems.iter().map(paragraph).collect()
+}
+
+/// The headline and the table.
+fn overview(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health) -> String {
+    let headline = text::wrap("", &headline(cluster, observed, health, ui.paint()), ui.screen.headline_width());
+    if observed.members.is_empty() { headline } else { format!("{headline}\n\n{}", health_table(observed, ui)) }
 }
 
 /// Health for people, without a line feed at its end.
 pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health) -> String {
-    let paint = ui.paint();
     let prose = ui.screen.prose_width();
-    let mut parts = vec![text::wrap("", &headline(cluster, observed, health, paint), ui.screen.headline_width())];
-    if !observed.members.is_empty() {
-        parts.push(String::new());
-        parts.push(health_table(observed, ui));
-    }
-    if !health.problems.is_empty() {
-        parts.push(String::new());
-        parts.extend(problem_lines(&health.problems, paint, prose));
-    }
+    let mut parts = vec![overview(ui, cluster, observed, health)];
+    parts.extend(problem_lines(&health.problems, ui.paint(), prose));
     let now = clock::now();
     if let Some(rehearsed) = health.rehearsed.as_ref().filter(|last| last.problems(now).is_empty()) {
-        parts.push(String::new());
         parts.push(text::wrap("", &rehearsed.words(now), prose));
     }
-    parts.join("\n")
+    parts.join("\n\n")
+}
+
+/// The notes that follow `health_text`, each behind an empty line.
+pub fn notes_text(ui: &Ui, notes: &[Note]) -> String {
+    let paragraph = |note: &Note| {
+        let hint = ui.cluster_flags().add_to(&note.hint);
+        format!("\n\n{}", entry(&ui.paint().cyan("note:"), &note.text, &hint, ui.screen.prose_width()))
+    };
+    notes.iter().map(paragraph).collect()
+}
+
+/// The result of `alarms`. `none_active`: the members report their alarms, and there are none.
+pub fn alarms_text(ui: &Ui, none_active: bool, problems: &[Problem]) -> String {
+    let mut parts: Vec<String> = none_active.then(|| "No active alarms.".to_owned()).into_iter().collect();
+    parts.extend(problem_lines(problems, ui.paint(), ui.screen.prose_width()));
+    parts.join("\n\n")
 }
 
 /// The member list for people.
 pub fn members_text(ui: &Ui, observed: &Observed) -> String {
-    let mut table = Table::new([
-        Column::Name("NAME"),
-        Column::Name("ID"),
-        Column::Name("HOST"),
-        Column::Name("ROLE"),
-        Column::Name("STATUS"),
-        Column::Name("VERSION"),
-        Column::Name("PEER URLS"),
-        Column::Name("CLIENT URLS"),
-    ]);
-    for seen in &observed.members {
-        let urls = |urls: &[String]| urls.join(",");
-        let member = seen.member.as_ref();
-        let host = seen.host.clone();
-        let host = host.filter(|host| member.is_none_or(|member| member.name != *host));
-        table.row([
-            member_name(seen),
-            id(seen).into(),
-            host.unwrap_or_default().into(),
-            shown(seen.role).into(),
-            status(seen),
-            Cell::new(shown(seen.version)),
-            member.map_or_else(String::new, |member| urls(&member.peer_urls)).into(),
-            member.map_or_else(|| seen.endpoint.clone(), |member| urls(&member.client_urls)).into(),
-        ]);
+    let identity = ["MEMBER", "ID", "HOST", "ROLE", "STATUS", "VERSION"].map(Column::Name);
+    let urls = ["PEER URLS", "CLIENT URLS"].map(Column::Name);
+    let render = |columns: Vec<Column>, cells: &dyn Fn(&MemberSeen) -> Vec<Cell>, room: Option<usize>| {
+        let mut table = Table::new(columns);
+        for seen in &observed.members {
+            table.row(cells(seen));
+        }
+        table.render(ui.paint(), room)
+    };
+    let whole = render(
+        [&identity[..], &urls[..]].concat(),
+        &|seen: &MemberSeen| [identity_cells(seen), url_cells(seen)].concat(),
+        None,
+    );
+    let room = ui.screen.data_columns;
+    if room.is_none_or(|room| whole.lines().all(|line| text::width(line) <= room)) {
+        return whole;
     }
-    table.render(ui.paint(), ui.screen.data_columns)
+    let named_urls = |seen: &MemberSeen| [vec![member_name(seen)], url_cells(seen)].concat();
+    let second = render([&identity[..1], &urls[..]].concat(), &named_urls, room);
+    format!("{}\n\n{second}", render(identity.to_vec(), &identity_cells, room))
+}
+
+fn identity_cells(seen: &MemberSeen) -> Vec<Cell> {
+    let host = seen.host.clone().filter(|host| seen.member.as_ref().is_none_or(|member| member.name != *host));
+    let version = shown(seen.version);
+    vec![member_name(seen), id(seen).into(), host.unwrap_or_default().into(), role(seen), status(seen), version.into()]
+}
+
+fn url_cells(seen: &MemberSeen) -> Vec<Cell> {
+    match &seen.member {
+        Some(member) => vec![member.peer_urls.join(",").into(), member.client_urls.join(",").into()],
+        None => vec![Cell::default(), seen.endpoint.as_str().into()],
+    }
 }
 
 /// A monitoring plugin's line: `ETCD OK - … | performance data`.

@@ -15,6 +15,7 @@ pub mod health_view;
 #[cfg(test)]
 mod hostile;
 pub mod json_events;
+pub mod keys;
 pub mod lines;
 pub mod live;
 mod page;
@@ -185,19 +186,17 @@ impl Ui {
         }
     }
 
-    /// Prints results that are updated, under the time `when`: on a terminal they replace the earlier ones, otherwise they follow them. `text`
-    /// gets the present size of the terminal.
-    pub fn refresh(&self, when: &str, text: impl Fn(&Self) -> String) {
+    /// Whether stdout is a terminal on which `refresh` can replace earlier results.
+    pub fn can_refresh(&self) -> bool {
+        self.screen.live && std::io::stdout().is_terminal()
+    }
+
+    /// Replaces the results on the terminal. `text` gets the present size of the terminal.
+    pub fn refresh(&self, text: impl Fn(&Self) -> String) {
         let now = Self::about(self.manner, self.flags.clone());
-        let text = text(&now);
-        if !(now.screen.live && std::io::stdout().is_terminal()) {
-            self.data(&format!("{when}\n{text}\n"));
-            return;
-        }
         let first = !std::mem::replace(&mut lock(&self.results).paged, true);
         let size = (now.screen.data_rows, now.screen.data_width());
-        let text = format!("{when}\n\n{text}");
-        self.write_data(&page::page(&printable(&text), size, first), true);
+        self.write_data(&page::page(&printable(&text(&now)), size, first), true);
     }
 
     /// Whether results were lost, for example because of a full disk.

@@ -28,7 +28,7 @@ fn fitted(text: &str, rows: usize, columns: usize) -> String {
         used < room
     });
     let mut shown: Vec<&str> = fit.copied().collect();
-    let more = format!("… {} more: the window is too low", lines.len() - shown.len());
+    let more = format!("… {} more lines do not fit", lines.len() - shown.len());
     shown.push(&more);
     shown.join("\n")
 }
@@ -41,10 +41,10 @@ mod tests {
     fn lines_that_do_not_fit_are_counted_and_nothing_scrolls() {
         let text = "one\ntwo is longer\nthree\nfour";
         assert_eq!(fitted(text, 5, 80), text);
-        assert_eq!(fitted(text, 4, 80), "one\ntwo is longer\n… 2 more: the window is too low");
+        assert_eq!(fitted(text, 4, 80), "one\ntwo is longer\n… 2 more lines do not fit");
         // A line that is wider than the window takes two rows.
-        assert_eq!(fitted(text, 5, 10), "one\ntwo is longer\n… 2 more: the window is too low");
-        assert_eq!(fitted(text, 1, 80), "one\n… 3 more: the window is too low");
+        assert_eq!(fitted(text, 5, 10), "one\ntwo is longer\n… 2 more lines do not fit");
+        assert_eq!(fitted(text, 1, 80), "one\n… 3 more lines do not fit");
     }
 
     #[test]

@@ -57,8 +57,8 @@ impl LibraryReading {
         let Ok(answer) = answer else {
             return vec![warning(
                 Code::BackupStoreUnavailable,
-                format!("the backup library {} does not answer", folder.display()),
-                "check that its file server is up (`findmnt -t nfs,nfs4,cifs` names it)",
+                format!("The backup store {} does not respond.", folder.display()),
+                "Check that its file server is up. To find the server: findmnt -t nfs,nfs4,cifs",
             )];
         };
         self.reading = None;

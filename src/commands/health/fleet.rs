@@ -27,8 +27,8 @@ const PATIENCE: Duration = Duration::from_millis(500);
 pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     let global = &context.global;
     if global.cluster.is_some() || !global.endpoints.is_empty() || global.discovery_srv.is_some() {
-        return Err(Failure::usage("--all asks every cluster of the inventory, and another flag names one")
-            .hint("leave out --cluster, --endpoints and --discovery-srv"));
+        return Err(Failure::usage("cannot combine --all with a flag that selects one cluster")
+            .hint("remove --cluster, --endpoints and --discovery-srv"));
     }
     let surroundings = context.surroundings();
     let loaded = load(global, &surroundings)?;

@@ -29,7 +29,7 @@ pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberSeen {
             check_read(&mut row, endpoint);
         }
         Some(Err(_)) if is_not_ready(endpoint) => {
-            row.cause = Some(etcd_cause("it has no leader, and without a quorum logging in is impossible"));
+            row.cause = Some(etcd_cause("no leader, and authentication needs quorum"));
             row.version = version_over_http(endpoint);
             row.standing = Standing::Unhealthy;
         }
@@ -40,7 +40,7 @@ pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberSeen {
                 why
             } else if waits {
                 etcd_cause(&format!(
-                    "waits for quorum since its start: its client port accepts and says nothing, its {} lives",
+                    "etcd has been waiting for quorum since it started. Only its {} responds",
                     if peer_lives(endpoint) { "peer port" } else { "metrics port" }
                 ))
             } else {
@@ -77,7 +77,7 @@ fn fill_status(row: &mut MemberSeen, status: &StatusAnswer, took_ms: f64) {
     row.certificate_not_after = status.certificate_not_after;
     if status.leader.is_none() {
         row.standing = Standing::Unhealthy;
-        row.cause = Some(etcd_cause("it knows no leader"));
+        row.cause = Some(etcd_cause("no leader"));
     }
 }
 
@@ -88,7 +88,10 @@ fn refused_by_others(endpoint: &EndpointAnswers) -> Option<Cause> {
     (expired && is_mute(endpoint)).then(|| Cause {
         kind: CauseKind::Tls,
         symptom: error.symptom,
-        message: format!("waits for quorum since its start, and the others refuse it: {}", error.message),
+        message: format!(
+            "etcd has been waiting for quorum since it started, and its peers reject it: {}",
+            error.message
+        ),
     })
 }
 
@@ -97,10 +100,8 @@ fn check_read(row: &mut MemberSeen, endpoint: &EndpointAnswers) {
     let Some(Err(error)) = &endpoint.read else { return };
     if row.standing == Standing::Healthy && matches!(error.fault, Fault::Timeout | Fault::Silent) {
         row.standing = Standing::Unhealthy;
-        row.cause = Some(etcd_cause(&format!(
-            "it reports its status, but answers no read through the quorum ({})",
-            error.message
-        )));
+        row.cause =
+            Some(etcd_cause(&format!("etcd reports its status, but linearizable reads fail ({})", error.message)));
     }
 }
 

@@ -26,16 +26,16 @@ pub fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
             let size = bytes(service.defrag_left.values().sum());
             return Some(warning(
                 Code::DefragLeftover,
-                format!("{host}: {size} of a failed defragmentation are next to the database"),
+                format!("A failed defragmentation left {size} of temporary files on {host}."),
                 left?,
             ));
         };
         let text = format!(
-            "{host}: the disk of its data is nearly full, with {} of {} free; etcd ends when it cannot write its log",
+            "The data disk of {host} is nearly full, with {} of {} free. etcd exits when it cannot write its WAL.",
             bytes(disk.free),
             bytes(disk.total)
         );
-        Some(warning(Code::DiskNearlyFull, text, left.unwrap_or_else(|| format!("free space on {host}"))))
+        Some(warning(Code::DiskNearlyFull, text, left.unwrap_or_else(|| format!("Free disk space on {host}."))))
     };
     found.iter().filter_map(about).collect()
 }
@@ -59,7 +59,7 @@ mod tests {
     fn a_nearly_full_disk_is_a_warning_and_a_large_one_with_room_is_not() {
         let (text, hint) = told(22 << 20, 330 << 20, &[], true).unwrap();
         assert!(text.contains("nearly full, with 22 MiB of 330 MiB free"), "{text}");
-        assert_eq!(hint, "free space on etcd-2");
+        assert_eq!(hint, "Free disk space on etcd-2.");
         assert_eq!(told(100 << 20, 330 << 20, &[], true), None);
         assert_eq!(told(5 << 30, 1 << 40, &[], true), None);
         assert_eq!(told(0, 330 << 20, &[], false), None, "its end is explained elsewhere");

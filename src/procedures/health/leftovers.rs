@@ -1,15 +1,17 @@
 //! Leftovers of runs on hosts: fences, freezes, overrides, markers. Each with the command that removes it.
 
+use super::problems::and_list;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
+use crate::cluster::observed::{Observed, Standing};
 use crate::observe::ask_hosts;
 use crate::observe::problem::{Code, Problem, warning};
 use crate::op::host::upgrade::OFTEN;
 use crate::op::host::{LeftoversSeen, Marker};
 use crate::op::{self, CallError};
-use crate::step::actions::service_inspect::gave_up;
+
 use crate::transport::Transport;
 
 /// A host, and its leftovers.
@@ -71,18 +73,22 @@ struct Leftover {
 impl Leftover {
     fn problem(self, hosts: &[&str]) -> Problem {
         let hint = self.hint.fill(ALL, hosts).fill(ONE, &hosts[..1]);
-        warning(self.code, format!("{}: {}", hosts.join(", "), self.text), hint)
+        warning(self.code, self.text.replace(ALL, &and_list(hosts)), hint)
     }
 }
 
-/// Reports the hosts that did not answer: their leftovers are unknown.
-pub fn unanswered_host(found: &[LeftOnHost]) -> Vec<Problem> {
-    let silent: Vec<String> =
-        found.iter().filter_map(|(host, left)| Some(format!("{host} ({})", left.as_ref().err()?.message))).collect();
+/// Reports the hosts that did not answer: their leftovers are unknown. A host whose member is unreachable has a problem already.
+pub fn unanswered_host(found: &[LeftOnHost], observed: &Observed) -> Vec<Problem> {
+    let is_reported = |host: &str| observed.on_host(host).is_some_and(|seen| seen.standing == Standing::Unreachable);
+    let silent: Vec<String> = found
+        .iter()
+        .filter(|(host, _)| !is_reported(host))
+        .filter_map(|(host, left)| Some(format!("{host} ({})", left.as_ref().err()?.message)))
+        .collect();
     if silent.is_empty() {
         return Vec::new();
     }
-    let text = format!("not asked what runs left there: {}", silent.join(", "));
+    let text = format!("Could not check for leftovers of earlier runs on {}.", and_list(&silent));
     vec![warning(Code::HostUnreachable, text, etcdops("config check"))]
 }
 
@@ -93,21 +99,21 @@ fn on_host(left: &LeftoversSeen, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Lefto
     let mut add = |code: Code, text: String, hint: Hint| all.push(Leftover { code, text, hint });
     if left.fenced && !left.departed {
         let by = run.map_or_else(
-            || Hint::when("after a recovery that was given up", etcdops("recover").arg("--start")),
-            |run| Hint::when(format!("if run {run} did it"), commands(run)),
+            || Hint::when("If a recovery was abandoned", etcdops("recover").arg("--start")),
+            |run| Hint::when(format!("If run {run} set the fence"), commands(run)),
         );
         add(
             Code::HostFenced,
-            "etcd is fenced: it does not start there".to_owned(),
-            by + "; a host that has left the cluster: " + etcdops("add-member").arg(ONE),
+            format!("etcd is fenced on {ALL} and cannot start."),
+            by.line(Hint::when("If the host has left the cluster", etcdops("add-member").arg(ONE))),
         );
     }
     if left.frozen == Some(true) {
-        let after_stop = Hint::text("by `") + etcdops("stop") + "`: " + etcdops("start").arg(ALL);
+        let after_stop = Hint::when(Hint::text("If `") + etcdops("stop") + "` froze it", etcdops("start").arg(ALL));
         add(
             Code::HostFrozen,
-            "configuration management is frozen".to_owned(),
-            run_hint_or(after_stop + "; by another tool: with that tool"),
+            format!("Configuration management is frozen on {ALL}."),
+            run_hint_or(after_stop.line("If another tool froze it, unfreeze it with that tool.")),
         );
     }
     let revert = |name: &str| match name {
@@ -118,8 +124,8 @@ fn on_host(left: &LeftoversSeen, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Lefto
     for name in &left.overrides {
         let until = left.leases.get(name).filter(|_| !left.leases_given_up.contains_key(name));
         let text = match until {
-            Some(until) => format!("the override {name} is in force until {until}"),
-            None => format!("the override {name} is in force, and nothing ends it"),
+            Some(until) => format!("The {name} override is active on {ALL} until {until}."),
+            None => format!("The {name} override is active on {ALL} and does not expire."),
         };
         add(Code::OverrideActive, text, revert(name));
     }
@@ -127,13 +133,15 @@ fn on_host(left: &LeftoversSeen, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Lefto
     if left.no_start_limit && left.marker.is_none() {
         add(
             Code::OverrideActive,
-            "a start of etcd has no time limit (zz-etcdops-start.conf), as a run needed it".to_owned(),
-            etcdops("start").arg(ALL) + ", which takes it away while etcd runs",
+            format!("A run left the start timeout of etcd disabled on {ALL} (zz-etcdops-start.conf)."),
+            Hint::when("To restore the timeout without a restart", etcdops("start").arg(ALL)),
         );
     }
     for (name, since) in &left.leases_given_up {
         let due = left.leases.get(name).map_or("", String::as_str);
-        add(Code::OverrideRevertFailed, gave_up(name, due, since), revert(name));
+        let text =
+            format!("The {name} override on {ALL} was not reverted at {due}. The host stopped retrying at {since}.");
+        add(Code::OverrideRevertFailed, text, revert(name));
     }
     all
 }
@@ -143,7 +151,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::observe::sample::assert_contains;
+    use crate::cluster::observed::MemberSeen;
+    use crate::observe::sample::{assert_contains, member};
     use crate::op::Fault;
 
     fn texts(left: LeftoversSeen) -> Vec<String> {
@@ -156,10 +165,14 @@ mod tests {
     #[test]
     fn a_host_that_could_not_be_asked_is_named() {
         let asked = ("etcd-1".to_owned(), Ok(LeftoversSeen::default()));
-        assert_eq!(unanswered_host(std::slice::from_ref(&asked)), Vec::new());
+        assert_eq!(unanswered_host(std::slice::from_ref(&asked), &Observed::default()), Vec::new());
         let error = CallError::new(Fault::Timeout, "look for what was left", "etcd-2", "no answer in time");
-        let reported = unanswered_host(&[asked, ("etcd-2".to_owned(), Err(error))]);
-        assert_eq!(reported[0].text, "not asked what runs left there: etcd-2 (no answer in time)");
+        let found = [asked, ("etcd-2".to_owned(), Err(error))];
+        assert_contains(&unanswered_host(&found, &Observed::default())[0].text, "on etcd-2 (no answer in time)");
+        let down =
+            MemberSeen { host: Some("etcd-2".to_owned()), member: Some(member(2)), ..MemberSeen::without_answer("") };
+        let observed = Observed { members: vec![down], ..Observed::default() };
+        assert_eq!(unanswered_host(&found, &observed), [], "it is reported as down");
     }
 
     #[test]
@@ -176,12 +189,10 @@ mod tests {
         assert_eq!(
             texts(left),
             [
-                "etcd-1: etcd is fenced: it does not start there -> after a recovery that was given up: etcdops recover --start; a host that \
-                 has left the cluster: etcdops add-member etcd-1",
-                "etcd-1: configuration management is frozen -> by `etcdops stop`: etcdops start etcd-1; by another tool: with that tool",
-                "etcd-1: the override debug-log is in force until 2026-11-20T13:30:00Z -> etcdops debug-log off etcd-1",
-                "etcd-1: a start of etcd has no time limit (zz-etcdops-start.conf), as a run needed it -> etcdops start etcd-1, which takes \
-                 it away while etcd runs",
+                "etcd is fenced on etcd-1 and cannot start. -> If a recovery was abandoned: etcdops recover --start\nIf the host has left the cluster: etcdops add-member etcd-1",
+                "Configuration management is frozen on etcd-1. -> If `etcdops stop` froze it: etcdops start etcd-1\nIf another tool froze it, unfreeze it with that tool.",
+                "The debug-log override is active on etcd-1 until 2026-11-20T13:30:00Z. -> etcdops debug-log off etcd-1",
+                "A run left the start timeout of etcd disabled on etcd-1 (zz-etcdops-start.conf). -> To restore the timeout without a restart: etcdops start etcd-1",
             ]
         );
     }
@@ -198,8 +209,8 @@ mod tests {
         assert_eq!(
             texts(left),
             [
-                "etcd-1: the host should have reverted debug-log at 2026-11-20T13:30:00Z, but gave up at 2026-11-20T19:30:30Z: it must \
-                 be reverted by hand -> etcdops debug-log off etcd-1"
+                "The debug-log override on etcd-1 was not reverted at 2026-11-20T13:30:00Z. The host stopped retrying at \
+                 2026-11-20T19:30:30Z. -> etcdops debug-log off etcd-1"
             ]
         );
     }
@@ -207,7 +218,7 @@ mod tests {
     #[test]
     fn a_restart_ends_what_an_upgrade_has_left() {
         let left = LeftoversSeen { overrides: vec![OFTEN.to_owned()], ..LeftoversSeen::default() };
-        let told = "etcd-1: the override raft-snapshot is in force, and nothing ends it -> etcdops restart etcd-1";
+        let told = "The raft-snapshot override is active on etcd-1 and does not expire. -> etcdops restart etcd-1";
         assert_eq!(texts(left), [told]);
     }
 
@@ -227,7 +238,10 @@ mod tests {
         let left = LeftoversSeen { frozen: Some(true), marker: Some(marker.clone()), ..LeftoversSeen::default() };
         let found = ["etcd-1", "etcd-3"].map(|host| (host.to_owned(), Ok(left.clone())));
         assert_eq!(markers(&found), [(&marker, vec!["etcd-1", "etcd-3"])]);
-        assert_eq!(texts(left), ["etcd-1: configuration management is frozen -> etcdops resume 2026-11-20-1304-k3f9"]);
+        assert_eq!(
+            texts(left),
+            ["Configuration management is frozen on etcd-1. -> etcdops resume 2026-11-20-1304-k3f9"]
+        );
     }
 
     #[test]
@@ -240,9 +254,9 @@ mod tests {
             .map(|(host, fenced)| (host.to_owned(), left(fenced)));
         let reported = problems(&found, &|_| Hint::default());
         assert_eq!(reported.len(), 2, "{reported:?}");
-        assert_eq!(reported[0].text, "etcd-1, etcd-2, etcd-3: configuration management is frozen");
-        assert_contains(&reported[0].hint.to_string(), "etcdops start etcd-1 etcd-2 etcd-3;");
-        assert!(reported[1].text.starts_with("etcd-2: etcd is fenced"), "{reported:?}");
+        assert_eq!(reported[0].text, "Configuration management is frozen on etcd-1, etcd-2 and etcd-3.");
+        assert_contains(&reported[0].hint.to_string(), "etcdops start etcd-1 etcd-2 etcd-3\n");
+        assert!(reported[1].text.starts_with("etcd is fenced on etcd-2"), "{reported:?}");
     }
 
     #[test]

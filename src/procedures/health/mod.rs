@@ -4,9 +4,13 @@
 //!
 //! Health checks change nothing, so they have no runbooks or steps.
 
+mod alert;
 pub mod data_disks;
+pub mod events;
 pub mod leftovers;
+pub mod log_levels;
 pub mod next_start;
+pub mod notes;
 pub mod problems;
 pub mod summary;
 pub mod verdict;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::problems::and_list;
 use super::problems::groups::without_details;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
@@ -85,10 +86,9 @@ fn listens_elsewhere(host: &str, service: &ServiceSeen, observed: &Observed) -> 
     Some(warning(
         Code::PeerUrlWrong,
         format!(
-            "{host}: the other members look for it at {}, and it listens at {}: they cannot send it a snapshot, nor could two such members \
-             elect a leader",
-            listed.join(", "),
-            listens.join(", ")
+            "{host} listens for peers at {}, but its peer URL is {}. It cannot receive a snapshot, and two such members cannot elect a leader.",
+            listens.join(", "),
+            listed.join(", ")
         ),
         etcdops("update-member").args([host, "--peer-url", own.first()?]),
     ))
@@ -108,12 +108,16 @@ struct SharedTrouble<'a> {
 
 impl SharedTrouble<'_> {
     fn problem(self) -> Problem {
-        let hosts = self.hosts.join(", ");
+        let hosts = and_list(&self.hosts);
         let text = match self.hosts.len() {
             1 => self.trouble.to_string(),
             _ => self.shared_text,
         };
-        warning(Code::NextStartUnsafe, format!("{hosts}: {text}"), format!("on {hosts}: {}", self.trouble.remedy))
+        warning(
+            Code::NextStartUnsafe,
+            format!("Restarting etcd on {hosts} is unsafe: {text}."),
+            format!("On {hosts}: {}", self.trouble.remedy),
+        )
     }
 }
 
@@ -127,12 +131,12 @@ fn before_upgrade(found: &[&UnitOnHost]) -> Option<Problem> {
     Some(notice(
         Code::V2RequestsInWal,
         format!(
-            "{}: the log holds requests of the v2 API ({request}) after its last raft snapshot: etcd 3.6 would not start with it",
-            hosts.join(", ")
+            "etcd 3.6 would not start on {}. The WAL has v2 API requests ({request}) after the last raft snapshot.",
+            and_list(&hosts)
         ),
         Hint::text("`")
             + etcdops("upgrade").args(["--to", "3.6"])
-            + "` has each member write a new raft snapshot first",
+            + "` avoids this by writing a new raft snapshot first.",
     ))
 }
 
@@ -168,8 +172,11 @@ mod tests {
             ConfigSeen { exists: true, lacks: vec!["/etc/etcd.env".to_owned()], ..ConfigSeen::default() };
         let both = reported(&["etcd-1", "etcd-2"], &why_not_restorable);
         assert_eq!(both.len(), 1, "{both:?}");
-        assert!(both[0].0.starts_with("etcd-1, etcd-2: /etc/etcd.env is missing"), "{both:?}");
-        assert_eq!(both[0].1, "on etcd-1, etcd-2: put /etc/etcd.env back");
+        assert!(
+            both[0].0.starts_with("Restarting etcd on etcd-1 and etcd-2 is unsafe: /etc/etcd.env is missing"),
+            "{both:?}"
+        );
+        assert_eq!(both[0].1, "On etcd-1 and etcd-2: put /etc/etcd.env back");
     }
 
     /// Each start would remove the other members.

@@ -25,6 +25,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role};
 use crate::observe::Evidence;
 use crate::observe::problem::{Code, Problem, warning};
+
 use crate::step::explain::has_damaged_database;
 
 use self::advertised::advertised;
@@ -33,7 +34,7 @@ use self::limits::certificates;
 use self::member::{behind, member, stray};
 use self::membership::{even, learners, unknown_to_inventory, views};
 use self::names::host_or_name;
-pub use self::names::name;
+pub use self::names::{and_list, name, subject};
 use self::versions::{stale_store, versions};
 use self::whole::whole;
 
@@ -41,11 +42,17 @@ use self::whole::whole;
 const BEHIND: u64 = 5000;
 
 /// The advice if etcd requires credentials.
-const GIVE_CREDENTIALS: &str = "give `--user` and `--password-file`, or `--cert` and `--key` of a user of etcd";
+const GIVE_CREDENTIALS: &str = "Authenticate with --user and --password-file, or with --cert and --key.";
 
 /// A hint line that is completed with the name of the backup once the backup store has been read.
 fn from_backup(name: Option<&str>) -> Hint {
-    Hint::when("to go back to a backup", etcdops("recover").arg("--from-backup").args(name))
+    Hint::when("To restore a backup", etcdops("recover").arg("--from-backup").args(name))
+}
+
+/// Whether SSH cannot connect to the member's host, so that no command can start etcd there.
+fn is_ssh_down(evidence: &Evidence, seen: &MemberSeen) -> bool {
+    let service = seen.host.as_ref().and_then(|host| evidence.services.get(host));
+    matches!(service, Some(Err(error)) if error.is_unreachable())
 }
 
 /// Whether etcd has ended on all voters because of their damaged databases.
@@ -127,8 +134,8 @@ fn old_data(evidence: &Evidence) -> Option<Problem> {
         };
         warning(
             Code::V2Data,
-            "there is data in the old v2 store (/v2/keys), and v3 snapshots hold none of it",
-            Hint::from(backup).line("and migrate it before 3.6"),
+            "The cluster has v2 data (/v2/keys), which snapshots do not include.",
+            Hint::when("To back it up", backup).line("Migrate the v2 data before you upgrade to etcd 3.6."),
         )
     })
 }

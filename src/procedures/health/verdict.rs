@@ -3,8 +3,10 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
+pub use super::alert::Alert;
 use super::problems;
 use super::writes::{Writes, writes};
+use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
@@ -12,7 +14,7 @@ use crate::etcd_files::Shelf;
 use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
-use crate::observe::problem::Problem;
+use crate::observe::problem::{Code, Problem};
 use crate::procedures::recovery::rehearsal::Rehearsal;
 
 /// The state of the cluster as a whole.
@@ -57,16 +59,27 @@ pub struct Health {
     pub quorum: Quorum,
     pub writes: Writes,
     /// The headline instead of the verdict's word, if it is more important than the number of healthy members.
-    pub alert: Option<String>,
+    pub alert: Option<Alert>,
     pub problems: Vec<Problem>,
     /// The last rehearsal of a recovery, if there was one.
     pub rehearsed: Option<Rehearsal>,
 }
 
 impl Health {
-    /// The state in the words of the headline.
-    pub fn state(&self) -> &str {
-        self.alert.as_deref().unwrap_or(self.verdict.word())
+    /// The state as monitoring output has it.
+    pub fn state(&self) -> String {
+        self.alert.as_ref().map_or_else(|| self.verdict.word().to_owned(), Alert::for_monitoring)
+    }
+
+    /// Replaces the advice to take a snapshot if the cluster cannot provide one.
+    pub fn defer_backups(&mut self) {
+        if matches!(self.verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded) {
+            return;
+        }
+        let needs_quorum = |problem: &&mut Problem| matches!(problem.code, Code::BackupMissing | Code::BackupOld);
+        for problem in self.problems.iter_mut().filter(needs_quorum) {
+            problem.hint = Hint::text("Take a backup once the cluster has quorum.");
+        }
     }
 
     /// Adds problems, in the order of their severity.
@@ -101,19 +114,19 @@ pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstanc
     Health { verdict, quorum, alert: alert(evidence, verdict, &writes), writes, problems, rehearsed: None }
 }
 
-fn alert(evidence: &Evidence, verdict: ClusterVerdict, writes: &Writes) -> Option<String> {
+fn alert(evidence: &Evidence, verdict: ClusterVerdict, writes: &Writes) -> Option<Alert> {
     if matches!(verdict, ClusterVerdict::NoQuorum | ClusterVerdict::Unknown) {
         return None;
     }
     if let Some(reason) = writes.refusal() {
-        return Some(format!("refuses all writes: {reason}"));
+        return Some(Alert::RefusesWrites(reason.to_owned()));
     }
     if let Some(split) = problems::separate::alert(evidence) {
         return Some(split);
     }
     let lost = problems::losses::alert(evidence);
     let differs = evidence.compared.as_ref().is_some_and(Comparison::differs);
-    lost.or(differs.then_some("members hold different data")).map(str::to_owned)
+    lost.or(differs.then_some(Alert::DataDiffers))
 }
 
 /// The rows that count for the quorum: members that are not learners; without a member list, all endpoints that were asked.

@@ -170,7 +170,7 @@ fn outside_the_unit(service: &ServiceSeen, site: &Site<'_>) -> String {
 }
 
 /// The level that etcd runs with. `log`: its lines about changes of the level, if they were asked for.
-fn level(service: &ServiceSeen, log: Option<Answered<'_, LogSeen>>) -> String {
+pub(crate) fn level(service: &ServiceSeen, log: Option<Answered<'_, LogSeen>>) -> String {
     let configured = match service.process_unread {
         Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
         None => log_level::configured(service).to_lowercase(),
@@ -187,7 +187,7 @@ fn level(service: &ServiceSeen, log: Option<Answered<'_, LogSeen>>) -> String {
 }
 
 /// Whether etcd keeps the debug level of an override that is already removed: the host's timer removes it long before it may restart etcd.
-fn debug_until_restart(service: &ServiceSeen) -> bool {
+pub(crate) fn debug_until_restart(service: &ServiceSeen) -> bool {
     // The override's copy of a config file was removed with the settings in it.
     let by_copy = service.setting("config-file").is_some_and(|path| path.starts_with("/run/etcdops/"));
     let outdated = service.outdated("log-level") == Some(true);

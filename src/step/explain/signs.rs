@@ -21,8 +21,8 @@ pub(super) const REFUSED: &str = "remote error: tls: ";
 pub(super) const PORT_IN_USE: &str = "address already in use";
 
 /// The meaning of log lines about a raft log that does not belong to the data.
-const FOREIGN_LOG: &str = "its raft log is missing, or is that of other data: it does not begin where the database ends, as after a restore \
-    that left a separate log directory as it was";
+const FOREIGN_LOG: &str =
+    "the WAL is missing or does not match the database. A restore may have left a separate WAL directory unchanged";
 
 fn replace() -> Command {
     etcdops("replace-member").arg(MEMBER)
@@ -30,11 +30,11 @@ fn replace() -> Command {
 
 /// The disk with the data may only be unmounted. If it were mounted later, it would hide the new data.
 pub(super) fn replace_empty() -> Hint {
-    Hint::from(replace()).line(then_start("if its data is on a disk that is not mounted on {host}: mount that instead"))
+    Hint::from(replace()).line(then_start("If the data disk of {host} is only unmounted, mount it instead"))
 }
 
 fn correct_initial_cluster() -> Hint {
-    Hint::when(etcdops("members") + " shows the right ones; correct ETCD_INITIAL_CLUSTER on {host}, then", start())
+    Hint::when("List the peer URLs", etcdops("members")).line(then_start("Fix ETCD_INITIAL_CLUSTER on {host}"))
 }
 
 /// A sign of unusable data.
@@ -44,13 +44,13 @@ const fn lost(words: &'static [&'static str], text: &'static str) -> Sign {
 
 /// A sign of corrupt pages in the database.
 const fn damaged(words: &'static [&'static str]) -> Sign {
-    let text = "its database is damaged: a page of it is not what it should be, as after a power cut or on a bad disk";
+    let text = "the database is corrupt, possibly after a power failure or a disk fault";
     Sign { reason: Reason::DatabaseCorrupt, ..lost(words, text) }
 }
 
 /// A sign of a member that was removed from the cluster.
 const fn removed(words: &'static [&'static str]) -> Sign {
-    let text = "it was removed from the cluster; its data directory must not be used again";
+    let text = "the member was removed from the cluster. Its data directory must not be reused";
     Sign { words, text, hint: || etcdops("add-member").arg(SINGLE_HOST).into(), reason: Reason::Removed }
 }
 
@@ -61,7 +61,7 @@ const fn fixable(words: &'static [&'static str], text: &'static str, hint: fn() 
 
 /// A sign of intact data that only another version can read.
 const fn other_version(words: &'static [&'static str], text: &'static str) -> Sign {
-    fixable(words, text, || then_start("install the version that the other members run on {host} again"))
+    fixable(words, text, || then_start("Reinstall the version that the other members run on {host}"))
 }
 
 pub(super) const SIGNS: &[Sign] = &[
@@ -73,117 +73,112 @@ pub(super) const SIGNS: &[Sign] = &[
     damaged(&["unexpected fault address"]),
     damaged(&["invalid database"]),
     damaged(&["checksum error"]),
-    lost(&["crc mismatch"], "its raft log is damaged, as after a power cut or on a bad disk"),
+    lost(&["crc mismatch"], "the WAL is corrupt, possibly after a power failure or a disk fault"),
     lost(&["wal: file not found"], FOREIGN_LOG),
     lost(&["conflicting metadata found"], FOREIGN_LOG),
-    lost(&["snapshot file doesn't exist"], "its last raft snapshot is missing from its data directory"),
+    lost(&["snapshot file doesn't exist"], "the last raft snapshot is missing from the data directory"),
     lost(
         &["found data inconsistency with peers"],
-        "its data differs from that of the other members, which etcd has checked at its start",
+        "the initial corruption check found data that differs from the other members",
     ),
     other_version(
         &["detected disallowed v2 WAL"],
-        "this version does not take the requests to the old v2 API that are in its log; its data is whole",
+        "this etcd version rejects the v2 API requests in the WAL. The data is intact",
     ),
     other_version(
         &["detected disallowed custom content in v2store"],
-        "this version does not take the data of the old v2 API that it has; its data is whole",
+        "this etcd version rejects the v2 data. The data is intact",
     ),
     other_version(
         &["unmarshal should never fail"],
-        "this version cannot read entries that 3.5 wrote to its log; its data is whole",
+        "this etcd version cannot read WAL entries written by 3.5. The data is intact",
     ),
-    other_version(&["cannot be downgraded"], "this version is older than the cluster's; its data is whole"),
+    other_version(&["cannot be downgraded"], "this etcd version is older than the cluster version. The data is intact"),
     other_version(
         &["invalid downgrade; server version is lower"],
-        "this version is older than the cluster's; its data is whole",
+        "this etcd version is older than the cluster version. The data is intact",
     ),
-    other_version(&["version \\\"", "is not supported"], "its data was written by a newer version; it is whole"),
-    other_version(&["version \"", "is not supported"], "its data was written by a newer version; it is whole"),
-    lost(
-        &["tocommit(", "is out of range"],
-        "its disk was rolled back: the raft log lacks entries that it had acknowledged",
+    other_version(
+        &["version \\\"", "is not supported"],
+        "the data was written by a newer etcd version. The data is intact",
     ),
+    other_version(
+        &["version \"", "is not supported"],
+        "the data was written by a newer etcd version. The data is intact",
+    ),
+    lost(&["tocommit(", "is out of range"], "the disk was rolled back, so the WAL lacks acknowledged entries"),
     Sign {
         hint: replace_empty,
-        ..lost(&["has already been bootstrapped"], "its data directory is empty although the cluster knows it")
+        ..lost(&["has already been bootstrapped"], "the data directory of an existing member is empty")
     },
     removed(&["permanently removed from the cluster"]),
     removed(&["data-dir used by this member must be removed"]),
-    fixable(
-        &[ID_MISMATCH],
-        "it meets members of another cluster: the data of one side is foreign (cluster ID mismatch)",
-        || {
-            Hint::when(
-                logs().args(["--grep", "mismatch"]) + " shows both IDs; if {member} has the foreign one",
-                replace(),
-            )
-        },
-    ),
-    fixable(&["no space left on device"], "its disk is full", || then_start("free space on {host}")),
+    fixable(&[ID_MISMATCH], "the peers report a cluster ID mismatch. One side has data from another cluster", || {
+        Hint::when("Compare the cluster IDs", logs().args(["--grep", "mismatch"]))
+            .line(Hint::when("If {member} has the wrong ID", replace()))
+    }),
+    fixable(&["no space left on device"], "the disk is full", || then_start("Free disk space on {host}")),
     fixable(
         &[REFUSED, "certificate"],
-        "the other members refuse its certificate: it has expired, or an authority signed it that they do not know",
+        "the other members reject the peer certificate. It has expired or is signed by an unknown CA",
         || etcdops("certs renew").arg(HOST).into(),
     ),
     fixable(
         &["certificate has expired or is not yet valid"],
-        "it refuses the certificate of another member, which has expired, unless the clock of {host} is wrong",
+        "the certificate of another member has expired, or the clock of {host} is wrong",
         || {
-            logs().args(["--grep", "x509"])
-                + " shows whose; new certificates belong on that member's host, not on {host}"
+            Hint::when("Find that member", logs().args(["--grep", "x509"]))
+                .line("Renew the certificate on that member's host, not on {host}.")
         },
     ),
-    fixable(&[PORT_IN_USE], "one of its ports is used by another process", || {
-        then_start("find out which on {host} (`ss -ltnp`)")
+    fixable(&[PORT_IN_USE], "another process is using an etcd port", || {
+        then_start("Stop that process on {host} (`ss -ltnp` shows it)")
     }),
-    fixable(&["Failed at step "], "systemd cannot start it as its unit says", || {
-        then_start(logs() + " shows what is missing; correct that or the unit")
+    fixable(&["Failed at step "], "systemd cannot run the command in the unit", || {
+        Hint::when("Find what is missing", logs()).line(then_start("Fix the unit or the missing file"))
     }),
-    fixable(&["Failed to load environment files"], "the environment file that its unit names cannot be read", || {
-        then_start("put it in its place on {host}")
+    fixable(&["Failed to load environment files"], "the environment file of the unit cannot be read", || {
+        then_start("Restore the file on {host}")
     }),
-    fixable(&["flag provided but not defined"], "it was started with a flag that this version does not know", || {
-        then_start("correct the unit's flags on {host}")
+    fixable(&["flag provided but not defined"], "the unit has a flag that this etcd version does not support", || {
+        then_start("Fix the flags on {host}")
     }),
     fixable(
         &["conflicting environment variable"],
-        "a setting is given both as a flag and in the environment, which etcd refuses",
-        || then_start("remove one of the two on {host}"),
+        "a setting is given both as a flag and as an environment variable",
+        || then_start("Remove one of the two on {host}"),
     ),
-    fixable(&["member count is unequal"], "its initial cluster does not list the members that the cluster has", || {
-        replace().into()
-    }),
+    fixable(&["member count is unequal"], "initial-cluster does not match the member list", || replace().into()),
     fixable(
         &["no match found for existing member"],
-        "its initial cluster has a peer URL that no member of the cluster has",
+        "initial-cluster has a peer URL that belongs to no member",
         correct_initial_cluster,
     ),
     fixable(
         &["unmatched member while checking PeerURLs"],
-        "its initial cluster has other peer URLs than the cluster's members",
+        "the peer URLs in initial-cluster do not match the member list",
         correct_initial_cluster,
     ),
-    fixable(&["couldn't find local name"], "its own name is not in its initial cluster", || {
-        then_start("correct ETCD_INITIAL_CLUSTER on {host}")
+    fixable(&["couldn't find local name"], "the member's own name is missing from initial-cluster", || {
+        then_start("Fix ETCD_INITIAL_CLUSTER on {host}")
     }),
-    fixable(&["bind: permission denied"], "it may not listen on one of its ports", || {
+    fixable(&["bind: permission denied"], "etcd lacks permission to listen on a port", || {
         Hint::when(
-            "ports below 1024 need AmbientCapabilities=CAP_NET_BIND_SERVICE in the unit on {host}; then",
+            "For a port below 1024, add AmbientCapabilities=CAP_NET_BIND_SERVICE to the unit on {host}, then run",
             start(),
         )
     }),
-    fixable(&["permission denied"], "it may not read or write one of its files", || {
-        Hint::text("on {host}: chown -R {user}: {data}")
-            .line(Hint::when("then", start()))
-            .line(Hint::text("if it is a key or a certificate, ") + logs() + " names it")
+    fixable(&["permission denied"], "etcd lacks permission to read or write a file", || {
+        Hint::text("On {host}: chown -R {user}: {data}")
+            .line(Hint::when("Then run", start()))
+            .line(Hint::when("If the file is a key or certificate, find its path", logs()))
     }),
     Sign {
         words: &["cannot fetch cluster info from peer urls"],
-        text: "it reaches none of the other members' peer ports",
+        text: "etcd cannot reach the peer port of any other member",
         hint: || {
             Hint::when(
-                "check firewall and certificates between {host} and the other members, then",
+                "Check firewalls and certificates between {host} and the other members, then run",
                 etcdops("restart").arg(HOST),
             )
         },

@@ -33,10 +33,7 @@ const LINES: &[(&str, &str)] = &[
     ("write /var/lib/etcd/member/wal/0.tmp: no space left on device", "etcdops start etcd-2"),
     ("listen tcp 10.0.0.2:2380: bind: address already in use", "etcdops start etcd-2"),
     ("flag provided but not defined: -enable-v2", "etcdops start etcd-2"),
-    (
-        "etcd.service: Failed at step EXEC spawning /opt/etcd/etcd: No such file or directory",
-        "correct that or the unit",
-    ),
+    ("etcd.service: Failed at step EXEC spawning /opt/etcd/etcd: No such file or directory", "Fix the unit"),
     ("etcd.service: Failed to load environment files: No such file or directory", "etcdops start etcd-2"),
     ("member 1a has been removed: data-dir used by this member must be removed", "etcdops add-member etcd-2"),
     ("x509: certificate has expired or is not yet valid: current time is after", "not on etcd-2"),
@@ -75,7 +72,7 @@ const LINES: &[(&str, &str)] = &[
     (r#"{"level":"fatal","error":"1a found data inconsistency with peers"}"#, "etcdops replace-member e2"),
     (
         r#"{"level":"panic","msg":"detected disallowed v2 WAL for stage --v2-deprecation=write-only"}"#,
-        "install the version that the other members run on etcd-2",
+        "Reinstall the version that the other members run on etcd-2",
     ),
     ("detected disallowed custom content in v2store for stage --v2-deprecation=write-only", "etcdops start etcd-2"),
     ("panic: unmarshal should never fail (proto: cannot parse invalid wire-format data)", "etcdops start etcd-2"),
@@ -121,11 +118,14 @@ fn a_port_that_etcd_itself_needs_twice_is_not_blamed_on_another_process() {
     let line = "listen tcp 10.0.0.2:2379: bind: address already in use";
     let service = ServiceSeen { config: config.into(), ..with_log(&[line]) };
     let found = explained(&service, "etcd-2", "e2", false).unwrap();
-    let text = "its own settings exclude each other: listen-peer-urls and listen-client-urls both need port 2379";
+    let text = "the configuration has a port conflict (listen-peer-urls and listen-client-urls both need port 2379)";
     assert_eq!(found.text, text);
-    assert_eq!(found.hint.to_string(), "give each of them a port of its own on etcd-2, then: etcdops start etcd-2");
+    assert_eq!(
+        found.hint.to_string(),
+        "Use a separate port for each setting on etcd-2, then run: etcdops start etcd-2"
+    );
     assert_eq!(cure(&service, "etcd-2"), Some(found.hint.to_string()));
-    assert_eq!(how_it_ended(&service, "etcd-2"), format!(" with status 2: {text}; etcd said: {line}"));
+    assert_eq!(how_it_ended(&service, "etcd-2"), format!(" with status 2: {text}. Log: {line}"));
 }
 
 /// The stack trace after a panic is only its location.
@@ -134,7 +134,7 @@ fn a_panic_counts_and_not_the_last_line_of_its_stack() {
     let stack = ["goroutine 1 [running]:", "go.etcd.io/etcd/server/v3@v3.5.35/etcdserver/backend.go:75 +0x18e"];
     let known = with_log(&["panic: assertion failed: Page expected to be: 45", stack[0], stack[1]]);
     let found = explained(&known, "etcd-2", "e2", false).unwrap();
-    assert!(found.reason.is_lost() && found.text.contains("damaged"), "{found:?}");
+    assert!(found.reason.is_lost() && found.text.contains("corrupt"), "{found:?}");
     for words in ["panic: an unknown message", r#"{"level":"fatal","msg":"an unknown message"}"#] {
         let unknown = explained(&with_log(&[words, stack[0], stack[1]]), "etcd-2", "e2", false).unwrap();
         assert!(unknown.text.ends_with("an unknown message"), "{unknown:?}");
@@ -173,7 +173,7 @@ fn what_a_good_member_logs_of_others_does_not_explain_why_it_is_stopped() {
         ..waiting
     };
     let found = explained(&refused_by_others, "etcd-1", "e1", false).unwrap();
-    assert!(found.text.contains("refuse its certificate"), "{found:?}");
+    assert!(found.text.contains("reject the peer certificate"), "{found:?}");
 }
 
 #[test]
@@ -181,14 +181,14 @@ fn what_ended_it_is_told_with_its_meaning_and_without_a_stack_trace() {
     let json = r#"{"level":"fatal","msg":"discovery failed","error":"listen tcp 10.0.0.2:2380: bind: address already in use","stacktrace":"a\nb"}"#;
     assert_eq!(
         how_it_ended(&with_log(&["older", json]), "etcd-2"),
-        " with status 2: one of its ports is used by another process; etcd said: discovery failed: listen tcp 10.0.0.2:2380: bind: \
+        " with status 2: another process is using an etcd port. Log: discovery failed: listen tcp 10.0.0.2:2380: bind: \
          address already in use"
     );
-    assert_eq!(how_it_ended(&with_log(&["panic: what"]), "etcd-2"), " with status 2; its last words: panic: what");
+    assert_eq!(how_it_ended(&with_log(&["panic: what"]), "etcd-2"), " with status 2. Last log line: panic: what");
     assert_eq!(how_it_ended(&with_log(&[]), "etcd-2"), " with status 2");
     let closing = "Failed to start etcd.service - etcd - highly-available key value store.";
     let said = how_it_ended(&with_log(&["panic: what", "etcd.service: Failed with result 'exit-code'.", closing]), "h");
-    assert_eq!(said, " with status 2; its last words: panic: what");
+    assert_eq!(said, " with status 2. Last log line: panic: what");
 }
 
 /// `Restart=always`: to systemd it is active between two tries.
@@ -200,7 +200,7 @@ fn an_etcd_that_ends_over_and_over_is_told_with_its_words() {
         ..with_log(&["panic: what", "goroutine 1 [running]:", "main.main()"])
     };
     let found = explained(&looping, "etcd-2", "e2", false).unwrap();
-    assert!(found.text.ends_with("over and over with status 2; its last words: panic: what"), "{found:?}");
+    assert!(found.text.ends_with("keeps crashing with status 2. Last log line: panic: what"), "{found:?}");
     assert!(found.hint.to_string().starts_with("etcdops logs etcd-2"), "{found:?}");
     assert!(looping.is_active() && !looping.proved_stopped(), "it comes back");
 }
@@ -216,12 +216,12 @@ fn a_fence_is_lifted_by_what_brings_the_member_there() {
 #[test]
 fn a_stopped_unit_is_told_and_a_running_one_is_left_alone() {
     let found = explained(&with_log(&["bye"]), "etcd-2", "e2", false).unwrap();
-    assert_eq!(found.text, "its unit is failed with status 2; its last words: bye");
+    assert_eq!(found.text, "etcd exited with status 2. Last log line: bye");
     assert_eq!(found.hint.to_string(), "etcdops start etcd-2");
     let running = ServiceSeen { exists: true, active: "active".to_owned(), ..ServiceSeen::default() };
     assert_eq!(explained(&running, "etcd-2", "e2", false), None);
     let lost = ServiceSeen { data_dir: Some("/d".to_owned()), last_log: Vec::new(), ..with_log(&[]) };
     let found = explained(&lost, "etcd-2", "e2", false).unwrap();
-    assert_eq!(found.text, "its unit is failed and /d holds no data");
+    assert_eq!(found.text, "etcd is not running, and the data directory /d holds no data");
     assert!(found.reason.is_lost(), "{found:?}");
 }

@@ -21,12 +21,12 @@ pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<T
     let only_local = !through_ssh && !answers.is_loopback() && urls.iter().all(Address::is_loopback);
     let why = if urls.iter().any(has_other_scheme) {
         if answers.is_https {
-            "it advertises http:// to clients, and speaks TLS there"
+            "etcd advertises http:// to clients on a port that uses TLS"
         } else {
-            "it advertises https:// to clients, and speaks no TLS there"
+            "etcd advertises https:// to clients on a port without TLS"
         }
     } else if only_local && !urls.is_empty() {
-        "it advertises only a loopback address to clients, which leads every other machine to itself"
+        "etcd advertises only a loopback address to clients"
     } else {
         return None;
     };
@@ -39,12 +39,11 @@ pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<T
     Some(Trouble {
         severity: Severity::Warning,
         code: Code::ClientUrlWrong,
-        text: format!("{why}: clients that follow the member list, such as `etcdctl --cluster`, do not reach it"),
+        state: "misconfigured",
+        text: format!("{why}. Clients that use the member list, such as `etcdctl --cluster`, cannot connect"),
         detail: None,
-        hint: Hint::text(format!(
-            "on {HOST} set ETCD_ADVERTISE_CLIENT_URLS=\"{right}\", in whichever way that is set there"
-        ))
-        .line(Hint::when("once that is set", etcdops("restart").arg(HOST))),
+        hint: Hint::text(format!("On {HOST}, set ETCD_ADVERTISE_CLIENT_URLS=\"{right}\" or the equivalent flag."))
+            .line(Hint::when("Then run", etcdops("restart").arg(HOST))),
     })
 }
 

@@ -1,6 +1,6 @@
 //! Alarms of etcd: one line for each kind, regardless of the member that raised it.
 
-use super::{Evidence, difference, etcdctl, name, space};
+use super::{Evidence, and_list, difference, etcdctl, name, space};
 use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
 use crate::observe::alarms::Alarm;
@@ -15,14 +15,14 @@ fn raised_by(evidence: &Evidence, kind: &str) -> Option<String> {
     let members = raised.iter().filter_map(|alarm| {
         let id = alarm.by?;
         let member = evidence.observed.by_id(id).map(name);
-        Some(member.unwrap_or_else(|| format!("{id}, which is not a member any more")))
+        Some(member.unwrap_or_else(|| format!("former member {id}")))
     });
     let mut members: Vec<String> = members.collect();
     members.sort();
     Some(if members.is_empty() {
-        "which names no member".to_owned()
+        "raised for the whole cluster".to_owned()
     } else {
-        format!("raised by {}", members.join(", "))
+        format!("raised by {}", and_list(&members))
     })
 }
 
@@ -39,7 +39,11 @@ pub(super) fn all(evidence: &Evidence) -> Vec<Problem> {
     others.dedup();
     found.extend(others.into_iter().filter_map(|kind| {
         let by = raised_by(evidence, kind)?;
-        Some(critical(Code::AlarmOther, format!("alarm {kind}, {by}"), etcdops("logs").args(["--since", "1h"])))
+        Some(critical(
+            Code::AlarmOther,
+            format!("The {kind} alarm is active ({by})."),
+            etcdops("logs").args(["--since", "1h"]),
+        ))
     }));
     found
 }
@@ -53,7 +57,7 @@ pub(super) fn unreported(evidence: &Evidence, cluster: &ClusterConfig) -> Option
     }
     Some(notice(
         Code::AlarmsUnknown,
-        "whether the cluster accepts writes is not known: this version reports its alarms only to a request that writes to its log",
+        "Alarms were not checked, so the cluster may be refusing writes. This etcd version cannot list alarms without writing to its WAL.",
         etcdctl::command(evidence, cluster, "alarm list"),
     ))
 }

@@ -1,7 +1,7 @@
 //! Members that hold different data, and the alarm CORRUPT. The majority shows which member is wrong; the alarm may name a good one.
 
-use super::Evidence;
 use super::space::disarm;
+use super::{Evidence, and_list};
 use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::observe::compare::{Comparison, EqualMembers};
@@ -10,17 +10,17 @@ use crate::observe::problem::{Code, Problem, critical};
 
 /// `raised_by`: the members that raised the alarm CORRUPT, if there is one.
 pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
-    let alarm = raised_by.map(|by| format!("the cluster refuses all writes: alarm CORRUPT, {by}"));
+    let alarm = raised_by.map(|by| format!("The cluster refuses all writes because of a CORRUPT alarm ({by})"));
     let found = evidence.compared.as_ref().filter(|found| !found.groups.is_empty());
     let Some(found) = found else {
         return alarm.map(|alarm| {
             critical(
                 Code::AlarmCorrupt,
                 format!(
-                    "{alarm}. Which member is wrong is not known: the alarm may name a good one{}",
+                    "{alarm}. The corrupt member is unknown{}. The alarm can name a healthy member.",
                     why_not(evidence)
                 ),
-                etcdops("health").arg("--deep"),
+                Hint::when("To compare the data of all members", etcdops("health").arg("--deep")),
             )
         });
     };
@@ -32,7 +32,7 @@ pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Pr
             critical(
                 Code::AlarmStale,
                 format!(
-                    "{alarm}. All members hold the same data at revision {}: only the alarm is left",
+                    "{alarm}. All members have the same data at revision {}, so the alarm can be disarmed.",
                     found.revision
                 ),
                 disarm(),
@@ -40,7 +40,10 @@ pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Pr
         } else {
             critical(
                 Code::AlarmCorrupt,
-                format!("{alarm}. The members that answer hold the same data; not compared: {}", missing.join(", ")),
+                format!(
+                    "{alarm}. The reachable members have the same data, but {} could not be compared.",
+                    and_list(&missing)
+                ),
                 each(&etcdops("replace-member"), missing).line(disarm()),
             )
         });
@@ -94,16 +97,17 @@ fn difference(found: &Comparison, has_alarm: bool) -> (String, Hint) {
         let all: Vec<String> = found.groups.iter().map(held).collect();
         let places = found.groups.iter().flat_map(|group| &group.places);
         return (
-            format!("members hold different data {at}, and no majority agrees: {}", all.join("; ")),
-            Hint::text("a copy of each, before anything else:").line(each(&cold_backup, places)).line(Hint::when(
-                Hint::text("then: ") + etcdops("backups list") + ", and with the one that is right",
-                restore.placeholder("NAME"),
-            )),
+            format!("The members have different data {at}, and no majority agrees: {}.", all.join("; ")),
+            Hint::text("Back up every member first.")
+                .line(each(&cold_backup, places))
+                .line(Hint::when("Find the backup with the correct data", etcdops("backups list")))
+                .line(Hint::when("Restore that backup", restore.placeholder("NAME"))),
         );
     };
     let odd: Vec<String> = others.iter().map(held).collect();
     let places = others.iter().flat_map(|group| &group.places);
-    let text = format!("{} holds other data {at} than {}, which agree", odd.join("; "), held(most));
+    let text =
+        format!("The data of {} differs from the majority {at}. The majority is {}.", and_list(&odd), held(most));
     let replace = each(&etcdops("replace-member"), places);
     let more = found.with_more();
     if more.is_empty() {
@@ -112,13 +116,11 @@ fn difference(found: &Comparison, has_alarm: bool) -> (String, Hint) {
     // A copy of the minority is suspect during an alarm, so a recovery does not select it by default.
     let restore = if has_alarm { restore.placeholder("NAME") } else { restore };
     (
-        format!("{text}, and lack keys that it has"),
-        Hint::text("its copy first, for it may be the only one with older data:")
+        format!("{text} The majority lacks keys that the minority has."),
+        Hint::text("Back up the minority first. It may have the only copy of these keys.")
             .line(each(&cold_backup, more))
-            .line("then, to go back to that data:")
-            .line(restore)
-            .line("or, to keep what the others have:")
-            .line(replace),
+            .line(Hint::when("To restore that backup", restore))
+            .line(Hint::when("To keep the data of the majority instead", replace)),
     )
 }
 

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::names::{host_or_name, name, unique_name};
+use super::names::{host_or_name, name, subject, unique_name};
 use crate::base::hint::Hint;
 use crate::base::quote::quote;
 use crate::cluster::observed::MemberSeen;
@@ -18,6 +18,9 @@ pub(super) const ENDPOINT: &str = "{endpoint}";
 pub(super) struct Trouble {
     pub(super) severity: Severity,
     pub(super) code: Code,
+    /// What the member is, such as `down` or `unreachable`.
+    pub(super) state: &'static str,
+    /// The cause, as a clause without a full stop.
     pub(super) text: String,
     /// Additional information, shown only if a single member has this trouble.
     pub(super) detail: Option<String>,
@@ -35,7 +38,7 @@ struct NamesOfMember {
 impl NamesOfMember {
     fn of(evidence: &Evidence, seen: &MemberSeen) -> Self {
         Self {
-            shown: if is_stray(evidence, seen) { format!("endpoint {}", seen.endpoint) } else { name(seen) },
+            shown: if is_stray(evidence, seen) { format!("Endpoint {}", seen.endpoint) } else { name(seen) },
             host: host_or_name(seen),
             member: unique_name(evidence, seen),
             endpoint: seen.endpoint.clone(),
@@ -76,17 +79,17 @@ impl TroubledMembers {
         Problem { severity: self.trouble.severity, code: self.trouble.code, text: self.text(), hint: self.hint() }
     }
 
-    /// `e1: its disk is full`, or `each of e1, e2: its disk is full`.
+    /// `e1 is down: the disk is full.`, or `e1 and e2 are down: the disk is full.`
     pub(super) fn text(&self) -> String {
-        let Trouble { text, detail, .. } = &self.trouble;
+        let Trouble { state, text, detail, .. } = &self.trouble;
         let hosts: Vec<String> = self.names.iter().map(|names| quote(&names.host)).collect();
         let text = text.replace(HOST, &hosts.join(", "));
         if let [one] = self.names.as_slice() {
-            let detail = detail.as_ref().map(|detail| format!(" ({detail})")).unwrap_or_default();
-            return format!("{}: {text}{detail}", one.shown);
+            let detail = detail.as_ref().map(|detail| format!(" {detail}.")).unwrap_or_default();
+            return format!("{} is {state}: {}.{detail}", one.shown, text.trim_end_matches('.'));
         }
         let shown: Vec<&str> = self.names.iter().map(|names| names.shown.as_str()).collect();
-        format!("each of {}: {}", shown.join(", "), without_details(&text))
+        format!("{} {state}: {}.", subject(&shown, "is", "are"), without_details(&text).trim_end_matches('.'))
     }
 
     /// The hint with the names of the members. A line about a single member is repeated for each.

@@ -23,7 +23,7 @@ pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf, 
     let way = match kept {
         Some(kept) => from_backup(Some(&kept.manifest.name)),
         None => Hint::when(
-            "no backup in the library is from before the loss; with a file from elsewhere",
+            "The backup store has no backup from before the loss. If you have one elsewhere",
             etcdops("recover").arg("--from-backup").placeholder("FILE"),
         ),
     };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::{Timestamp, ToSpan};
 
-use super::{host_or_name, name};
+use super::{and_list, host_or_name, name};
 use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{MemberSeen, Symptom};
@@ -30,12 +30,17 @@ pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<Proble
         let names: Vec<String> = ending.iter().map(|(seen, _)| name(seen)).collect();
         let hosts: Vec<String> = ending.iter().map(|(seen, _)| host_or_name(seen)).collect();
         let first = ending.iter().map(|(_, end)| *end).min().unwrap_or(now);
-        let whose = if names.len() == 1 { "its certificate ends" } else { "their certificates end" };
+        let whose = if names.len() == 1 { "certificate" } else { "certificates" };
+        let verb = match names.len() {
+            _ if first < now => "expired",
+            1 => "expires",
+            _ => "expire",
+        };
         let left = days_left(first, now);
         let code = if first < now { Code::CertificateExpired } else { Code::CertificateExpiring };
         warning(
             code,
-            format!("{}: {whose} {left} ({})", names.join(", "), rfc3339(first)),
+            format!("The server {whose} of {} {verb} {left} ({}).", and_list(&names), rfc3339(first)),
             etcdops("certs renew").args(hosts),
         )
     });
@@ -52,9 +57,9 @@ pub(super) fn refused_certificate(seen: &MemberSeen) -> Option<Hint> {
     Some(match seen.symptom()? {
         Symptom::CertificateExpired => etcdops("certs renew").arg(HOST).into(),
         Symptom::ClientCertificateExpired => etcdops("certs renew").arg("--client").into(),
-        Symptom::ClockSkew => Hint::when("compare the clocks of this machine and of {host}, then", etcdops("health")),
+        Symptom::ClockSkew => Hint::when("Check the clocks of this machine and {host}, then run", etcdops("health")),
         Symptom::NameMismatch => Hint::text(
-            "name it in `endpoints:` or --endpoints as its certificate does, or issue that again with the name in {endpoint}",
+            "Use a name from the certificate in `endpoints:` or --endpoints, or reissue the certificate for {endpoint}.",
         ),
         _ => return None,
     })

@@ -1,6 +1,6 @@
 //! Data of an earlier look that is gone, with the hosts that may still have it.
 
-use super::{Evidence, etcdctl, from_backup};
+use super::{Evidence, and_list, etcdctl, from_backup, subject};
 use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
@@ -9,23 +9,24 @@ use crate::observe::compare::Comparison;
 use crate::observe::losses::{Lost, UnexplainedLoss};
 use crate::observe::problem::{Code, Problem, critical, warning};
 use crate::observe::record::LastKnown;
+use crate::procedures::health::verdict::Alert;
 
 fn accept_state() -> Command {
     etcdops("health").arg("--accept-state")
 }
 
 fn accept() -> Hint {
-    Hint::when("if the state is right as it is now", accept_state())
+    Hint::when("If the current state is correct", accept_state())
 }
 
 /// The most severe loss, for the headline.
-pub(crate) fn alert(evidence: &Evidence) -> Option<&'static str> {
+pub(crate) fn alert(evidence: &Evidence) -> Option<Alert> {
     let record = evidence.lost.as_ref()?;
     record.findings.iter().find_map(|finding| match finding.lost {
-        Lost::Cluster { .. } => Some("not the cluster that it was"),
-        Lost::Revision { .. } => (!may_be_back(evidence, record)).then_some("data lost"),
-        Lost::Keys => Some("data lost"),
-        Lost::Members { .. } => is_alone(evidence).then_some("members lost"),
+        Lost::Cluster { .. } => Some(Alert::ClusterChanged),
+        Lost::Revision { .. } => (!may_be_back(evidence, record)).then_some(Alert::DataLost),
+        Lost::Keys => Some(Alert::DataLost),
+        Lost::Members { .. } => is_alone(evidence).then_some(Alert::MembersLost),
     })
 }
 
@@ -56,18 +57,18 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
         Lost::Revision { to } if may_be_back(evidence, record) => warning(
             Code::RevisionRecovered,
             format!(
-                "the cluster was at revision {revision}{keys} on {at}, and at {to} on {}; now it is at {} with {}: the old data may be back",
+                "Lost data may have been restored. The cluster was at revision {revision}{keys} on {at} and fell to revision {to} on {}. It is now at revision {} with {}.",
                 finding.found,
                 evidence.observed.read_revision.unwrap_or_default(),
                 counted(evidence.keys().unwrap_or_default(), "key", "keys")
             ),
-            Hint::when("if the data is complete", accept_state()).line(Hint::when("if not", etcdops("recover"))),
+            Hint::when("If the data is complete", accept_state())
+                .line(Hint::when("If data is still missing", etcdops("recover"))),
         ),
         Lost::Revision { to } => critical(
             Code::RevisionDecreased,
             format!(
-                "data is lost: the cluster was at revision {revision}{keys} on {at}, and at {to} on {}: it began again, or older data was \
-                 brought back, and not by a run of this machine{}",
+                "The cluster has lost data. It was at revision {revision}{keys} on {at}, but at revision {to} on {}. It was wiped or rolled back, and no run on this machine did that.{}",
                 finding.found,
                 still_there(evidence, finding)
             ),
@@ -79,8 +80,8 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
             critical(
                 Code::ClusterIdChanged,
                 format!(
-                    "another cluster answers than on {at}: its ID is {now}, and was {before} (members {}, revision {revision}{keys}){}",
-                    names.join(", "),
+                    "The cluster ID changed from {before} to {now}. On {at}, the cluster had the members {} and was at revision {revision}{keys}.{}",
+                    and_list(&names),
                     still_there(evidence, finding)
                 ),
                 bring_back(evidence, finding, from_backup(None)),
@@ -90,14 +91,14 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
         Lost::Keys => critical(
             Code::KeysLost,
             format!(
-                "{}: there were {} on {at}, at revision {revision}",
+                "{}. The cluster had {} keys at revision {revision} on {at}.",
                 match evidence.keys().unwrap_or_default() {
-                    0 => "all keys are gone".to_owned(),
-                    left => format!("nearly all keys are gone, {left} left"),
+                    0 => "All keys were deleted".to_owned(),
+                    left => format!("Nearly all keys were deleted ({left} left)"),
                 },
                 record.keys.unwrap_or_default()
             ),
-            Hint::text("until the next compaction etcd still has them; this saves them:")
+            Hint::text("etcd keeps deleted keys until the next compaction. Save them now:")
                 .line(etcdctl::command(
                     evidence,
                     cluster,
@@ -116,23 +117,21 @@ fn is_alone(evidence: &Evidence) -> bool {
 
 fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> Problem {
     let add = add_again(cluster, record, names);
-    let took_part = format!("{} took part on {}", names.join(", "), record.at);
+    let removed = subject(names, "was", "were");
     if !is_alone(evidence) {
         return warning(
             Code::MembersRemoved,
-            format!("{took_part}, and not any more: removed by a run of another machine, or by hand"),
-            accept().line(Hint::when("to have it back", add)),
+            format!("{removed} removed from the cluster after {}, by hand or from another machine.", record.at),
+            accept().line(Hint::when("To undo the removal", add)),
         );
     }
     critical(
         Code::MembersLost,
         format!(
-            "{took_part}, and not any more, although no run of this machine removed them: a member may have been started with \
-             force-new-cluster"
+            "{removed} removed from the cluster after {}, but not from this machine. The remaining member may have been started with force-new-cluster.",
+            record.at
         ),
-        Hint::text("remove force-new-cluster from the settings of the members that are left, then:")
-            .line(add)
-            .line(accept()),
+        Hint::text("Remove force-new-cluster from the configuration of the remaining member.").line(add).line(accept()),
     )
 }
 
@@ -145,12 +144,15 @@ fn still_there(evidence: &Evidence, finding: &UnexplainedLoss) -> String {
     let more = with_more(evidence);
     if !more.is_empty() {
         let names: Vec<&str> = more.into_iter().map(String::as_str).collect();
-        return format!(". {} has keys that the others lack: keep it, it may have the old data", names.join(", "));
+        return format!(
+            " {} keys that the other members lack, and may still have the old data.",
+            subject(&names, "has", "have")
+        );
     }
     if finding.away.is_empty() {
         return String::new();
     }
-    format!(". {} did not answer then and may still have the old data", finding.away.join(", "))
+    format!(" {} unreachable at that time and may still have the old data.", subject(&finding.away, "was", "were"))
 }
 
 fn add_again(cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> Hint {
@@ -164,21 +166,21 @@ fn bring_back(evidence: &Evidence, finding: &UnexplainedLoss, otherwise: Hint) -
     let Some(host) = with_more(evidence).into_iter().chain(&finding.away).next() else {
         return otherwise.line(accept());
     };
-    let restore = Hint::from(etcdops("backup").args(["--offline", host]))
-        .line(etcdops("recover").arg("--from-backup"))
+    let restore = Hint::when("Back up the old data", etcdops("backup").args(["--offline", host]))
+        .line(Hint::when("Restore that backup", etcdops("recover").arg("--from-backup")))
         .line(accept());
     let is_off = |host: &String| {
         let seen = evidence.observed.on_host(host);
         seen.is_none_or(|seen| seen.standing == Standing::Unreachable)
     };
     if !is_off(host) {
-        return Hint::text("its copy first, before anything else:").line(restore);
+        return restore;
     }
     let rows = evidence.observed.members.iter();
     let serving = rows.filter(|seen| seen.standing != Standing::Unreachable);
     let serving: Vec<&String> = serving.filter_map(|seen| seen.host.as_ref()).collect();
-    Hint::text(format!("keep {} switched off until etcd is stopped on the others:", finding.away.join(", ")))
+    Hint::text(format!("Keep {} powered off until etcd is stopped on the other hosts.", and_list(&finding.away)))
         .line(etcdops("stop").args(serving).args(["--accept", "quorum"]))
-        .line("then switch it on, and take its data:")
+        .line(format!("Then power on {host}."))
         .line(restore)
 }

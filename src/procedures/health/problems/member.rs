@@ -4,12 +4,12 @@ use super::groups::{Trouble, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
 use super::whole::has_no_names;
-use super::{GIVE_CREDENTIALS, lag, losses, moved, no_quorum, separate};
+use super::{GIVE_CREDENTIALS, is_ssh_down, lag, losses, moved, no_quorum, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
 use crate::observe::Evidence;
 use crate::observe::problem::{Code, Problem, Severity, warning};
-use crate::op::{CallError, Fault};
+
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
 use crate::step::explain::{Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
 
@@ -17,7 +17,7 @@ pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> 
     let entries = lag(evidence, seen)?;
     Some(warning(
         Code::MemberBehind,
-        format!("{} is {entries} raft entries behind the leader", name(seen)),
+        format!("{} is {entries} raft entries behind the leader.", name(seen)),
         look_into_log(seen).fill(HOST, &[host_or_name(seen)]),
     ))
 }
@@ -28,11 +28,10 @@ pub(super) fn stray(evidence: &Evidence, seen: &MemberSeen) -> Option<Trouble> {
     Some(Trouble {
         severity: Severity::Warning,
         code: Code::StrayEndpoint,
+        state: "not the client URL of a member",
         text: cause.message.clone(),
         detail: None,
-        hint: Hint::text("name the members' own client URLs (")
-            + etcdops("members")
-            + ") in `endpoints:` or --endpoints",
+        hint: Hint::when("Remove it from `endpoints:` or --endpoints. To list the client URLs", etcdops("members")),
     })
 }
 
@@ -58,20 +57,43 @@ pub(super) fn member(
         return None;
     }
     let (text, detail) = match (&why, service) {
-        (Some(why), _) => (why.text.clone(), Some(cause.message.clone())),
+        (Some(why), _) => (why.text.clone(), Some(format!("Client port: {}", cause.message))),
         (None, Some(Err(error))) if around.inventory => {
-            (cause.message.clone(), Some(format!("its host: {}", error.message)))
+            (cause.message.clone(), Some(format!("Checking the host also failed ({})", error.message)))
         }
         _ if evidence.observed.quorum_proved && evidence.mute.contains(&seen.endpoint) => {
-            let text =
-                "etcd runs there and takes no part in the cluster, although that has its quorum: its log says why";
+            let text = "etcd is running, but has not joined the other members, which have quorum";
             (text.to_owned(), None)
         }
         _ => (cause.message.clone(), None),
     };
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
     let code = code(seen, why.as_ref().map(|why| why.reason));
-    Some(Trouble { severity, code, text, detail, hint: remedy(evidence, seen, why, (verdict, quorum)) })
+    Some(Trouble {
+        severity,
+        code,
+        state: state(code, seen),
+        text,
+        detail,
+        hint: remedy(evidence, seen, why, (verdict, quorum)),
+    })
+}
+
+/// The state of a member with this problem, in a word or two.
+fn state(code: Code, seen: &MemberSeen) -> &'static str {
+    match code {
+        Code::MemberStopped
+        | Code::MemberFenced
+        | Code::MemberCannotStart
+        | Code::MemberCrashLoop
+        | Code::MemberDatabaseCorrupt
+        | Code::MemberDataLost
+        | Code::MemberRemoved => "down",
+        Code::AuthenticationFailed => "denying access",
+        Code::MemberUnstarted => "not running",
+        _ if seen.standing == Standing::Unreachable => "unreachable",
+        _ => "unhealthy",
+    }
 }
 
 /// The code of an unhealthy member. `reason`: what its host shows, which is more specific than a failed request.
@@ -109,7 +131,7 @@ fn may_wait(evidence: &Evidence, seen: &MemberSeen) -> bool {
 fn look_into_log(seen: &MemberSeen) -> Hint {
     match &seen.host {
         Some(_) => etcdops("logs").arg(HOST).into(),
-        None => Hint::text("look into etcd's log on its host, which the inventory does not know"),
+        None => Hint::text("Check the etcd log on the member's host, which is not in the inventory."),
     }
 }
 
@@ -127,7 +149,7 @@ fn remedy(
         // Nothing is replaced without a quorum.
         return match verdict {
             ClusterVerdict::NoQuorum if why.reason.is_lost() && no_quorum::comes_back(evidence, quorum) => {
-                Hint::when("once the others have a quorum", why.hint)
+                Hint::when("Once the other members have quorum", why.hint)
             }
             ClusterVerdict::NoQuorum if why.reason.is_lost() => etcdops("recover").into(),
             _ => why.hint,
@@ -138,7 +160,10 @@ fn remedy(
         return match &seen.host {
             // It finds the member in the list, and also lifts the fence of a host that was once removed.
             Some(_) => etcdops("add-member").arg(SINGLE_HOST).into(),
-            None => Hint::when("start etcd on its host, or", etcdops("remove-member").arg(MEMBER)),
+            None => Hint::when(
+                "Start etcd on the member's host, or remove the member",
+                etcdops("remove-member").arg(MEMBER),
+            ),
         };
     }
     if answers_without_leader(evidence, seen) {
@@ -148,19 +173,26 @@ fn remedy(
         return hint;
     }
     let (start, replace) = (etcdops("start").arg(HOST), etcdops("replace-member").arg(MEMBER));
-    if verdict != ClusterVerdict::NoQuorum && is_host_off(evidence, seen) {
-        return Hint::text("switch {host} on").line(Hint::when("if it is permanently lost", replace));
+    let if_host_is_lost = |command| Hint::when("If the host is gone for good", command);
+    if is_ssh_down(evidence, seen) && matches!(cause, Some(CauseKind::Connect | CauseKind::Timeout)) {
+        // A port that refuses connections belongs to a host that is on.
+        let first = match seen.symptom() {
+            Some(Symptom::ConnectionRefused) => "Restore SSH access to {host}, or start etcd from the console.",
+            _ => "If {host} is powered off, power it on.",
+        };
+        let last = if verdict == ClusterVerdict::NoQuorum { etcdops("recover") } else { replace };
+        return Hint::text(first).line(if_host_is_lost(last));
     }
-    let if_host_is_lost = |command| Hint::when("if its host is permanently lost", command);
     match cause {
-        Some(CauseKind::Dns) => Hint::text("check the name in {endpoint} and this machine's resolver")
-            .line(Hint::when("then", etcdops("config check"))),
+        Some(CauseKind::Dns) => {
+            Hint::when("Check the host name in {endpoint} and DNS on this machine, then run", etcdops("config check"))
+        }
         Some(CauseKind::Tls) => {
-            Hint::text("check `--cacert`, `--cert` and `--key`; `") + etcdops("config show") + "` shows their source"
+            Hint::when("Check --cacert, --cert and --key. To see where they are set", etcdops("config show"))
         }
         Some(CauseKind::Auth) => Hint::text(GIVE_CREDENTIALS),
         Some(CauseKind::Etcd) if seen.symptom() == Some(Symptom::NotEtcd) => {
-            Hint::text("is {endpoint} right? etcd's client port is 2379 by default; ") + where_configured()
+            Hint::text("Check the endpoint {endpoint}. The default client port is 2379.").line(where_configured())
         }
         Some(CauseKind::Etcd) if seen.raft_term.is_some() => look_into_log(seen),
         _ if verdict == ClusterVerdict::NoQuorum => match (cause, &seen.host) {
@@ -169,26 +201,15 @@ fn remedy(
         },
         Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Shell) => match &seen.host {
             Some(_) => Hint::from(start).line(if_host_is_lost(replace)),
-            None => Hint::text("start etcd there").line(if_host_is_lost(replace.arg("--host").placeholder("HOST"))),
+            None => Hint::text("Start etcd on the member's host.")
+                .line(if_host_is_lost(replace.arg("--host").placeholder("HOST"))),
         },
         _ => look_into_log(seen),
     }
 }
 
 fn where_configured() -> Hint {
-    Hint::text("`") + etcdops("config show") + "` shows where it is configured"
-}
-
-/// Whether nothing answers on the host, ssh included: then no command can start etcd there.
-fn is_host_off(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    let service = seen.host.as_ref().and_then(|host| evidence.services.get(host));
-    let is_silent = |error: &CallError| matches!(error.fault, Fault::Connect | Fault::Timeout);
-    // A port that refuses connections belongs to a host that is on.
-    matches!(service, Some(Err(error)) if is_silent(error))
-        && seen.cause.as_ref().is_some_and(|cause| {
-            matches!(cause.kind, CauseKind::Connect | CauseKind::Timeout)
-                && cause.symptom != Some(Symptom::ConnectionRefused)
-        })
+    Hint::when("To see where the endpoint is set", etcdops("config show"))
 }
 
 /// The hint for a member that does not answer, but whose unit is active or whose peer port answers: it need not be started.
@@ -205,16 +226,18 @@ fn hint_if_running(evidence: &Evidence, seen: &MemberSeen) -> Option<Hint> {
         return None;
     }
     if seen.endpoint.ends_with(":2380") {
-        return Some(Hint::text("{endpoint} is the port for peers; clients use 2379: ") + where_configured());
+        return Some(Hint::text("{endpoint} is the peer port. Clients use port 2379.").line(where_configured()));
     }
     if moved::accepts_and_is_silent(seen) {
         return Some(
-            Hint::when("it runs and hangs", look_into_log(seen)).line(Hint::when("then", etcdops("restart").arg(HOST))),
+            Hint::when("etcd is running but hangs. Check its log", look_into_log(seen))
+                .line(Hint::when("Then run", etcdops("restart").arg(HOST))),
         );
     }
-    let firewall = "it runs, and this machine does not reach {endpoint}: look at firewalls between them and at its listen-client-urls";
-    let through_ssh = Hint::text("`api: ssh` in the inventory goes through the host, and ")
-        + etcdops("config check")
-        + " tries every way";
+    let firewall = "etcd is running, but {endpoint} is unreachable from here. Check firewalls and listen-client-urls.";
+    let through_ssh = Hint::when(
+        "To connect through SSH instead, set `api: ssh` in the inventory, then run",
+        etcdops("config check"),
+    );
     Some(Hint::text(firewall).line(through_ssh))
 }

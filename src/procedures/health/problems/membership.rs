@@ -1,6 +1,6 @@
 //! Problems of the member list: the number of voters, learners, and members that the inventory does not know.
 
-use super::names::{command_name, name};
+use super::names::{command_name, name, subject};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -19,15 +19,13 @@ pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberSee
     }
     let names: Vec<String> = unknown.iter().map(|member| label(member)).collect();
     let urls: Vec<String> = unknown.iter().map(|member| member.peer_urls.join(", ")).collect();
-    let (run, it) = match names.len() {
-        1 => ("runs on a host", "it"),
-        _ => ("run on hosts", "them"),
-    };
+    let run = subject(&names, "runs on a host that is", "run on hosts that are");
+    let hosts = if names.len() == 1 { "host" } else { "hosts" };
     Some(warning(
         Code::MemberNotInInventory,
-        format!("{} {run} that the inventory does not know", names.join(", ")),
+        format!("{run} not in the inventory."),
         Hint::when(
-            format!("add {it} under `hosts:` of {} (peer URL {}), then", cluster.name, urls.join("; ")),
+            format!("Add the {hosts} under `hosts:` of {} (peer URL {}), then run", cluster.name, urls.join("; ")),
             etcdops("config check"),
         ),
     ))
@@ -37,11 +35,13 @@ pub(super) fn even(quorum: Quorum) -> Option<Problem> {
     (quorum.voters > 0 && quorum.voters.is_multiple_of(2)).then(|| {
         warning(
             Code::EvenVoterCount,
-            format!("{} voters tolerate no more failures than {} would", quorum.voters, quorum.voters - 1),
-            Hint::text("add or remove one: ")
-                + etcdops("add-member").placeholder("HOST")
-                + ", or "
-                + etcdops("remove-member").placeholder("MEMBER"),
+            format!(
+                "The cluster has {} voters, which tolerate no more failures than {}.",
+                quorum.voters,
+                quorum.voters - 1
+            ),
+            Hint::when("Add a member", etcdops("add-member").placeholder("HOST"))
+                .line(Hint::when("Or remove one", etcdops("remove-member").placeholder("MEMBER"))),
         )
     })
 }
@@ -52,14 +52,12 @@ pub(super) fn learners(members: &[MemberSeen]) -> Option<Problem> {
     let ready: Vec<&MemberSeen> = members.iter().filter(ready).collect();
     let names: Vec<String> = ready.iter().map(|seen| name(seen)).collect();
     let promote: Hint = ready.iter().map(|seen| etcdops("promote-member").arg(command_name(seen))).collect();
-    let (is, it) = match names.len() {
-        0 => return None,
-        1 => ("is a learner", "it does"),
-        _ => ("are learners", "they do"),
-    };
+    if names.is_empty() {
+        return None;
+    }
     Some(notice(
         Code::LearnerNotPromoted,
-        format!("{} {is}: {it} not vote, and would not replace a member that fails", names.join(", ")),
+        format!("{}. Learners do not count towards quorum.", subject(&names, "is a learner", "are learners")),
         promote,
     ))
 }
@@ -68,10 +66,9 @@ pub(super) fn views(evidence: &Evidence) -> Option<Problem> {
     (!evidence.other_views.is_empty()).then(|| {
         warning(
             Code::MemberListsDiffer,
-            format!("members do not agree about who is a member: {}", evidence.other_views.join("; ")),
-            Hint::text("ask again in a moment: ")
-                + etcdops("members")
-                + "; one that stays different was cut off or belongs to another cluster",
+            format!("The members report different member lists: {}.", evidence.other_views.join("; ")),
+            Hint::when("Check again in a moment", etcdops("members"))
+                .line("A member whose list stays different is partitioned or belongs to another cluster."),
         )
     })
 }

@@ -1,6 +1,6 @@
 //! Members that run and look for each other at addresses that their hosts no longer have.
 
-use super::host_or_name;
+use super::{and_list, host_or_name};
 use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -24,8 +24,8 @@ pub(super) fn problem(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quor
     Some(critical(
         Code::PeerAddressesChanged,
         format!(
-            "quorum is lost, but all data is there: {} run and look for each other at {}, while their hosts are now at {}",
-            hosts.join(", "),
+            "Quorum is lost because peer addresses changed. No data is lost. {} still use the peer URLs {}, but the hosts are now at {}.",
+            and_list(&hosts),
             old.join(", "),
             new.join(", ")
         ),

@@ -4,6 +4,20 @@ use crate::cluster::observed::MemberSeen;
 use crate::observe::Evidence;
 use crate::observe::views::label;
 
+/// `a`, `a and b`, `a, b and c`.
+pub fn and_list(names: &[impl AsRef<str>]) -> String {
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+    match names.split_last() {
+        Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+/// The names with the form of the verb that agrees with them: `a is`, `a and b are`.
+pub fn subject(names: &[impl AsRef<str>], singular: &str, plural: &str) -> String {
+    format!("{} {}", and_list(names), if names.len() == 1 { singular } else { plural })
+}
+
 /// The name of a member in texts.
 pub fn name(seen: &MemberSeen) -> String {
     match (&seen.member, &seen.host) {

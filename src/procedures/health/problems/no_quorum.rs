@@ -2,10 +2,11 @@
 
 use super::groups::TroubledMembers;
 use super::limits::has_expired;
-use super::{host_or_name, moved, name};
+use super::{and_list, host_or_name, is_ssh_down, moved, name, subject};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role, Standing, Symptom};
+use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::observe::problem::{Code, Problem, critical};
 use crate::procedures::health::verdict::{Quorum, voters};
@@ -18,10 +19,7 @@ pub(super) fn no_quorum(
     quorum: Quorum,
     ill: &mut Vec<TroubledMembers>,
 ) -> Problem {
-    let text = format!(
-        "quorum is lost: {} of {} voters are well, {} are needed; nothing can be written or read safely",
-        quorum.healthy, quorum.voters, quorum.needed
-    );
+    let text = "Quorum is lost, so writes and linearizable reads fail.";
     if let Some(moved) = moved::problem(evidence, cluster, quorum) {
         return moved;
     }
@@ -36,10 +34,10 @@ pub(super) fn no_quorum(
         let names: Vec<String> = silent.iter().map(|seen| host_or_name(seen)).collect();
         return critical(
             Code::QuorumLost,
-            format!("{text}. {} do not answer: they hang, or are off", names.join(", ")),
-            Hint::from(etcdops("logs").args(&names)).line(
-                Hint::text("if they run and hang: ") + etcdops("restart").placeholder("HOST") + ", one after another",
-            ),
+            format!("{text} {} not respond.", subject(&names, "does", "do")),
+            Hint::when("Check the logs", etcdops("logs").args(&names))
+                .line(Hint::when("If etcd hangs, restart one host at a time", etcdops("restart").placeholder("HOST")))
+                .line(if_gone(names.len())),
         );
     }
     let startable: Vec<&String> = startable(evidence).collect();
@@ -47,7 +45,7 @@ pub(super) fn no_quorum(
     let mut services = evidence.services.values().filter_map(|service| service.as_ref().ok());
     let hindered = services.any(|service| !service.is_active() && is_hindered(service));
     let only = if ill.len() == 1 { ill.pop() } else { None };
-    let text = only.as_ref().map_or_else(|| text.clone(), |group| format!("{text}. {}", group.text()));
+    let text = only.as_ref().map_or_else(|| text.to_owned(), |group| format!("{text} {}", group.text()));
     let mut first = Vec::new();
     // Too few members are no reason to start them: `recover` shows what is left.
     if !startable.is_empty() && (hindered || comes_back(evidence, quorum)) {
@@ -55,7 +53,7 @@ pub(super) fn no_quorum(
         first.push(match &only {
             // Its hint says what to do before the start.
             Some(group) if hindered => group.hint(),
-            _ if hindered => Hint::when("first what is said below for each host, then", start),
+            _ if hindered => Hint::when("Fix the problems below, then run", start),
             _ => start.into(),
         });
     }
@@ -86,29 +84,46 @@ pub(super) fn comes_back(evidence: &Evidence, quorum: Quorum) -> bool {
     voters(evidence).filter(returns).count() >= quorum.needed
 }
 
+/// The last resort for this number of members that do not respond.
+fn if_gone(members: usize) -> Hint {
+    Hint::when(if members == 1 { "If it is gone for good" } else { "If they are gone for good" }, etcdops("recover"))
+}
+
 /// Only a minority answers. The others (`away`) cannot be reached from here: they may be off or still booting, or serve.
 fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberSeen]) -> Problem {
     let names: Vec<String> = away.iter().map(|seen| name(seen)).collect();
     let waiting = voters(evidence).filter(|seen| moved::runs_without_leader(evidence, seen)).count();
     let missing = quorum.needed.saturating_sub(waiting);
-    let which = if missing < names.len() { format!("{missing} of {}", names.join(", ")) } else { names.join(", ") };
-    let hosts: Vec<&str> = away.iter().filter_map(|seen| seen.host.as_deref()).collect();
-    let mut hint = (Hint::text("run `") + etcdops("health") + "` on another machine before anything else")
-        .line(format!("if they are off, switch on {which}: that is enough, and nothing is lost"));
-    if !hosts.is_empty() {
-        hint = hint.line(Hint::when("if a host is on and its etcd is not", etcdops("start").args(hosts)));
+    let runs = |seen: &&MemberSeen| evidence.service_of(seen).is_some_and(ServiceSeen::is_active);
+    if away.iter().all(runs) {
+        return critical(
+            Code::MajorityUnreachable,
+            format!(
+                "etcd is running on {}, but is unreachable from here. The cluster may have quorum there.",
+                and_list(&names)
+            ),
+            Hint::text("Check the firewalls and routes to these hosts.")
+                .line(Hint::text("Run `") + etcdops("health") + "` on another machine."),
+        );
     }
-    critical(
-        Code::MajorityUnreachable,
-        format!(
-            "whether the cluster serves is not known: {} of {} voters answer, and know no leader; {} cannot be reached from here: they are \
-             off, or they serve without the others",
-            waiting,
-            quorum.voters,
-            names.join(", ")
-        ),
-        hint,
-    )
+    let text = if away.iter().all(|seen| is_ssh_down(evidence, seen)) {
+        format!("{} neither to etcd requests nor to SSH.", subject(&names, "responds", "respond"))
+    } else {
+        format!("{} not respond to etcd requests.", subject(&names, "does", "do"))
+    };
+    let (they_are, they, which) = match (names.len(), missing) {
+        (1, _) => ("it is", "it", "it".to_owned()),
+        (_, ..=1) => ("they are", "they", "one of them".to_owned()),
+        _ => ("they are", "they", format!("{missing} of them")),
+    };
+    let mut hint = Hint::text(format!("If {they_are} powered off, start {which}. No data is lost."))
+        .line(format!("If {they} may only be unreachable from here, check from another machine."));
+    let may_start = away.iter().filter(|seen| !is_ssh_down(evidence, seen) && !runs(seen));
+    let hosts: Vec<&str> = may_start.filter_map(|seen| seen.host.as_deref()).collect();
+    if !hosts.is_empty() {
+        hint = hint.line(Hint::when("If only etcd is stopped", etcdops("start").args(hosts)));
+    }
+    critical(Code::MajorityUnreachable, text, hint.line(if_gone(names.len())))
 }
 
 /// The hint if nothing is stopped. If enough members run, they only fail to find each other, and a recovery would lose their data.
@@ -118,11 +133,9 @@ fn recover(evidence: &Evidence, quorum: Quorum) -> Hint {
     if waiting.len() < quorum.needed {
         return etcdops("recover").into();
     }
-    let logs = Hint::text("they run but elect no leader: ") + etcdops("logs").args(waiting);
-    Hint::when(
-        logs + " shows why, for example a firewall between their peer ports; if that cannot be fixed",
-        etcdops("recover"),
-    )
+    Hint::when("Enough members run, but they elect no leader. Check their logs", etcdops("logs").args(waiting))
+        .line("A common cause is a firewall between the peer ports.")
+        .line(Hint::when("If the cause cannot be fixed", etcdops("recover")))
 }
 
 /// Whether the member may run: it does not answer, and nothing proves that it is stopped.

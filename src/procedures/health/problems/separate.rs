@@ -1,12 +1,13 @@
 //! Members that have become a cluster of their own: a problem for each, with the way back.
 
-use super::Evidence;
+use super::{Evidence, and_list};
 use crate::base::counted::counted;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberSeen;
 use crate::observe::problem::{Code, Problem, critical, warning};
 use crate::observe::separate::SeparateCluster;
+use crate::procedures::health::verdict::Alert;
 
 /// Whether a problem of this module is about this row.
 pub(super) fn is_reported(evidence: &Evidence, seen: &MemberSeen) -> bool {
@@ -14,14 +15,14 @@ pub(super) fn is_reported(evidence: &Evidence, seen: &MemberSeen) -> bool {
 }
 
 /// For the headline, if clients see different data at different endpoints.
-pub(crate) fn alert(evidence: &Evidence) -> Option<String> {
+pub(crate) fn alert(evidence: &Evidence) -> Option<Alert> {
     let twins = evidence.separate.iter().filter(|separate| separate.twin).count();
     if twins > 0 {
-        return Some(format!("split into {} clusters of one", twins + 1));
+        return Some(Alert::SplitInto(twins + 1));
     }
     let serves_others = |separate: &&SeparateCluster| !is_harmless(separate);
     let separate: Vec<String> = evidence.separate.iter().filter(serves_others).map(place).collect();
-    (!separate.is_empty()).then(|| format!("split: {} on its own", separate.join(", ")))
+    (!separate.is_empty()).then_some(Alert::SplitOff(separate))
 }
 
 /// A spare host on which the package has started etcd: it has no clients and no data.
@@ -52,7 +53,7 @@ fn alone(separate: &SeparateCluster) -> Problem {
         return critical(
             Code::ForeignCluster,
             format!(
-                "{place} belongs to another cluster, of {members} members ({holds}): clients that ask it read and write elsewhere"
+                "{place} belongs to another cluster ({members} members, {holds}). Its clients read and write different data."
             ),
             etcdops("members").args(["--endpoints", &separate.endpoint]),
         );
@@ -60,19 +61,21 @@ fn alone(separate: &SeparateCluster) -> Problem {
     let Some(host) = &separate.host else {
         return critical(
             Code::ForeignCluster,
-            format!("a cluster of its own answers at {place} ({holds}): clients that ask it read and write elsewhere"),
-            Hint::when("take it out of `endpoints:`, or add its host under `hosts:`, then", etcdops("health")),
+            format!("{place} serves a separate cluster ({holds}). Its clients read and write different data."),
+            Hint::when("Remove it from `endpoints:` or add its host under `hosts:`, then run", etcdops("health")),
         );
     };
     if separate.member.is_some() {
         return critical(
             Code::SplitBrain,
-            format!("{place} is a cluster of its own ({holds}): clients that ask it read and write elsewhere"),
+            format!("{place} has become a separate cluster ({holds}). Its clients read and write different data."),
             Hint::from(etcdops("replace-member").arg(host))
-                .line("what was written there since is kept next to its new data"),
+                .line("The old data directory is kept on the host, with all writes since the split."),
         );
     }
-    let text = format!("{place} runs a cluster of its own ({holds}), as a package starts it before it is configured");
+    let text = format!(
+        "{place} runs a separate cluster ({holds}). The etcd package may have started it before it was configured."
+    );
     let hint = Hint::from(etcdops("stop").arg(host)).line(etcdops("add-member").arg(host));
     if is_harmless(separate) {
         warning(Code::UnconfiguredEtcd, text, hint)
@@ -93,13 +96,13 @@ fn split(evidence: &Evidence, cluster: &ClusterConfig, twins: &[&SeparateCluster
     let others = twins.iter().map(|twin| format!("{} ({})", place(twin), holds(twin.keys, twin.revision)));
     let all: Vec<String> = first.into_iter().chain(others).collect();
     let text = format!(
-        "{} clusters of one instead of one cluster: {} were each started alone, and what is written on one is not on the others",
+        "The cluster is split into {} single-member clusters: {}. Writes to one do not reach the others.",
         all.len(),
-        all.join(", ")
+        and_list(&all)
     );
     let hosts: Option<Vec<&str>> = twins.iter().map(|twin| twin.host.as_deref()).collect();
     let (Some(hosts), Some(kept)) = (hosts, kept_host) else {
-        let hint = Hint::when("name their hosts under `hosts:` in the inventory, then", etcdops("health"));
+        let hint = Hint::when("Add their hosts under `hosts:` in the inventory, then run", etcdops("health"));
         return critical(Code::SplitBrain, text, hint);
     };
     let mut steps = vec![etcdops("stop").args(&hosts)];
@@ -110,6 +113,8 @@ fn split(evidence: &Evidence, cluster: &ClusterConfig, twins: &[&SeparateCluster
     critical(
         Code::SplitBrain,
         text,
-        steps.line(format!("this keeps the data of {kept}, and the others' next to their new data")),
+        steps.line(format!(
+            "The cluster continues with the data of {kept}. The other hosts keep their old data directories."
+        )),
     )
 }

@@ -1,6 +1,6 @@
 //! The database and its quota: full, nearly full, or with room again while the alarm is still raised.
 
-use super::name;
+use super::{and_list, name};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
@@ -51,11 +51,7 @@ impl<'a> QuotaUse<'a> {
 
     fn quota_in_words(&self) -> String {
         let quota = bytes(self.quota);
-        if self.assumed {
-            format!("{quota}, assuming etcd's default quota: it did not report its own")
-        } else {
-            format!("its quota of {quota}")
-        }
+        if self.assumed { format!("an assumed default quota of {quota}") } else { format!("the quota of {quota}") }
     }
 }
 
@@ -85,12 +81,12 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
     if raised_by.is_none() && !is_full(evidence) {
         return None;
     }
-    let by = raised_by.map_or_else(String::new, |by| format!(" (alarm NOSPACE, {by})"));
+    let by = raised_by.map_or_else(String::new, |by| format!(" The NOSPACE alarm was {by}."));
     let fullest = rooms(evidence).max_by_key(|room| room.percent(room.size));
     let Some(room) = fullest else {
         return Some(critical(
             Code::DatabaseFull,
-            format!("the cluster refuses all writes: its database is full{by}"),
+            format!("The cluster refuses all writes because the database is full.{by}"),
             make_room(),
         ));
     };
@@ -99,7 +95,7 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
         return Some(critical(
             Code::AlarmStale,
             format!(
-                "the cluster refuses all writes, although its database has room again ({sizes}): only the alarm is left{by}"
+                "The cluster refuses all writes until its alarm is disarmed. The database is no longer full ({sizes}).{by}"
             ),
             disarm(),
         ));
@@ -110,14 +106,14 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
     }
     Some(critical(
         Code::DatabaseFull,
-        format!("the cluster refuses all writes: its database is full, {sizes}{by}"),
+        format!("The cluster refuses all writes because the database is full. It uses {sizes}.{by}"),
         steps,
     ))
 }
 
 fn more_quota(room: &QuotaUse<'_>) -> Hint {
     let raise = format!(
-        "if that frees too little: delete keys, or raise ETCD_QUOTA_BACKEND_BYTES (now {}) on every host, then restart them one at a time with",
+        "If that frees too little, delete keys. Or raise ETCD_QUOTA_BACKEND_BYTES (now {}) on every host, then run",
         room.quota
     );
     Hint::when(raise, etcdops("restart"))
@@ -136,8 +132,8 @@ pub(super) fn nearly_full(evidence: &Evidence) -> Option<Problem> {
     Some(warning(
         Code::DatabaseNearlyFull,
         format!(
-            "{}: the database ({}, {} in use) fills {percent} % of {}; when it is full, the cluster refuses all writes",
-            names.join(", "),
+            "The database of {} is {percent}% full. It takes {} ({} in use) of {}. A full database refuses all writes.",
+            and_list(&names),
             bytes(fullest.size),
             bytes(fullest.in_use),
             fullest.quota_in_words(),

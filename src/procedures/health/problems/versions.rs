@@ -1,6 +1,6 @@
 //! Problems that follow from the members' versions.
 
-use super::name;
+use super::{and_list, name};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::MemberSeen;
 use crate::cluster::version::Version;
@@ -18,9 +18,9 @@ pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
         // It explains the different versions.
         return Some(warning(
             Code::DowngradeInProgress,
-            format!("a downgrade to {to} is under way"),
-            Hint::when("finish it", etcdops("downgrade").args(["--to", &to]))
-                .line(Hint::when("to stay at the newer version", upgrade)),
+            format!("A downgrade to {to} is in progress."),
+            Hint::when("To finish it", etcdops("downgrade").args(["--to", &to]))
+                .line(Hint::when("To stay on the newer version", upgrade)),
         ));
     }
     if versions.len() == 1 {
@@ -29,8 +29,8 @@ pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
     let all: Vec<String> = versions.iter().map(ToString::to_string).collect();
     Some(warning(
         Code::VersionsDiffer,
-        format!("members run different versions: {}", all.join(", ")),
-        Hint::when("finish the upgrade", upgrade),
+        format!("The members run different versions: {}.", all.join(", ")),
+        Hint::when("To finish the upgrade", upgrade),
     ))
 }
 
@@ -42,13 +42,13 @@ pub(super) fn stale_store(evidence: &Evidence) -> Option<Problem> {
     let (_, lowest) = affected.iter().min_by_key(|(_, version)| *version)?;
     let names: Vec<String> = affected.iter().map(|(seen, _)| name(seen)).collect();
     let forgets = affected.iter().any(|(_, version)| version.forgets_promotions());
-    let also = if forgets { " and learners that were promoted may be learners" } else { "" };
+    let also = if forgets { ", and promoted members can become learners again" } else { "" };
     Some(notice(
         Code::StaleMemberStore,
         format!(
-            "{} of etcd {lowest}: after an upgrade to 3.6 members that were removed may be back{also}; until then nothing is amiss",
-            names.join(", ")
+            "etcd {lowest} on {} is not safe to upgrade directly to 3.6. Removed members can reappear{also}. The running cluster is not affected.",
+            and_list(&names)
         ),
-        Hint::text("`") + etcdops("upgrade") + "` brings 3.5.32 or newer before 3.6, which corrects the store",
+        Hint::text("`") + etcdops("upgrade") + "` avoids this by installing 3.5.32 or newer first.",
     ))
 }

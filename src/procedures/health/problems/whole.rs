@@ -24,16 +24,13 @@ pub(super) fn whole(
         ClusterVerdict::Unknown => Some(unknown(evidence, cluster, ill)),
         ClusterVerdict::Degraded if !evidence.observed.quorum_proved && !evidence.read_denied => Some(critical(
             Code::QuorumReadFailed,
-            "a leader is known, but no read through the quorum was answered from here",
-            Hint::text("run `")
-                + etcdops("health")
-                + "` on another machine too, and look at `"
-                + etcdops("logs")
-                + "`: the network between members, or a slow disk",
+            "The cluster has a leader, but linearizable reads from here fail. The cause may be a slow disk or the network between members.",
+            (Hint::text("Run `") + etcdops("health") + "` on another machine to compare.")
+                .line(Hint::when("Check the logs", etcdops("logs"))),
         )),
         ClusterVerdict::Healthy | ClusterVerdict::Degraded if !evidence.observed.quorum_proved => Some(warning(
             Code::QuorumUnverified,
-            "the quorum could not be proved by a read: these credentials do not allow it",
+            "Quorum is not verified, because these credentials lack read permission.",
             GIVE_CREDENTIALS,
         )),
         _ => None,
@@ -44,14 +41,14 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
     if evidence.observed.members.is_empty() && cluster.endpoints.is_empty() {
         return critical(
             Code::NoEndpoints,
-            format!("cluster {} has no endpoints", cluster.name),
-            "give `--endpoints`, or `endpoints:` in the inventory",
+            format!("Cluster {} has no endpoints.", cluster.name),
+            "Pass --endpoints, or set `endpoints:` in the inventory.",
         );
     }
     if failed_by(evidence, CauseKind::Auth) {
         return critical(
             Code::AuthenticationFailed,
-            "etcd answers, but reveals nothing without a login: membership, leader and quorum are unknown",
+            "etcd requires authentication to report members, leader and quorum.",
             GIVE_CREDENTIALS,
         );
     }
@@ -60,8 +57,8 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
         let urls: Vec<&str> = members.map(|seen| seen.endpoint.as_str()).collect();
         return critical(
             Code::NameNotResolved,
-            format!("the names of all endpoints are unknown here: {}", urls.join(", ")),
-            Hint::when("check them and this machine's resolver (/etc/resolv.conf), then", etcdops("config check")),
+            format!("Cannot resolve the host name of any endpoint: {}.", urls.join(", ")),
+            Hint::when("Check the names and /etc/resolv.conf, then run", etcdops("config check")),
         );
     }
     if evidence.observed.members.iter().all(has_expired) {
@@ -69,20 +66,19 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
         let hosts: Vec<String> = evidence.observed.members.iter().map(host_or_name).collect();
         return critical(
             Code::CertificateExpired,
-            "the certificates of all members have expired: whether the cluster works is not known",
+            "The certificates of all members have expired.",
             etcdops("certs renew").args(hosts),
         );
     }
     let stopped = proved_stopped(evidence);
-    let also = if stopped > 0 { format!(" ({stopped} proved stopped by their host)") } else { String::new() };
-    let mut text = format!("nothing could be asked{also}, and whether the cluster works is not known");
-    let mut hint = Hint::text("run `")
-        + etcdops("health")
-        + "` on another machine; `"
-        + etcdops("config check")
-        + "` tries every way to every host";
+    let mut text = "Cannot get a status from any endpoint.".to_owned();
+    if stopped > 0 {
+        text.push_str(&format!(" etcd is stopped on {stopped} of the hosts."));
+    }
+    let mut hint = Hint::text("The cluster may only be unreachable from here. Check from another machine.")
+        .line(Hint::when("To test every connection", etcdops("config check")));
     if let [only] = ill.as_slice() {
-        text.push_str(&format!(": {}", only.text()));
+        text.push_str(&format!(" {}", only.text()));
         // Further lines are for clusters that still have a quorum.
         hint = only.hint().lines().next().unwrap_or_default().line(hint);
         ill.clear();

@@ -193,12 +193,17 @@ fn silent_members_whose_units_never_became_ready_have_no_quorum() {
 }
 
 #[test]
-fn a_bastion_that_is_cut_off_never_proposes_a_recovery() {
-    let health = judge(&evidence(false, vec![leaderless(1), silent(2), silent(3)]));
-    assert!(!health.problems[0].hint.to_string().contains("recover"), "{}", hints(&health));
-    assert_contains(&health.problems[0].text, "whether the cluster serves is not known: 1 of 3 voters answer");
-    assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-    assert!(!hints(&health).contains("quorum is lost"), "{}", hints(&health));
+fn an_unreachable_majority_leads_to_recover_only_as_the_last_resort() {
+    let mut off = evidence(false, vec![leaderless(1), silent(2), silent(3)]);
+    assert_contains(&hints(&judge(&off)), "etcdops start h2 h3");
+    for host in ["h2", "h3"] {
+        off.services.insert(host.to_owned(), Err(CallError::new(Fault::Timeout, "inspect", host, "timed out")));
+    }
+    let health = judge(&off);
+    assert_eq!((health.problems.len(), health.problems[0].code), (1, Code::MajorityUnreachable), "{}", hints(&health));
+    let offered = health.problems[0].hint.suggestions();
+    assert_eq!((offered.len(), offered[0].argv.join(" ")), (1, "etcdops recover".to_owned()));
+    assert_eq!(offered[0].when.as_deref(), Some("If they are gone for good"));
     let unknown = judge(&evidence(false, vec![silent(1), silent(2), silent(3)]));
     assert!(!hints(&unknown).contains("recover"), "{}", hints(&unknown));
 }
@@ -285,7 +290,7 @@ fn lag_degrades_and_warnings_do_not() {
     let health = judge(&evidence);
     assert_eq!(health.verdict, ClusterVerdict::Healthy);
     for part in
-        ["different versions: 3.4.23, 3.5.35", "ends in 11 days", "assuming etcd's default", "4 voters", "v2 store"]
+        ["different versions: 3.4.23, 3.5.35", "expires in 11 days", "assumed default quota", "4 voters", "v2 data"]
     {
         assert!(hints(&health).contains(part), "no `{part}` in {}", hints(&health));
     }
@@ -318,7 +323,7 @@ fn a_host_that_is_off_is_switched_on_and_a_member_that_never_started_is_added() 
     let error = CallError::new(Fault::Timeout, "look at the service", "h3", "ssh: Connection timed out");
     evidence.services.insert("h3".to_owned(), Err(error));
     let reported = hints(&judge(&evidence));
-    assert!(reported.contains("switch h3 on") && !reported.contains("etcdops start"), "{reported}");
+    assert!(reported.contains("If h3 is powered off") && !reported.contains("etcdops start"), "{reported}");
 
     let never = Cause::new(CauseKind::Etcd, "it has never started");
     evidence.observed.members[2].role = Some(Role::Unstarted);
@@ -352,7 +357,7 @@ fn what_no_host_of_the_inventory_explains_has_a_command_as_well() {
     cluster.hosts.push(crate::cluster::host::Host::named("h1"));
     let evidence = evidence(true, vec![row(1), nameless, strange, unknown]);
     let hints = hints(&judge_in(&cluster, &evidence));
-    for part in ["this machine's resolver", "in `endpoints:`", "under `hosts:` of c"] {
+    for part in ["DNS on this machine", "from `endpoints:`", "under `hosts:` of c"] {
         assert!(hints.contains(part), "no `{part}` in {hints}");
     }
 }
@@ -374,7 +379,7 @@ fn without_a_member_list_a_host_that_had_no_member_is_not_a_voter() {
     let around = |voters| Circumstances { now: "2026-11-20T12:00:00Z".parse().unwrap(), inventory: true, voters };
     let guessed = verdict(&evidence, &cluster, around(None));
     assert_eq!((guessed.quorum.voters, guessed.quorum.needed), (4, 3));
-    assert!(!hints(&guessed).contains("4 voters tolerate"), "{}", hints(&guessed));
+    assert!(!hints(&guessed).contains("has 4 voters"), "{}", hints(&guessed));
     let voters = evidence.recall(&cluster, &members);
     let recalled = verdict(&evidence, &cluster, around(voters));
     assert_eq!((recalled.quorum.voters, recalled.quorum.needed), (3, 2));
@@ -386,7 +391,7 @@ fn for_a_server_that_is_not_etcd_no_log_is_proposed() {
     let mut evidence = evidence(false, vec![showing(Symptom::NotEtcd, gone(1, CauseKind::Etcd, "a web server"))]);
     evidence.observed.member_list_known = false;
     let hints = hints(&judge(&evidence));
-    assert!(hints.contains("is http://10.0.0.1:2379 right?"), "{hints}");
+    assert!(hints.contains("Check the endpoint http://10.0.0.1:2379"), "{hints}");
     assert!(!hints.contains("etcdops logs"), "{hints}");
 }
 
@@ -397,7 +402,7 @@ fn a_configured_quota_is_believed() {
     big.version = Some("3.6.16".parse().unwrap());
     big.db_quota = Some(8 << 30);
     let health = judge(&evidence(true, vec![row(1), big, row(3)]));
-    assert!(!hints(&health).contains("fills"), "{}", hints(&health));
+    assert!(!hints(&health).contains("% full"), "{}", hints(&health));
 }
 
 #[test]

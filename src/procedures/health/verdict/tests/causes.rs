@@ -11,7 +11,7 @@ fn hosts_that_are_off_are_switched_on_and_not_given_up() {
     let health = judge(&evidence(false, vec![leaderless(1), silent(2), silent(3)]));
     assert_eq!(health.problems.len(), 1, "one cause, one line: {}", hints(&health));
     let hint = &health.problems[0].hint.to_string();
-    assert!(hint.contains("if they are off, switch on 1 of e2, e3: that is enough"), "{hint}");
+    assert!(hint.contains("If they are powered off, start one of them"), "{hint}");
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn members_that_look_for_each_other_at_old_addresses_have_lost_nothing() {
     }
     let health = judge_in(&cluster, &moved);
     let text = &health.problems[0].text;
-    assert_contains(text, "look for each other at http://10.0.0.1:2380, http://10.0.0.2:2380");
+    assert_contains(text, "still use the peer URLs http://10.0.0.1:2380, http://10.0.0.2:2380");
     assert_eq!(health.problems[0].hint.to_string(), "etcdops recover");
     for number in 1..=3 {
         cluster.hosts[number - 1].peer_url = Some(format!("http://10.0.0.{number}:2380/"));
@@ -49,7 +49,7 @@ fn a_start_that_systemd_ends_too_often_waits_for_the_other_members() {
     }
     let health = judge_in(&cluster, &evidence);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{}", hints(&health));
-    assert_contains(&health.problems[0].text, "look for each other at http://10.0.0.1:2380");
+    assert_contains(&health.problems[0].text, "still use the peer URLs http://10.0.0.1:2380");
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
 }
 
@@ -76,7 +76,7 @@ fn endpoints_whose_names_are_unknown_are_there_all_the_same() {
     let _ = evidence.recall(&cluster(), &elsewhere);
     let health = judge(&evidence);
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-    assert_contains(&health.problems[0].text, "names of all endpoints are unknown");
+    assert_contains(&health.problems[0].text, "Cannot resolve the host name of any endpoint");
 }
 
 #[test]
@@ -89,8 +89,8 @@ fn certificates_that_end_on_one_day_are_one_warning() {
     assert_eq!(
         reported,
         [
-            "e1, e2: their certificates end in 11 days (2026-12-01T12:00:00Z)",
-            "e3: its certificate ends in 15 days (2026-12-05T12:00:00Z)",
+            "The server certificates of e1 and e2 expire in 11 days (2026-12-01T12:00:00Z).",
+            "The server certificate of e3 expires in 15 days (2026-12-05T12:00:00Z).",
         ]
     );
 }
@@ -103,7 +103,7 @@ fn one_trouble_of_several_members_is_reported_once() {
     };
     let health = judge(&evidence(true, vec![row(1), denied(2), denied(3)]));
     let reported: Vec<&str> = health.problems.iter().map(|problem| problem.text.as_str()).collect();
-    assert_eq!(reported, ["each of e2, e3: etcdserver: user name is empty"]);
+    assert_eq!(reported, ["e2 and e3 are denying access: etcdserver: user name is empty."]);
 }
 
 #[test]
@@ -117,8 +117,8 @@ fn a_version_whose_store_misleads_3_6_is_reported_with_a_remedy() {
         hints(&health)
     };
     let both = with("3.5.16");
-    assert!(both.contains("e2 of etcd 3.5.16") && both.contains("removed may be back"), "{both}");
-    assert!(both.contains("learners that were promoted") && both.contains("3.5.32 or newer"), "{both}");
+    assert!(both.contains("etcd 3.5.16 on e2") && both.contains("Removed members can reappear"), "{both}");
+    assert!(both.contains("promoted members") && both.contains("3.5.32 or newer"), "{both}");
     let zombies = with("3.5.25");
     assert!(zombies.contains("e2") && !zombies.contains("promoted"), "{zombies}");
     assert_eq!(with("3.5.26"), "");
@@ -131,13 +131,13 @@ fn a_bad_certificate_of_a_member_is_not_sought_in_the_files_given_here() {
     let failed = || gone(3, CauseKind::Tls, "the handshake failed");
     for (symptom, part) in [
         (Symptom::CertificateExpired, "etcdops certs renew h3"),
-        (Symptom::ClockSkew, "compare the clocks of this machine and of h3"),
+        (Symptom::ClockSkew, "clocks of this machine and h3"),
         (Symptom::ClientCertificateExpired, "etcdops certs renew --client"),
-        (Symptom::NameMismatch, "the name in http://10.0.0.3:2379"),
+        (Symptom::NameMismatch, "certificate for http://10.0.0.3:2379"),
     ] {
         assert_contains(&hint(showing(symptom, failed())), part);
     }
-    assert_contains(&hint(failed()), "`--cacert`");
+    assert_contains(&hint(failed()), "--cacert");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn members_with_the_same_name_are_distinguished_by_host() {
     };
     let health = judge(&evidence(true, vec![unnamed(row(1)), unnamed(row(2)), unnamed(silent(3))]));
     let said = hints(&health);
-    assert!(said.contains("default on h3: "), "{said}");
+    assert!(said.contains("default on h3 is "), "{said}");
     assert!(said.contains("etcdops replace-member h3"), "{said}");
 }
 
@@ -159,7 +159,7 @@ fn members_that_run_behind_a_firewall_may_have_a_quorum_and_are_not_recovered() 
         cut.services.insert(host.to_owned(), Ok(service("active", &[])));
     }
     let said = hints(&judge(&cut));
-    assert!(said.contains("they serve without the others") && !said.contains("recover"), "{said}");
+    assert!(said.contains("may have quorum there") && !said.contains("recover"), "{said}");
 }
 
 /// Three members that systemd could not keep running, each with this last line in its log.
@@ -180,18 +180,18 @@ fn one_cause_that_hits_all_members_is_one_line_with_one_hint() {
     for (line, cause, hint) in [
         (
             "write /var/lib/etcd/member/wal/0.tmp: no space left on device",
-            "each of e1, e2, e3: its disk is full",
-            "free space on h1, h2, h3, then: etcdops start h1 h2 h3",
+            "e1, e2 and e3 are down: the disk is full",
+            "Free disk space on h1, h2, h3, then run: etcdops start h1 h2 h3",
         ),
         (
             "flag provided but not defined: -enable-v2",
-            "each of e1, e2, e3: it was started with a flag",
-            "correct the unit's flags on h1, h2, h3, then: etcdops start h1 h2 h3",
+            "e1, e2 and e3 are down: the unit has a flag",
+            "Fix the flags on h1, h2, h3, then run: etcdops start h1 h2 h3",
         ),
-        ("bye", "each of e1, e2, e3: its unit is failed", "etcdops start h1 h2 h3"),
+        ("bye", "e1, e2 and e3 are down: etcd is stopped", "etcdops start h1 h2 h3"),
         (
             "panic: assertion failed: Page expected to be: 45",
-            "each of e1, e2, e3: its database is damaged",
+            "e1, e2 and e3 are down: the database is corrupt",
             "etcdops recover",
         ),
     ] {
@@ -211,7 +211,7 @@ fn one_cause_of_two_members_has_the_commands_for_both() {
     two.observed.quorum_proved = true;
     let health = judge(&two);
     assert_eq!(health.problems.len(), 2, "an even number of voters is the other one: {}", hints(&health));
-    assert!(health.problems[0].text.starts_with("each of e2, e3: its disk was rolled back"));
+    assert!(health.problems[0].text.starts_with("e2 and e3 are down: the disk was rolled back"));
     assert_eq!(health.problems[0].hint.to_string(), "etcdops replace-member e2\netcdops replace-member e3");
 }
 
@@ -223,7 +223,7 @@ fn a_damaged_member_waits_until_the_stopped_ones_are_a_quorum_again() {
     }
     let health = judge(&one);
     assert_eq!(health.problems[0].hint.to_string(), "etcdops start h1 h2", "{}", hints(&health));
-    assert_contains(&hints(&health), "once the others have a quorum: etcdops replace-member e3");
+    assert_contains(&hints(&health), "Once the other members have quorum: etcdops replace-member e3");
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn hosts_that_the_inventory_lacks_are_one_line() {
     cluster.hosts.push(crate::cluster::host::Host::named("h1"));
     let health = judge_in(&cluster, &evidence(true, vec![row(1), unknown(2), unknown(3)]));
     assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-    assert_eq!(health.problems[0].text, "e2, e3 run on hosts that the inventory does not know");
+    assert_eq!(health.problems[0].text, "e2 and e3 run on hosts that are not in the inventory.");
 }
 
 #[test]
@@ -304,7 +304,7 @@ fn of_lost_data_the_backup_from_before_is_named() {
     let named = hint(vec![after.clone(), before]);
     assert!(named.contains("etcdops recover --from-backup before\n"), "{named}");
     let none = hint(vec![after]);
-    assert_contains(&none, "no backup in the library is from before the loss");
+    assert_contains(&none, "no backup from before the loss");
 }
 
 #[test]
@@ -327,15 +327,15 @@ fn a_client_url_at_which_a_member_does_not_answer_is_reported_with_the_right_one
     };
     assert_eq!(
         said(vec![secure(1), secure(2), row(3)]).unwrap(),
-        "each of e1, e2: it advertises http:// to clients, and speaks TLS there: clients that follow the member list, such as \
-         `etcdctl --cluster`, do not reach it\n\
-         on h1 set ETCD_ADVERTISE_CLIENT_URLS=\"https://e1:2379\", in whichever way that is set there\n\
-         on h2 set ETCD_ADVERTISE_CLIENT_URLS=\"https://e2:2379\", in whichever way that is set there\n\
-         once that is set: etcdops restart h1 h2"
+        "e1 and e2 are misconfigured: etcd advertises http:// to clients on a port that uses TLS. Clients that use the member list, \
+         such as `etcdctl --cluster`, cannot connect.\n\
+         On h1, set ETCD_ADVERTISE_CLIENT_URLS=\"https://e1:2379\" or the equivalent flag.\n\
+         On h2, set ETCD_ADVERTISE_CLIENT_URLS=\"https://e2:2379\" or the equivalent flag.\n\
+         Then run: etcdops restart h1 h2"
     );
     let others = |one: MemberSeen| said(vec![one, row(2), row(3)]);
     let plain = others(seen(1, "http://e1:2379", &["https://e1:2379", "http://10.0.0.1:4001"])).unwrap();
-    assert_contains(&plain, "speaks no TLS there");
+    assert_contains(&plain, "a port without TLS");
     assert_contains(&plain, "=\"http://e1:2379,http://10.0.0.1:4001\"");
     assert_contains(&others(seen(1, "http://e1:2379", &["http://localhost:2379"])).unwrap(), "=\"http://e1:2379\"");
     for (endpoint, advertised) in [
@@ -366,5 +366,5 @@ fn a_removed_member_is_a_warning_and_a_forced_start_is_critical() {
         (health.problems[0].severity, health.alert)
     };
     assert_eq!(after(vec![row(1), row(2), row(3)]), (Severity::Warning, None));
-    assert_eq!(after(vec![row(1)]), (Severity::Critical, Some("members lost".to_owned())));
+    assert_eq!(after(vec![row(1)]), (Severity::Critical, Some(Alert::MembersLost)));
 }

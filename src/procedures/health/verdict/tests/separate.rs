@@ -74,7 +74,7 @@ fn a_member_that_was_restored_alone_is_one_line_with_its_cure() {
     let alone = answering(3, (9, 30), &[member(30, 3)], 21);
     let health = judged(&cluster(3), vec![ours(1), ours(2), alone]);
     let (text, hint) = only(&health);
-    assert_contains(text, "etcd-3 is a cluster of its own (21 keys, revision 22)");
+    assert_contains(text, "etcd-3 has become a separate cluster (21 keys, revision 22)");
     assert_eq!(hint[0], "etcdops replace-member etcd-3");
     assert_eq!((health.verdict, health.problems[0].severity), (ClusterVerdict::Degraded, Severity::Critical));
     assert_eq!((health.quorum.voters, health.quorum.healthy), (3, 2));
@@ -88,7 +88,7 @@ fn an_empty_cluster_started_by_a_package_on_a_spare_host_is_a_warning() {
     let spare = EndpointAnswers { configured: false, ..answering(4, (9, 40), &[member(40, 4)], 0) };
     let health = judged(&cluster(4), vec![ours(1), ours(2), ours(3), spare]);
     let (text, hint) = only(&health);
-    assert!(text.contains("etcd-4 runs a cluster of its own (0 keys"), "{text}");
+    assert!(text.contains("etcd-4 runs a separate cluster (0 keys"), "{text}");
     assert_eq!(hint, ["etcdops stop etcd-4", "etcdops add-member etcd-4"]);
     assert_eq!((health.verdict, health.problems[0].severity), (ClusterVerdict::Healthy, Severity::Warning));
 }
@@ -98,7 +98,7 @@ fn three_clusters_of_one_with_the_same_ids_are_three() {
     let one = |host: u64, keys| answering(host, (7, 1), &[member(1, host)], keys);
     let health = judged(&cluster(3), vec![one(1, 1), one(2, 5), one(3, 1)]);
     let (text, hint) = only(&health);
-    assert!(text.starts_with("3 clusters of one instead of one cluster: etcd-2 (5 keys"), "{text}");
+    assert!(text.starts_with("The cluster is split into 3 single-member clusters: etcd-2 (5 keys"), "{text}");
     assert_eq!(
         hint[..4],
         [
@@ -108,7 +108,7 @@ fn three_clusters_of_one_with_the_same_ids_are_three() {
             "etcdops add-member etcd-3",
         ]
     );
-    assert_eq!((health.verdict, health.state()), (ClusterVerdict::Degraded, "split into 3 clusters of one"));
+    assert_eq!((health.verdict, health.state().as_str()), (ClusterVerdict::Degraded, "split into 3 clusters of one"));
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn an_alarm_that_is_left_over_is_only_taken_back() {
     let mut left = sized(122_880, 100_000);
     left.alarms = vec![alarm("NOSPACE", None)];
     let health = judge(&left);
-    assert_contains(&health.problems[0].text, "only the alarm is left");
+    assert_eq!(health.problems[0].code, Code::AlarmStale);
     assert_eq!(health.problems[0].hint.lines().count(), 1, "{}", hints(&health));
     assert!(health.problems[0].hint.to_string().ends_with("etcdops alarms disarm"), "{}", hints(&health));
 }
@@ -64,9 +64,8 @@ fn a_database_that_is_nearly_full_is_one_warning_with_numbers() {
     assert_eq!((health.verdict, health.problems.len()), (ClusterVerdict::Healthy, 1));
     let said = hints(&health);
     for part in [
-        "e1, e2, e3",
-        "28.8 MiB, 28.5 MiB in use",
-        "89 % of its quota of 32 MiB",
+        "e1, e2 and e3 is 89% full",
+        "28.8 MiB (28.5 MiB in use) of the quota of 32 MiB",
         "ETCD_QUOTA_BACKEND_BYTES (now 33554432)",
     ] {
         assert!(said.contains(part), "no `{part}` in {said}");

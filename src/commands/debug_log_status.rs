@@ -1,0 +1,46 @@
+//! `etcdops debug-log status` as a table. It only reads, so it records no run.
+
+use super::logs::{select_hosts, warn_if_misplaced};
+use crate::base::hint::{Hint, etcdops};
+use crate::observe::{Depth, observe};
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::procedures::health::log_levels::{self, Until};
+use crate::session::{Context, Exit, Failure};
+use crate::ui::health_view;
+
+/// The runbook that provides the command's arguments and its JSON output.
+pub(super) const RUNBOOK: &str = "debug-log-status";
+
+/// Shows the named hosts, or all hosts that have a member.
+pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Failure> {
+    let (settings, transport) = context.connected().await?;
+    let mut hosts = select_hosts(&settings, named)?;
+    let observed = observe(&settings.cluster, &transport, settings.look_timeout(), Depth::Brief).await;
+    let has_member = |host: &str| observed.on_host(host).is_some_and(|seen| seen.member.is_some());
+    if named.is_empty() && hosts.iter().any(|host| has_member(&host.name)) {
+        hosts.retain(|host| has_member(&host.name));
+    }
+    let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
+    let (found, ()) = tokio::join!(
+        log_levels::ask(&names, &transport, settings.timeout.unwrap_or(HOST_LOOK_BOUND)),
+        warn_if_misplaced(context, &settings, &transport, &hosts)
+    );
+    let ui = &context.ui;
+    ui.data(&health_view::log_levels::text(ui, &found, context.now()));
+    let mut exit = Exit::Done;
+    for (host, logging) in &found {
+        match logging {
+            Ok(logging) if logging.until == Some(Until::RevertFailed) => {
+                ui.hint(&Hint::from(etcdops("debug-log off").arg(host)));
+            }
+            Ok(_) => {}
+            Err(error) => {
+                ui.warn(&error.to_string());
+                if !error.is_unreachable() {
+                    exit = Exit::Refused;
+                }
+            }
+        }
+    }
+    Ok(exit)
+}

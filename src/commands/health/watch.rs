@@ -1,0 +1,121 @@
+//! `health --watch`: repeats the check. On a terminal it also shows overdue responses, events and a run in progress.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::{LATE, Mode, Rounds, examine, exit, once, with_flags};
+use crate::base::duration::Span;
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::observe::{Depth, observe};
+use crate::procedures::health::events::{Events, same_member};
+use crate::procedures::health::problems::name;
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, failed_starts, signals};
+use crate::transport::Transport;
+use crate::ui::health_view::watch::{Check, Frame, Overdue, render};
+use crate::ui::{Format, keys};
+
+/// The number of recent runs among which one in progress is searched for.
+const RECENT_RUNS: usize = 5;
+
+/// Checks until the operator quits or stdout is closed. Returns the exit code of the last complete check.
+pub(super) async fn run(context: &Context, settings: &Settings, transport: &dyn Transport, interval: Span) -> Exit {
+    let is_live = context.ui.manner.format == Format::Table && context.ui.can_refresh();
+    let mut screen = Screen { context, settings, transport, check: None, events: Events::default() };
+    let (mut seen, mut rounds) = (Exit::Unknown, Rounds::default());
+    let watch = async {
+        while !context.ui.data_closed() {
+            let begun = Instant::now();
+            seen = if is_live {
+                screen.update(&mut rounds).await
+            } else {
+                once(context, settings, transport, settings.look_timeout(), &mut rounds, Mode::Again).await
+            };
+            if !context.ui.data_closed() {
+                tokio::time::sleep(interval.0.saturating_sub(begun.elapsed())).await;
+            }
+        }
+    };
+    // In this order, the signal handlers exist before the terminal's modes change, and these before the first frame.
+    tokio::select! {
+        biased;
+        () = signals::stop() => {}
+        () = quit_signal(), if is_live => {}
+        () = keys::quit(), if is_live => {}
+        () = watch => {}
+    }
+    seen
+}
+
+/// Resolves on SIGQUIT, which would otherwise end the process without restoring the terminal.
+async fn quit_signal() {
+    match signal(SignalKind::quit()) {
+        Ok(mut signals) => {
+            signals.recv().await;
+        }
+        Err(_) => std::future::pending().await,
+    }
+}
+
+/// What the terminal shows.
+struct Screen<'a> {
+    context: &'a Context,
+    settings: &'a Settings,
+    transport: &'a dyn Transport,
+    check: Option<Check>,
+    events: Events,
+}
+
+impl Screen<'_> {
+    /// Runs one check and draws its result.
+    async fn update(&mut self, rounds: &mut Rounds) -> Exit {
+        let (context, settings) = (self.context, self.settings);
+        let (evidence, health) = tokio::select! {
+            found = examine(context, settings, self.transport, settings.look_timeout(), rounds, Mode::Again) => found,
+            never = self.show_overdue() => match never {},
+        };
+        let (at, observed) = (context.now(), evidence.named(&settings.cluster));
+        self.events.record(&settings.cluster.name, &observed, &health, at);
+        let health = with_flags(&health, context.ui.cluster_flags());
+        let code = exit(Format::Table, &health);
+        self.check = Some(Check { at, observed, health, run: self.run_in_progress() });
+        self.draw(None);
+        code
+    }
+
+    /// Redraws each second while a check is late. A check waits its whole timeout for a silent member, so brief queries name it sooner.
+    async fn show_overdue(&self) -> Infallible {
+        let begun = Instant::now();
+        tokio::time::sleep(LATE).await;
+        let mut silent = Vec::new();
+        loop {
+            self.draw(Some(&Overdue { waited: begun.elapsed(), silent }));
+            let brief = observe(&self.settings.cluster, self.transport, Span(LATE), Depth::Brief);
+            let (now, ()) = tokio::join!(brief, tokio::time::sleep(Duration::from_secs(1)));
+            silent = self.check.as_ref().map(|check| fell_silent(&check.observed, &now)).unwrap_or_default();
+        }
+    }
+
+    fn run_in_progress(&self) -> Option<String> {
+        let mut runs = failed_starts::recent_runs(self.context, &self.settings.cluster.name, RECENT_RUNS);
+        let run =
+            runs.find(|run| run.plan.locks_hosts() && OtherRun::recorded(run).progress == RunProgress::UnderWay)?;
+        Some(format!("{} ({})", run.plan.title, run.id))
+    }
+
+    fn draw(&self, overdue: Option<&Overdue>) {
+        let frame =
+            Frame { cluster: &self.settings.cluster, check: self.check.as_ref(), overdue, events: &self.events.list };
+        self.context.ui.refresh(|ui| render(ui, &frame));
+    }
+}
+
+/// The members that responded `before` and do not `now`.
+fn fell_silent(before: &Observed, now: &Observed) -> Vec<String> {
+    let responds = |seen: &MemberSeen| seen.standing != Standing::Unreachable;
+    let silent = before.members.iter().filter(|seen| responds(seen) && !same_member(now, seen).is_some_and(responds));
+    silent.map(name).collect()
+}

@@ -1,0 +1,44 @@
+//! Findings that replace the verdict in the headline, because they matter more than the number of healthy members.
+
+/// Why a cluster with quorum needs attention now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Alert {
+    /// With the reason.
+    RefusesWrites(String),
+    /// Into this number of single-member clusters.
+    SplitInto(usize),
+    /// These hosts or endpoints serve a separate cluster.
+    SplitOff(Vec<String>),
+    ClusterChanged,
+    DataLost,
+    MembersLost,
+    DataDiffers,
+}
+
+impl Alert {
+    /// The words that follow the cluster's name in the headline.
+    pub fn predicate(&self) -> String {
+        match self {
+            Self::RefusesWrites(reason) => format!("refuses all writes ({reason})"),
+            Self::SplitInto(clusters) => format!("is split into {clusters} clusters"),
+            Self::SplitOff(_) => "is split".to_owned(),
+            Self::ClusterChanged => "has a different cluster ID".to_owned(),
+            Self::DataLost => "has lost data".to_owned(),
+            Self::MembersLost => "has lost members".to_owned(),
+            Self::DataDiffers => "has inconsistent data".to_owned(),
+        }
+    }
+
+    /// The state in `-o nagios`. Monitoring may match these words, so they do not change.
+    pub fn for_monitoring(&self) -> String {
+        match self {
+            Self::RefusesWrites(reason) => format!("refuses all writes: {reason}"),
+            Self::SplitInto(clusters) => format!("split into {clusters} clusters of one"),
+            Self::SplitOff(places) => format!("split: {} on its own", places.join(", ")),
+            Self::ClusterChanged => "not the cluster that it was".to_owned(),
+            Self::DataLost => "data lost".to_owned(),
+            Self::MembersLost => "members lost".to_owned(),
+            Self::DataDiffers => "members hold different data".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The log level of each host, and when debug logging ends there.
+
+use futures_util::future::join_all;
+use jiff::Timestamp;
+
+use crate::base::duration::Span;
+use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
+use crate::op::{self, CallError};
+use crate::step::actions::service_inspect::{debug_until_restart, level};
+use crate::step::log_level;
+use crate::transport::{Transport, ask_host};
+
+/// The name of the override and of its timer on a host.
+const DEBUG_LOG: &str = "debug-log";
+
+/// How etcd logs on a host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Logging {
+    /// `None`: etcd is not running.
+    pub level: Option<String>,
+    /// `None`: no change is pending.
+    pub until: Option<Until>,
+}
+
+/// When debug logging ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Until {
+    Time(Timestamp),
+    /// The override is gone, but etcd reads its level only at start.
+    Restart,
+    /// The override has no timer.
+    TurnedOff,
+    /// The host's timer could not revert the level.
+    RevertFailed,
+}
+
+/// A host and its log level.
+pub type LoggingOnHost = (String, Result<Logging, CallError>);
+
+/// Queries the hosts in parallel. The result is sorted by host.
+pub async fn ask(hosts: &[&str], transport: &dyn Transport, bound: Span) -> Vec<LoggingOnHost> {
+    let asked = hosts.iter().map(async |host| ((*host).to_owned(), on_host(host, transport, bound).await));
+    let mut found = join_all(asked).await;
+    found.sort_by(|one, other| one.0.cmp(&other.0));
+    found
+}
+
+async fn on_host(host: &str, transport: &dyn Transport, bound: Span) -> Result<Logging, CallError> {
+    let service = ask_host(host, op::InspectService, transport, bound).await?;
+    let log = if service.version.is_none_or(Version::log_level_needs_restart) {
+        None
+    } else {
+        Some(ask_host(host, log_level::query(), transport, bound).await)
+    };
+    let level = service.is_active().then(|| level(&service, log.as_ref().map(Result::as_ref)));
+    Ok(Logging { level, until: until(&service) })
+}
+
+fn until(service: &ServiceSeen) -> Option<Until> {
+    if service.leases_given_up.contains_key(DEBUG_LOG) {
+        return Some(Until::RevertFailed);
+    }
+    if debug_until_restart(service) {
+        return Some(Until::Restart);
+    }
+    let timer = service.leases.get(DEBUG_LOG).and_then(|end| end.parse().ok()).map(Until::Time);
+    timer.or_else(|| service.overrides.contains_key(DEBUG_LOG).then_some(Until::TurnedOff))
+}

@@ -1,0 +1,115 @@
+//! One frame of `health --watch` on a terminal.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::{overview, problem_lines};
+use crate::base::clock::rfc3339;
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Observed;
+use crate::observe::problem::{Code, Problem, Severity};
+use crate::procedures::health::events::Event;
+use crate::procedures::health::problems::and_list;
+use crate::procedures::health::verdict::Health;
+use crate::ui::{Ui, text};
+
+/// The number of events on the screen. More are shown if there is space.
+const EVENTS: (usize, usize) = (3, 6);
+
+/// The result of a complete check.
+pub struct Check {
+    pub at: Timestamp,
+    pub observed: Observed,
+    pub health: Health,
+    /// The title of a run that is in progress on this machine.
+    pub run: Option<String>,
+}
+
+/// A check that is taking longer than expected.
+pub struct Overdue {
+    pub waited: Duration,
+    /// The members that responded in the last check and do not now.
+    pub silent: Vec<String>,
+}
+
+/// Everything that a frame shows.
+pub struct Frame<'a> {
+    pub cluster: &'a ClusterConfig,
+    /// `None` until the first check is complete.
+    pub check: Option<&'a Check>,
+    pub overdue: Option<&'a Overdue>,
+    pub events: &'a [Event],
+}
+
+/// The frame, fitted to the rows of the terminal: the first problems and the latest events have priority.
+pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
+    let Some(check) = frame.check else {
+        let waited = frame.overdue.map_or(0, |overdue| overdue.waited.as_secs());
+        return format!("Checking {} ({waited}s). Press q to quit.", frame.cluster.name);
+    };
+    let (paint, columns) = (ui.paint(), ui.screen.prose_width());
+    let mut parts = vec![format!(
+        "{}  {}\n{}\n{}",
+        rfc3339(check.at),
+        paint.dim("Press q to quit."),
+        frame.overdue.map_or_else(String::new, |overdue| overdue_line(ui, overdue)),
+        overview(ui, frame.cluster, &check.observed, &check.health)
+    )];
+    parts.extend(check.run.iter().map(|title| text::wrap("Run in progress: ", &text::one_line(title), columns)));
+    // Each part is followed by an empty row. That of the last part holds the cursor.
+    let free =
+        |parts: &[String]| ui.screen.data_rows.saturating_sub(parts.iter().map(|part| part.lines().count() + 1).sum());
+    let for_events = if frame.events.is_empty() { 0 } else { frame.events.len().min(EVENTS.0) + 2 };
+    let problems = problem_lines(&problems(check), paint, columns);
+    for (index, problem) in problems.iter().enumerate() {
+        let left = problems.len() - index;
+        let for_count = if left > 1 { 2 } else { 0 };
+        if index > 0 && problem.lines().count() + 1 + for_count + for_events > free(&parts) {
+            let command = ui.cluster_flags().add_to(&etcdops("health").into());
+            parts.push(text::cut(&format!("{}: {command}", text::count(left, "more problem")), columns));
+            break;
+        }
+        parts.push(problem.clone());
+    }
+    let count = free(&parts).saturating_sub(2).min(EVENTS.1).min(frame.events.len());
+    if count > 0 {
+        let line = |event: &Event| {
+            text::cut(&format!("\n{}  {}", event.at.strftime("%H:%M:%S"), text::one_line(&event.text)), columns)
+        };
+        let lines: String = frame.events[frame.events.len() - count..].iter().map(line).collect();
+        parts.push(format!("{}{lines}", paint.dim("Events (UTC):")));
+    }
+    parts.join("\n\n")
+}
+
+fn overdue_line(ui: &Ui, overdue: &Overdue) -> String {
+    let seconds = overdue.waited.as_secs();
+    let line = if overdue.silent.is_empty() {
+        ui.paint().yellow(&format!("Waiting for responses ({seconds}s). The state below may be outdated."))
+    } else {
+        let names = text::one_line(&and_list(&overdue.silent));
+        ui.paint().red(&format!("No response from {names} ({seconds}s). The state below is outdated."))
+    };
+    text::cut(&line, ui.screen.data_width())
+}
+
+/// While a run changes the cluster, other advice would compete with it, and intermediate memberships are expected.
+fn problems(check: &Check) -> Vec<Problem> {
+    let mut problems = check.health.problems.clone();
+    let holds_hosts = |problem: &Problem| problem.code == Code::RunUnfinished && problem.severity != Severity::Notice;
+    if check.run.is_none() && !problems.iter().any(holds_hosts) {
+        return problems;
+    }
+    if check.run.is_some() {
+        let is_expected = |problem: &Problem| {
+            holds_hosts(problem) || matches!(problem.code, Code::EvenVoterCount | Code::LearnerNotPromoted)
+        };
+        problems.retain(|problem| !is_expected(problem));
+    }
+    for problem in problems.iter_mut().filter(|problem| !holds_hosts(problem)) {
+        problem.hint = Hint::default();
+    }
+    problems
+}

@@ -1,0 +1,66 @@
+//! Single keys from the terminal, without echo, for commands that keep updating the screen.
+
+use std::fs::File;
+use std::io::Read;
+use std::time::Duration;
+
+use rustix::fs::{Mode, OFlags};
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr};
+
+const POLL: Duration = Duration::from_millis(50);
+
+/// Resolves when `q` is pressed, and never without a terminal. The terminal is restored when the future ends or is dropped.
+pub async fn quit() {
+    let Some(mut keys) = Keys::open() else { return std::future::pending().await };
+    while !keys.pressed().iter().any(|key| key.eq_ignore_ascii_case(&b'q')) {
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+struct Keys {
+    terminal: File,
+    /// The modes to restore, once they have been changed.
+    before: Option<Termios>,
+}
+
+impl Keys {
+    fn open() -> Option<Self> {
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let terminal = rustix::fs::open("/dev/tty", flags, Mode::empty()).ok()?;
+        Some(Self { terminal: terminal.into(), before: None })
+    }
+
+    /// The kernel stops a background job that reads the terminal or changes its modes.
+    fn is_in_foreground(&self) -> bool {
+        tcgetpgrp(&self.terminal).is_ok_and(|group| group == rustix::process::getpgrp())
+    }
+
+    /// The keys since the last call.
+    fn pressed(&mut self) -> Vec<u8> {
+        if !self.is_in_foreground() {
+            return Vec::new();
+        }
+        // Checked each time, because the shell resets the modes after Ctrl-Z.
+        let by_line = LocalModes::ICANON | LocalModes::ECHO;
+        if let Ok(mut modes) = tcgetattr(&self.terminal)
+            && modes.local_modes.intersects(by_line)
+        {
+            self.before = Some(modes.clone());
+            modes.local_modes.remove(by_line);
+            modes.special_codes[SpecialCodeIndex::VMIN] = 1;
+            modes.special_codes[SpecialCodeIndex::VTIME] = 0;
+            let _ = tcsetattr(&self.terminal, OptionalActions::Now, &modes);
+        }
+        let mut keys = [0; 64];
+        let count = self.terminal.read(&mut keys).unwrap_or(0);
+        keys[..count].to_vec()
+    }
+}
+
+impl Drop for Keys {
+    fn drop(&mut self) {
+        if let Some(before) = self.before.as_ref().filter(|_| self.is_in_foreground()) {
+            let _ = tcsetattr(&self.terminal, OptionalActions::Now, before);
+        }
+    }
+}
