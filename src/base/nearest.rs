@@ -18,6 +18,12 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     near.min_by_key(|(distance, _)| *distance).map(|(_, candidate)| candidate)
 }
 
+/// Like [`nearest`], for the names of hosts and members. A name that differs only in its digits is another machine and not a typo.
+pub fn nearest_host<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let digits = |name: &str| name.chars().filter(char::is_ascii_digit).collect::<String>();
+    nearest(word, candidates.into_iter().filter(|candidate| digits(candidate) == digits(word)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -33,5 +39,13 @@ mod tests {
         assert_eq!(nearest("cacert", ["cert", "ca", "key"]), Some("ca"));
         assert_eq!(nearest("", known), None);
         assert_eq!(nearest("x", []), None);
+    }
+
+    #[test]
+    fn a_host_with_another_number_is_never_suggested() {
+        let hosts = ["etcd-1", "etcd-2"];
+        assert_eq!(nearest_host("etcd-3", hosts), None);
+        assert_eq!(nearest_host("etcd3", hosts), None);
+        assert_eq!(nearest_host("ectd-2", hosts), Some("etcd-2"));
     }
 }

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::act_options::{ActOptions, Parameters};
 use super::closing::{Inventory, conclude};
+use super::confirm::no_terminal;
 use super::manual::{manual, units};
 use super::refusal::{check_names, refusals_failure};
 use super::remembered::last_record;
@@ -61,7 +62,7 @@ pub(crate) async fn act_on(
     transport: &dyn Transport,
     what: (&str, &Parameters),
 ) -> Result<Box<Plan>, Failure> {
-    context.ui.status(Some("looks at the cluster and makes the plan"));
+    context.ui.status(Some("Checking the cluster and planning"));
     let plan = make_plan(context, options, settings, transport, what).await?;
     context.ui.status(None);
     show(context, options, &plan, transport).await?;
@@ -102,7 +103,7 @@ pub(crate) async fn make_plan(
         accept: &options.accept,
     };
     check_names(options, &settings.cluster)?;
-    prepare(&request, transport).await.map_err(|refusals| refusals_failure(&refusals))
+    prepare(&request, transport).await.map_err(|refusals| refusals_failure(&name, &refusals))
 }
 
 /// Embedded runbooks, and the user's own.
@@ -121,7 +122,7 @@ fn load(
     }
     let (colour, columns) = (context.ui.screen.color_talk, context.ui.screen.talk_columns);
     let shown = |found: &[yaml::Diagnostic]| {
-        Failure::usage(format!("runbook {name} has mistakes"))
+        Failure::usage(format!("runbook {name} is invalid"))
             .exhibit(yaml::render(found, &entry.source, colour, columns))
             .hint(format!("etcdops runbooks check {name}"))
     };
@@ -145,7 +146,7 @@ pub(crate) async fn show(
     if let Some(path) = &options.plan_out {
         write_private(path, json()?.as_bytes()).map_err(|error| Failure::of(Exit::Usage, &error))?;
         let file = quote(&path.to_string_lossy());
-        let apply = format!("The plan is in {}; carry it out with: etcdops apply {file}", path.display());
+        let apply = format!("Saved the plan to {}. To run it: etcdops apply {file}", path.display());
         ui.say(&ui.with_cluster_flags(&apply));
     }
     let print = |view: &View<'_>| ui.data(&ui.with_cluster_flags(&plan_view::render(plan, view)));
@@ -158,8 +159,11 @@ pub(crate) async fn show(
         if options.only_shows() {
             ui.data(&json()?);
         }
-    } else if options.plan {
+    } else if options.plan && ui.manner.verbose > 0 {
         print(&view());
+    } else if options.plan {
+        let view = View::new(ui.screen.prose_width().min(WIDEST), ui.paint());
+        ui.data(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, false)));
     } else if plan.changes_anything() && !options.only_shows() {
         show_before_consent(context, plan, (&[], None), options.yes);
     }
@@ -170,7 +174,7 @@ pub(crate) async fn show(
 pub(crate) fn take_commands(plan: &mut Plan, settings: &Settings) -> Result<(), Failure> {
     plan.cluster.take_commands(&settings.cluster).map_err(|why| {
         Failure::refused(why)
-            .cause("the plan needs them, and holds none itself; nothing was changed")
+            .cause("a saved plan takes these commands from the inventory; nothing was changed")
             .hint("etcdops config show")
     })
 }
@@ -184,10 +188,14 @@ pub(crate) fn show_before_consent(context: &Context, plan: &Plan, (done, now): (
     }
     if ui.manner.verbose > 0 {
         ui.talk(&full_plan(context, plan, done));
-        return;
+    } else {
+        let view = View { done, now, ..View::new(ui.screen.talk_width().min(WIDEST), ui.paint_talk()) };
+        ui.talk(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, !yes)));
     }
-    let view = View { done, now, ..View::new(ui.screen.talk_width().min(WIDEST), ui.paint_talk()) };
-    ui.talk(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, !yes)));
+    // A prompt brings its own empty line.
+    if yes {
+        ui.talk("");
+    }
 }
 
 /// The full plan, for stderr.
@@ -246,18 +254,22 @@ pub(crate) async fn obtain_consent<'p>(
     state: &State,
 ) -> Result<Consent<'p>, Failure> {
     let mut asking = Prompt::new(&context.ui);
-    if !yes && context.ui.manner.verbose == 0 {
+    if !yes {
         let steps = plan.steps.iter().map(|step| &step.path);
         let done: Vec<String> = steps.filter(|path| state.is_done(path)).cloned().collect();
+        // JSON output has no plan before the run, but the question refers to it.
+        if context.ui.is_json() && !consent::questions(plan, state).is_empty() {
+            show_before_consent(context, plan, (&done, None), yes);
+        }
         asking = asking.with_plan(full_plan(context, plan, &done));
     }
-    consent::obtain(plan, state, &asking, yes).await.map_err(|error| match error {
+    let consent = consent::obtain(plan, state, &asking, yes).await.map_err(|error| match error {
         NoConsent::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
-        NoConsent::Unanswered(question) => {
-            Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed").cause(question)
-        }
-        NoConsent::NoTerminal => Failure::refused("this needs confirmation, and there is no terminal to ask on")
-            .cause("nothing was changed")
-            .hint("`-v` shows the whole plan, `--yes` agrees to it"),
-    })
+        NoConsent::Unanswered(_) => Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed"),
+        NoConsent::NoTerminal => no_terminal("nothing was changed"),
+    })?;
+    if !yes && !consent::questions(plan, state).is_empty() {
+        context.ui.talk("");
+    }
+    Ok(consent)
 }

@@ -1,7 +1,7 @@
 //! The question of a command that has no plan to agree to.
 
 use super::{Context, Exit, Failure};
-use crate::engine::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
+use crate::engine::run::consent::{Ask, NoConsent, OperatorAnswer, Question, QuestionKind};
 use crate::ui::prompt::Prompt;
 
 /// Asks for a yes or no, unless `yes` was given; see [`confirm`].
@@ -26,10 +26,11 @@ pub(crate) async fn confirm(context: &Context, question: &Question, yes: bool, u
         OperatorAnswer::No | OperatorAnswer::Unanswered => {
             Err(Failure::new(Exit::Declined, format!("declined; {undone}")))
         }
-        OperatorAnswer::NoTerminal => {
-            Err(Failure::refused("this needs confirmation, and there is no terminal to ask on")
-                .cause(undone)
-                .hint("`--yes` agrees without being asked"))
-        }
+        OperatorAnswer::NoTerminal => Err(no_terminal(undone)),
     }
+}
+
+/// The error for a confirmation that cannot be asked for.
+pub(super) fn no_terminal(undone: &str) -> Failure {
+    Failure::refused(NoConsent::NoTerminal.to_string()).cause(undone).hint("to skip the confirmation, add --yes")
 }

@@ -1,86 +1,113 @@
 //! Refusals before there is a plan, in the words of the command line.
 
-use super::Failure;
 use super::act_options::ActOptions;
-use crate::base::nearest::nearest;
+use super::{Exit, Failure};
+use crate::base::nearest::{nearest, nearest_host};
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::request::Refusal;
 use crate::engine::registry::acceptable;
+use crate::engine::runbook::embedded::is_built_in;
 
 /// Refuses hosts and guards that do not exist.
 pub(super) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
     let hosts: Vec<&str> = cluster.hosts.iter().map(|host| host.name.as_str()).collect();
-    let guards: Vec<&str> = acceptable().map(|(name, _)| name).collect();
-    let guard = format!("guard; these can be accepted: {}", guards.join(", "));
-    for (flag, given, known, what) in [
-        ("--dead", &options.dead, hosts, "host in the inventory"),
-        ("--accept", &options.accept, guards, guard.as_str()),
-    ] {
-        if let Some(unknown) = given.iter().find(|name| !known.contains(&name.as_str())) {
-            let near = nearest(unknown, known.iter().copied());
-            return Err(Failure::usage(format!("{flag} {unknown}: there is no such {what}"))
-                .maybe_hint(near.map(|near| format!("did you mean `{flag} {near}`?"))));
-        }
+    if let Some(unknown) = options.dead.iter().find(|name| !hosts.contains(&name.as_str())) {
+        return Err(Failure::usage(format!("cannot use --dead {unknown}: host not found in the inventory"))
+            .cause(format!("hosts: {}", hosts.join(", ")))
+            .maybe_hint(nearest_host(unknown, hosts).map(|near| format!("did you mean `--dead {near}`?"))));
+    }
+    let checks: Vec<&str> = acceptable().map(|(name, _)| name).collect();
+    if let Some(unknown) = options.accept.iter().find(|name| !checks.contains(&name.as_str())) {
+        return Err(Failure::usage(format!("cannot use --accept {unknown}: no such check can be overridden"))
+            .cause(format!("valid names: {}", checks.join(", ")))
+            .maybe_hint(nearest(unknown, checks).map(|near| format!("did you mean `--accept {near}`?"))));
     }
     Ok(())
 }
 
-/// All refusals at once: what was found, why that is dangerous, and the next command.
-pub(super) fn refusals_failure(refusals: &[Refusal]) -> Failure {
-    let usage = refusals.iter().all(|refusal| refusal.usage);
-    let mut failure =
-        if usage { Failure::usage("invalid parameters") } else { Failure::refused("refused; nothing was changed") };
-    let mut hints: Vec<&str> = refusals.iter().filter_map(|refusal| refusal.hint.as_deref()).collect();
-    hints.dedup();
-    for refusal in refusals {
-        let at = if refusal.at.is_empty() { String::new() } else { format!("{}: ", refusal.at) };
-        let accept =
-            refusal.accept.as_ref().map(|name| format!(" (--accept {name} asks for your typed consent instead)"));
-        failure = failure.cause(format!("{at}{}{}", refusal.why, accept.unwrap_or_default()));
-        // A single hint is at the end; several are each shown with their purpose.
-        if let Some(hint) = refusal.hint.as_ref().filter(|_| hints.len() > 1) {
-            failure = failure.cause(format!("  -> {}", hint.replace('\n', "\n     ")));
+/// The error for a runbook that cannot be planned, with all reasons at once.
+pub(super) fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
+    let exit = if refusals.iter().all(|refusal| refusal.usage) { Exit::Usage } else { Exit::Refused };
+    let goal = goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
+    let reasons = distinct(refusals.iter().map(|refusal| reason(runbook, refusal)));
+    let mut failure = match reasons.as_slice() {
+        [(reason, more)] => Failure { causes: more.clone(), ..Failure::new(exit, format!("cannot {goal}: {reason}")) },
+        several => {
+            let mut failure = Failure::new(exit, format!("cannot {goal}: {} problems found", several.len()));
+            for (reason, more) in several {
+                failure.causes.push(format!("- {reason}"));
+                failure.causes.extend(more.iter().map(|line| format!("  {line}")));
+            }
+            failure
+        }
+    };
+    if exit == Exit::Refused {
+        failure = failure.cause("nothing was changed");
+    }
+    let hints = refusals.iter().filter_map(|refusal| refusal.hint.as_deref());
+    let mut hints = distinct(hints.flat_map(str::lines).map(str::to_owned));
+    let flags = distinct(refusals.iter().filter_map(|refusal| Some(format!("--accept {}", refusal.accept.as_ref()?))));
+    if !flags.is_empty() {
+        hints.push(format!("to override at your own risk, add: {}", flags.join(" ")));
+    }
+    failure.maybe_hint((!hints.is_empty()).then(|| hints.join("\n")))
+}
+
+/// What cannot be done. Only the titles of built-in runbooks are known to start with a verb.
+fn goal(runbook: &str, title: &str) -> String {
+    let mut letters = title.chars();
+    match letters.next().filter(|_| is_built_in(runbook)) {
+        Some(first) => first.to_lowercase().chain(letters).collect(),
+        None => format!("run {runbook}"),
+    }
+}
+
+/// The reason, and the lines that explain it.
+fn reason(runbook: &str, refusal: &Refusal) -> (String, Vec<String>) {
+    let text = refusal.detail.check.as_ref().map_or(&refusal.why, |check| &check.found);
+    let mut lines = text.lines().map(str::to_owned);
+    let first = lines.next().unwrap_or_default();
+    let mut more: Vec<String> = lines.collect();
+    more.extend(refusal.detail.check.as_ref().map(|check| format!("required: {}", check.required)));
+    if refusal.detail.in_runbook && !is_built_in(runbook) {
+        more.push(format!("in the runbook at: {}", refusal.at));
+    }
+    (first, more)
+}
+
+fn distinct<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
+    let mut kept = Vec::new();
+    for one in all {
+        if !kept.contains(&one) {
+            kept.push(one);
         }
     }
-    match hints.as_slice() {
-        [only] => failure.hint((*only).to_owned()),
-        _ => failure,
-    }
+    kept
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cluster::inventory::ClusterEntry;
-    use crate::session::Exit;
+    use crate::engine::plan::request::Detail;
 
     fn refusal(why: &str, hint: Option<&str>) -> Refusal {
         Refusal {
-            at: "requires disk".to_owned(),
-            why: why.to_owned(),
             hint: hint.map(str::to_owned),
             accept: Some("disk".to_owned()),
-            usage: false,
+            detail: Box::new(Detail { title: "Restart a".to_owned(), ..Detail::default() }),
+            ..Refusal::at("each[a]/restart", why)
         }
     }
 
     #[test]
-    fn each_refusal_is_reported_with_its_own_hint() {
-        let (one, two) = (refusal("a is full", Some("free a")), refusal("b is full", Some("free b:\nrm b")));
-        let told = refusals_failure(&[one.clone(), two, refusal("c is odd", None)]);
-        let accept = "(--accept disk asks for your typed consent instead)";
-        assert_eq!(
-            told.causes,
-            [
-                format!("requires disk: a is full {accept}"),
-                "  -> free a".to_owned(),
-                format!("requires disk: b is full {accept}"),
-                "  -> free b:\n     rm b".to_owned(),
-                format!("requires disk: c is odd {accept}"),
-            ]
-        );
-        assert_eq!(told.hint, None);
-        assert_eq!(refusals_failure(&[one.clone(), one]).hint.as_deref(), Some("free a"));
+    fn each_reason_and_each_hint_is_shown_once() {
+        let (one, two) = (refusal("a is full", Some("free a")), refusal("b is full", Some("free b")));
+        let failure = refusals_failure("restart", &[one.clone(), two, one.clone()]);
+        assert_eq!(failure.what, "cannot restart a: 2 problems found");
+        assert_eq!(failure.causes, ["- a is full", "- b is full", "nothing was changed"]);
+        assert_eq!(failure.hint.as_deref(), Some("free a\nfree b\nto override at your own risk, add: --accept disk"));
+        assert_eq!(refusals_failure("mine", &[one.clone(), one]).what, "cannot run mine: a is full");
     }
 
     #[test]

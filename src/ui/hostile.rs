@@ -259,7 +259,12 @@ fn runbooks() {
 fn questions_and_talk() {
     let options = [(NAME.to_owned(), NAME.to_owned()), ("short".to_owned(), NAME.to_owned())];
     for columns in [50, 300] {
-        for kind in [QuestionKind::YesNo, QuestionKind::Plan, QuestionKind::Typed(NAME.to_owned())] {
+        for kind in [
+            QuestionKind::YesNo,
+            QuestionKind::Plan,
+            QuestionKind::TypedPlan(NAME.to_owned()),
+            QuestionKind::Typed(NAME.to_owned()),
+        ] {
             let (ui, captured) = ui(columns);
             let question =
                 Question { text: format!("Delete the data of {NAME}?"), kind, detail: vec![NAME.to_owned()] };

@@ -1,13 +1,17 @@
 //! A plan for people. Host names come first and are never cut; everything reads without colour, at any width.
 
 mod brief;
+mod impact;
+mod outline;
 pub mod short;
 pub(super) mod steps;
+mod warnings;
 
 pub use steps::Commands;
 
 use std::fmt::Write as _;
 
+use self::short::strip;
 use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};
 use super::text::{self, harmless};
@@ -37,13 +41,18 @@ impl View<'_> {
 
 /// The whole plan, without a line feed at its end.
 pub fn render(plan: &Plan, view: &View<'_>) -> String {
+    let open = plan.open_steps(|path| view.done.contains(path));
     let parts = [
         head(plan, view),
         observed(plan, view),
         requires(plan, view),
         steps::render(plan, view),
         notes(plan, view),
+        next_steps(plan, view),
         summary(plan, view),
+        // These come last, because the question follows them.
+        impact::render(plan, &open, view, &|index| index + 1),
+        warnings::lines(plan, &open, view, false).join("\n"),
     ];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
@@ -53,9 +62,6 @@ fn head(plan: &Plan, view: &View<'_>) -> String {
     let parameters = parameters(plan);
     if !parameters.is_empty() {
         let _ = write!(about, "\nwith {}", parameters.join(" · "));
-    }
-    if !plan.dead.is_empty() {
-        let _ = write!(about, "\ntaken for dead on your word: {}", plan.dead.join(", "));
     }
     let about = text::wrap("  ", &harmless(&about), view.columns);
     format!("{}\n{about}", heading(&plan.title, view))
@@ -92,7 +98,7 @@ fn section(view: &View<'_>, name: &str, body: &str) -> String {
 fn observed(plan: &Plan, view: &View<'_>) -> String {
     let model = &plan.baseline.model;
     if model.members.is_empty() {
-        return section(view, "Observed", "  no member answered with a member list");
+        return section(view, "Members", "  unknown, because no member responds");
     }
     let mut table = Table::new([
         Column::Name("MEMBER"),
@@ -110,7 +116,7 @@ fn observed(plan: &Plan, view: &View<'_>) -> String {
     let strip = strip(model, view.paint);
     let rows = table.render(view.paint, Some(view.columns.saturating_sub(2)));
     let head = text::wrap("  ", &format!("{id}{strip}"), view.columns);
-    section(view, "Observed", &format!("{head}\n{}", indented(&rows, 2)))
+    section(view, "Members", &format!("{head}\n{}", indented(&rows, 2)))
 }
 
 fn row(plan: &Plan, member: &ModelMember) -> Vec<Cell> {
@@ -131,22 +137,12 @@ fn row(plan: &Plan, member: &ModelMember) -> Vec<Cell> {
     ]
 }
 
-/// The quorum in one line, coloured by the number of failures that it tolerates.
-fn strip(model: &Model, paint: Paint) -> String {
-    let tone = match model.tolerates() {
-        None => Tone::Bad,
-        Some(0) => Tone::Warning,
-        Some(_) => Tone::Plain,
-    };
-    paint.tone(tone, &model.strip())
-}
-
 fn requires(plan: &Plan, view: &View<'_>) -> String {
     if plan.requires.is_empty() {
         return String::new();
     }
     let lines: Vec<String> = plan.requires.iter().map(|check| check_line(check, view)).collect();
-    section(view, "Requires", &lines.join("\n"))
+    section(view, "Checks", &lines.join("\n"))
 }
 
 fn check_line(check: &Checked, view: &View<'_>) -> String {
@@ -155,7 +151,7 @@ fn check_line(check: &Checked, view: &View<'_>) -> String {
         let _ = write!(body, " (found: {})", harmless(&check.saw));
     }
     let mark = if check.accepted {
-        body.push_str("; does not hold, accepted on your word");
+        body.push_str("; failed, overridden with --accept");
         view.paint.yellow("!")
     } else {
         view.paint.green("✓")
@@ -166,7 +162,9 @@ fn check_line(check: &Checked, view: &View<'_>) -> String {
 /// The cluster while a step runs: with the members down that it stops.
 fn during(step: &PlannedStep, before: &Model) -> Model {
     let mut during = before.clone();
-    for call in step.calls.iter().filter(|call| call.takes_member_down) {
+    // If the hosts take turns, their members are not down together.
+    let together = step.at_once.map_or(usize::MAX, |limit| limit as usize);
+    for call in step.calls.iter().filter(|call| call.takes_member_down).take(together) {
         if let Some(member) = call.host.as_deref().and_then(|host| during.on_host_mut(host)) {
             member.up = false;
         }
@@ -174,12 +172,24 @@ fn during(step: &PlannedStep, before: &Model) -> Model {
     during
 }
 
+/// The routine notes. The others are warnings.
 fn notes(plan: &Plan, view: &View<'_>) -> String {
-    if plan.notes.is_empty() {
-        return String::new();
-    }
-    let lines: Vec<String> = plan.notes.iter().map(|note| text::wrap("  - ", &harmless(note), view.columns)).collect();
-    section(view, "Notes", &lines.join("\n"))
+    let routine = plan.notes.iter().filter(|note| !short::is_worth_showing(note));
+    list(view, "Notes", routine.cloned())
+}
+
+fn next_steps(plan: &Plan, view: &View<'_>) -> String {
+    let items = plan.summary.next_steps.iter().map(|next| match &next.command {
+        Some(command) => format!("{}: {command}", next.text.trim_end_matches(['.', ':'])),
+        None => next.text.clone(),
+    });
+    list(view, "Afterwards", items)
+}
+
+/// A section with a bulleted list, or nothing if the list is empty.
+fn list(view: &View<'_>, name: &str, items: impl Iterator<Item = String>) -> String {
+    let lines: Vec<String> = items.map(|item| text::wrap("  - ", &harmless(&item), view.columns)).collect();
+    if lines.is_empty() { String::new() } else { section(view, name, &lines.join("\n")) }
 }
 
 /// The summary of the plan: the number of steps of each risk, and their hosts.
@@ -200,7 +210,7 @@ fn summary(plan: &Plan, view: &View<'_>) -> String {
     if destroys > 0 {
         let _ = write!(what, ", {destroys} destroy");
     }
-    let place = if hosts.is_empty() { "through etcd alone".to_owned() } else { format!("on {}", hosts.join(", ")) };
+    let place = if hosts.is_empty() { "through the etcd API".to_owned() } else { format!("on {}", hosts.join(", ")) };
     text::wrap("", &format!("{what}; {place}."), view.columns)
 }
 

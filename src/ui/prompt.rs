@@ -80,7 +80,7 @@ impl Prompt {
         let Ok(terminal) = self.terminal() else {
             return OperatorAnswer::NoTerminal;
         };
-        let offered = self.plan.as_ref().filter(|_| question.kind == QuestionKind::Plan);
+        let offered = self.plan.as_ref().filter(|_| plan_key(&question.kind).is_some());
         let DrawnQuestion { above, tail } = shown(question, &self.ui, offered.is_some());
         self.ui.talk(&above);
         let mut tries = 0;
@@ -90,7 +90,7 @@ impl Prompt {
                 Typed::End => return OperatorAnswer::No,
                 Typed::Late => return self.unanswered(),
             };
-            if let Some(plan) = offered.filter(|_| matches!(line.trim(), "p" | "P" | "plan")) {
+            if let Some(plan) = offered.filter(|_| asks_for_plan(&question.kind, &line)) {
                 self.ui.talk(&format!("\n{plan}\n"));
                 continue;
             }
@@ -194,6 +194,35 @@ fn paragraph(head: &str, text: &str, width: usize) -> String {
     text::wrap(head, &text::harmless(text).replace('\n', " "), width)
 }
 
+/// The key that shows the full plan at this question. It differs from the name of the cluster, which would confirm the plan.
+fn plan_key(kind: &QuestionKind) -> Option<&'static str> {
+    match kind {
+        QuestionKind::TypedPlan(name) if name.eq_ignore_ascii_case("p") => Some("?"),
+        QuestionKind::Plan | QuestionKind::TypedPlan(_) => Some("p"),
+        QuestionKind::YesNo | QuestionKind::Typed(_) => None,
+    }
+}
+
+fn asks_for_plan(kind: &QuestionKind, line: &str) -> bool {
+    matches!(line.trim(), "p" | "P" | "plan" | "?") && !matches!(judge(kind, line), TypedAnswer::Agreed)
+}
+
+/// The prompt for a question as one line, up to the cursor.
+pub fn prompt_line(question: &Question) -> String {
+    line_with(question, plan_key(&question.kind))
+}
+
+fn line_with(question: &Question, plan_key: Option<&str>) -> String {
+    let text = text::one_line(&question.text);
+    match (&question.kind, plan_key) {
+        (QuestionKind::Typed(phrase), _) => format!("{text} Type {}: ", text::one_line(phrase)),
+        (QuestionKind::TypedPlan(_), Some(key)) => format!("{text} ({key}: full plan): "),
+        (QuestionKind::TypedPlan(_), None) => format!("{text}: "),
+        (_, Some(key)) => format!("{text} [y/N, {key}: full plan] "),
+        (_, None) => format!("{text} [y/N] "),
+    }
+}
+
 /// The question with its detail, wrapped between words; names stay whole.
 pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQuestion {
     let (width, paint) = (ui.screen.talk_width(), ui.paint_talk());
@@ -203,9 +232,13 @@ pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQue
     for detail in &question.detail {
         lines.push(paragraph("  - ", detail, width));
     }
-    let keys = if offers_plan { "[y/N, p: full plan]" } else { "[y/N]" };
+    let keys = "[y/N]";
     let tail = match &question.kind {
-        QuestionKind::YesNo | QuestionKind::Plan if question.detail.is_empty() => {
+        QuestionKind::Plan | QuestionKind::TypedPlan(_) => {
+            let tail = line_with(question, plan_key(&question.kind).filter(|_| offers_plan));
+            return DrawnQuestion { above: String::new(), tail };
+        }
+        QuestionKind::YesNo if question.detail.is_empty() => {
             let last = lines.pop().unwrap_or_default();
             if text::width(&last) + text::width(keys) + 3 <= width {
                 format!("{last} {keys} ")
@@ -213,7 +246,7 @@ pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQue
                 format!("{last}\n{keys} ")
             }
         }
-        QuestionKind::YesNo | QuestionKind::Plan => format!("Agree? {keys} "),
+        QuestionKind::YesNo => format!("Proceed? {keys} "),
         QuestionKind::Typed(phrase) => {
             let phrase = text::one_line(phrase);
             let fits = 2 * text::width(&phrase) + 8 <= width;
@@ -233,8 +266,10 @@ fn judge(kind: &QuestionKind, line: &str) -> TypedAnswer {
     let word = line.trim();
     match kind {
         _ if word.is_empty() => TypedAnswer::Declined,
-        QuestionKind::Typed(phrase) if word == phrase => TypedAnswer::Agreed,
-        QuestionKind::Typed(_) => TypedAnswer::Again(format!("`{word}` is not it.")),
+        QuestionKind::Typed(phrase) | QuestionKind::TypedPlan(phrase) if word == phrase => TypedAnswer::Agreed,
+        QuestionKind::Typed(phrase) | QuestionKind::TypedPlan(phrase) => {
+            TypedAnswer::Again(format!("Type `{}` to proceed, or press Enter to cancel.", text::one_line(phrase)))
+        }
         QuestionKind::YesNo | QuestionKind::Plan => match word.to_lowercase().as_str() {
             "y" | "yes" => TypedAnswer::Agreed,
             "n" | "no" => TypedAnswer::Declined,
@@ -269,14 +304,24 @@ mod tests {
     #[test]
     fn a_short_question_is_answered_on_its_own_line() {
         let (ui, _) = Ui::captured(OutputOptions::default(), Screen::plain(80));
-        let question = Question {
-            text: "Carry out this plan on cluster tools-k8s?".to_owned(),
-            kind: QuestionKind::YesNo,
-            detail: Vec::new(),
-        };
+        let question =
+            Question { text: "Delete the backup?".to_owned(), kind: QuestionKind::YesNo, detail: Vec::new() };
         let shown = shown(&question, &ui, false);
         assert_eq!(shown.above, "");
-        assert_eq!(shown.tail, "Carry out this plan on cluster tools-k8s? [y/N] ");
+        assert_eq!(shown.tail, "Delete the backup? [y/N] ");
+    }
+
+    #[test]
+    fn the_key_for_the_full_plan_is_never_the_name_of_the_cluster() {
+        let typed = |name: &str| Question {
+            text: "Type the cluster name to proceed".to_owned(),
+            kind: QuestionKind::TypedPlan(name.to_owned()),
+            detail: Vec::new(),
+        };
+        assert_eq!(prompt_line(&typed("prod")), "Type the cluster name to proceed (p: full plan): ");
+        assert_eq!(prompt_line(&typed("p")), "Type the cluster name to proceed (?: full plan): ");
+        assert!(asks_for_plan(&typed("prod").kind, "p") && asks_for_plan(&typed("p").kind, "?"));
+        assert!(!asks_for_plan(&typed("p").kind, "p") && !asks_for_plan(&typed("plan").kind, "plan"));
     }
 
     #[test]

@@ -119,6 +119,7 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
     }
     let mut untitled = plan.clone();
     untitled.steps.iter_mut().for_each(|step| step.title = None);
+    (untitled.summary.phases, untitled.summary.downtime) = (Vec::new(), None);
     if plan.redescribed() != Ok(untitled) {
         tally.fail(scenario, "undisturbed", "told anew, the plan says something else", None);
     }

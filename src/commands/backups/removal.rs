@@ -138,7 +138,7 @@ mod tests {
             let asked = questions("tools", &shelf, &names, at(10)).into_iter();
             asked
                 .map(|question| match question.kind {
-                    QuestionKind::Typed(word) => word,
+                    QuestionKind::Typed(word) | QuestionKind::TypedPlan(word) => word,
                     QuestionKind::YesNo | QuestionKind::Plan => String::new(),
                 })
                 .collect()

@@ -6,6 +6,7 @@ mod checks;
 mod conditions;
 mod deletions;
 mod facts;
+mod skipped;
 mod steps;
 mod summary;
 
@@ -54,7 +55,7 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     let mut builder = Builder { library, ..Builder::new(request, known, observed) };
     for host in gone {
         builder.note_once(&format!(
-            "{host} has no member and does not answer: it is left out; if it is permanently lost, remove it from the inventory"
+            "{host} is unreachable and has no member, so it is skipped. If it is gone for good, remove it from the inventory."
         ));
     }
     builder.build();
@@ -64,14 +65,16 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     if !missing.is_empty() {
         return Built::Missing(missing);
     }
-    if !misplaced.is_empty() {
-        return Built::Refused(misplaced);
-    }
-    if let Some(host) = &builder.without_peer_url {
-        return Built::Refused(vec![hosts::missing_peer_url(request.cluster, host)]);
-    }
-    if !builder.refusals.is_empty() {
-        return Built::Refused(builder.refusals);
+    let mut refusals = match &builder.without_peer_url {
+        _ if !misplaced.is_empty() => misplaced,
+        Some(host) => vec![hosts::missing_peer_url(request.cluster, host)],
+        None => std::mem::take(&mut builder.refusals),
+    };
+    if !refusals.is_empty() {
+        for refusal in &mut refusals {
+            refusal.detail.title.clone_from(&builder.title);
+        }
+        return Built::Refused(refusals);
     }
     Built::Plan(Box::new(builder.finish().with_lasting_losses()))
 }
@@ -167,7 +170,7 @@ impl<'a> Builder<'a> {
             .collect();
         match scope.text(&request.runbook.title) {
             Ok(title) => self.title = title,
-            Err(why) => self.refusals.push(Refusal::at("title", why)),
+            Err(why) => self.refusals.push(Refusal::in_runbook("title", why)),
         }
         self.requires("", &request.runbook.requires, &scope);
         self.walk(&request.runbook.steps, "", &[], &mut scope);
@@ -265,10 +268,7 @@ impl<'a> Builder<'a> {
         let units = |host: &str| self.service(host)?.ok();
         let refusals = seen.filter_map(|host| homes.misplaced(host, &units)).map(|found| Refusal {
             hint: Some(found.remedy(&written.name, "; ")),
-            ..Refusal::at(
-                "",
-                format!("{}: what is meant for {} would be done to the wrong etcd", found.text, found.host),
-            )
+            ..Refusal::at("", format!("{}, so changes for {} would reach the wrong etcd", found.text, found.host))
         });
         refusals.collect()
     }
@@ -283,9 +283,9 @@ impl<'a> Builder<'a> {
             for (name, ends) in &service.leases {
                 notes.push(match service.leases_given_up.get(name) {
                     Some(since) => format!("{host}: {}", gave_up(name, ends, since)),
-                    None => format!(
-                        "{host} reverts {name} automatically at {ends}, or as soon afterwards as no run is using it"
-                    ),
+                    None => {
+                        format!("{host} reverts {name} automatically at {ends}, or later if a run is still using it.")
+                    }
                 });
             }
         }

@@ -67,12 +67,9 @@ pub(super) fn missing_peer_url(cluster: &ClusterConfig, name: &str) -> Refusal {
     let cluster = &cluster.name;
     Refusal {
         hint: Some(format!(
-            "write below `hosts:` of {cluster}, with the address at which the other members reach it: {name}: {{peer_url: \"{scheme}://{name}:2380\"}}"
+            "add its peer address under `hosts:` of cluster {cluster} in the inventory:\n{name}: {{peer_url: \"{scheme}://{name}:2380\"}}"
         )),
-        ..Refusal::at(
-            "",
-            format!("the peer URL of {name} is not known, neither from the inventory nor from its own settings"),
-        )
+        ..Refusal::at("", format!("the peer URL of {name} is not set in the inventory or in etcd's configuration"))
     }
 }
 

@@ -4,6 +4,7 @@ pub mod bind;
 pub mod build;
 pub mod drift;
 mod hosts;
+pub mod impact;
 pub mod parameters;
 mod phases;
 pub mod quorum;

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::base::duration::Span;
 use crate::base::expr::{EngineValue, Expr};
-use crate::base::nearest::nearest;
+use crate::base::nearest::{nearest, nearest_host};
 use crate::base::secret::SecretSource;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
@@ -33,7 +33,7 @@ pub fn bind(
     let mut problems = Vec::new();
     for name in given.keys().filter(|name| !declared.contains_key(*name)) {
         let known = declared.keys().map(String::as_str);
-        problems.push(no_such(format!("there is no parameter `{name}`"), name, known, "").into());
+        problems.push(no_such(format!("unknown parameter `{name}`"), nearest(name, known), "").into());
     }
     // Parameters without a value, because of a mistake.
     let mut missing = BTreeSet::new();
@@ -73,8 +73,8 @@ pub fn bind(
 }
 
 /// What is missing, with the name that was probably meant, or else with `other`.
-fn no_such<'a>(what: String, name: &str, known: impl Iterator<Item = &'a str>, other: &str) -> String {
-    match nearest(name, known) {
+fn no_such(what: String, meant: Option<&str>, other: &str) -> String {
+    match meant {
         Some(close) => format!("{what}; did you mean `{close}`?"),
         None => what + other,
     }
@@ -105,7 +105,7 @@ fn bind_one(
                 expression.roots().filter_map(|root| Some((root, known(root)?))).collect();
             let value = expression.eval_with(&seen).map_err(wrong)?;
             if value.is_null() && parameter.kind == ParameterType::Backup && text.trim() != "none" {
-                return Err(no_backup(name, cache).into());
+                return Err(no_backup(cache));
             }
             if value.is_null() && text.trim() != "none" {
                 let why =
@@ -175,7 +175,7 @@ fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCac
             wrong(&format!("choice; one of: {}", parameter.values.join(", ")))
         }
         ParameterType::Host => known_host(name, &text, cache),
-        ParameterType::Backup => Ok(known_backup(name, &text, cache)?),
+        ParameterType::Backup => known_backup(&text, cache),
         ParameterType::Secret => secret(name, &text),
         ParameterType::Member => match known_member(name, &text, model) {
             Err(no) if no.usage && parameter.gone && may_be_gone(&text, config) => Ok(Value::String(text)),
@@ -189,45 +189,43 @@ fn secret(name: &str, text: &str) -> Result<Value, Refusal> {
     if let Ok(source) = text.parse::<SecretSource>() {
         return Ok(Value::String(source.to_string()));
     }
-    let why = format!("parameter `{name}` is a secret: a command line can be read by every user of this machine");
+    let why = format!("parameter `{name}` is a secret, and other users can read the command line");
     Err(Refusal {
-        hint: Some(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH; without it you are asked")),
+        hint: Some(format!("use --set {name}=env:VARIABLE or --set {name}=file:PATH, or omit it to be prompted")),
         ..Refusal::usage(why)
     })
 }
 
-fn no_backup(name: &str, cache: &ExpressionCache<'_>) -> String {
+fn no_backup(cache: &ExpressionCache<'_>) -> Refusal {
     if let Err(why) = cache.sources.library {
-        return format!("parameter `{name}`: the backup library cannot be read: {why}");
+        return Refusal::usage(format!("failed to read the backup store: {why}"));
     }
     let library = cache.sources.library();
-    let newest = library.newest_verified(None, cache.sources.run.reference_time());
+    let why = "no verified backup of this cluster found";
+    let hint = "list the backups: etcdops backups list\nor import a snapshot: etcdops backups add FILE";
+    if let Some(kept) = library.newest_verified(None, cache.sources.run.reference_time()) {
+        let backup = &kept.manifest.name;
+        let anyway = format!("or use it anyway: etcdops recover --from-backup {backup} --accept backup");
+        let why = format!("{why}\nThe newest backup, {backup}, is of another cluster or from before a restore.");
+        return Refusal { hint: Some(format!("{hint}\n{anyway}")), ..Refusal::usage(why) };
+    }
     let damaged = library.backups.iter().find_map(|kept| {
         let damage = kept.manifest.damage.as_ref()?;
-        Some(format!("; {} is damaged: {damage}", kept.manifest.name))
+        Some(format!("\n{} is damaged: {damage}", kept.manifest.name))
     });
-    let other = newest.map_or_else(|| damaged.unwrap_or_default(), |kept| {
-        let backup = &kept.manifest.name;
-        format!(
-            "; {backup}, the newest of all, is from before the cluster was restored, or of another one: etcdops recover --from-backup \
-             {backup} --accept backup takes it all the same"
-        )
-    });
-    format!(
-        "parameter `{name}`: the library has no verified backup of this cluster{other}; `etcdops backups list` shows what it has, \
-         `etcdops backups add FILE` takes in what others made"
-    )
+    Refusal { hint: Some(hint.to_owned()), ..Refusal::usage(format!("{why}{}", damaged.unwrap_or_default())) }
 }
 
-fn known_backup(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Value, String> {
+fn known_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
     if cache.sources.library().find(text).is_some() {
         return Ok(Value::String(text.to_owned()));
     }
     if cache.sources.library.is_err() {
-        return Err(no_backup(name, cache));
+        return Err(no_backup(cache));
     }
     let names = cache.sources.library().backups.iter().map(|kept| kept.manifest.name.as_str());
-    Err(no_such(format!("parameter `{name}`: there is no backup `{text}`"), text, names, ": etcdops backups list"))
+    let why = no_such(format!("backup `{text}` not found"), nearest(text, names), "");
+    Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(why) })
 }
 
 /// Finds a host by its name, or by that of its member.
@@ -240,19 +238,19 @@ fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Val
         && let Ok(Some(member)) = cache.model.find(text)
     {
         return member.host.clone().map(Value::String).ok_or_else(|| Refusal {
-            hint: Some("`etcdops config check` shows the line that the inventory lacks".to_owned()),
+            hint: Some("to see the missing inventory line, run: etcdops config check".to_owned()),
             ..Refusal::usage(format!("parameter `{name}`: the inventory has no host for member `{text}`"))
         });
     }
     let names = config.hosts.iter().map(|host| host.name.as_str());
-    let other = format!("; it has: {}", names.clone().collect::<Vec<_>>().join(", "));
-    let what = format!("parameter `{name}`: there is no host `{text}` in the inventory");
-    let why = no_such(what, text, names, &other);
+    let other = format!(" (hosts: {})", names.clone().collect::<Vec<_>>().join(", "));
+    let what = format!("host `{text}` not found in the inventory");
+    let why = no_such(what, nearest_host(text, names), &other);
     // Usually the host is a new one.
     let is_https = config.endpoints.iter().any(|url| url.starts_with("https:"));
     let scheme = if is_https { "https" } else { "http" };
     let hint = format!(
-        "a new host is one line below `hosts:` of {} in the inventory, as `etcdops config check` proves:\n{text}: {{peer_url: \"{scheme}://{text}:2380\"}}",
+        "for a new host, add this under `hosts:` of cluster {} in the inventory:\n{text}: {{peer_url: \"{scheme}://{text}:2380\"}}",
         config.name
     );
     Err(Refusal { hint: Some(hint).filter(|_| !text.is_empty()), ..Refusal::usage(why) })
@@ -275,9 +273,9 @@ fn known_member(name: &str, text: &str, model: &Model) -> Result<Value, Refusal>
         return Ok(Value::String(id.unwrap_or_else(|| scope::word(member))));
     }
     let words: Vec<String> = model.members.iter().map(scope::word).collect();
-    let other = format!("; the cluster has: {}", words.join(", "));
-    let what = format!("parameter `{name}`: there is no member `{text}`");
-    Err(no_such(what, text, words.iter().map(String::as_str), &other).into())
+    let other = format!(" (members: {})", words.join(", "));
+    let what = format!("member `{text}` not found");
+    Err(no_such(what, nearest_host(text, words.iter().map(String::as_str)), &other).into())
 }
 
 #[cfg(test)]
@@ -316,6 +314,6 @@ mod tests {
         assert_eq!(found("10.0.0.2"), Ok("10.0.0.2".into()));
         assert!(found("etcd-3").unwrap_err().why.contains("no host for member `etcd-3`"));
         assert!(found("etcd-4").unwrap_err().hint.unwrap().contains("a new host"));
-        assert!(found("").unwrap_err().why.contains("there is no host"));
+        assert!(found("").unwrap_err().why.contains("not found"));
     }
 }

@@ -98,8 +98,8 @@ fn merged(texts: &[&str]) -> String {
     } else {
         names.pop().unwrap_or_default()
     };
-    let list = format!("{} and {last}", names.join(", "));
-    [&first[..head], &[list.as_str()], &first[first.len() - tail..]].concat().join(" ")
+    let joined = format!("{} and {last}", names.join(", "));
+    [&first[..head], &[joined.as_str()], &first[first.len() - tail..]].concat().join(" ")
 }
 
 fn uncapitalized(text: &str) -> String {

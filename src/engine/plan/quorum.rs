@@ -1,5 +1,7 @@
 //! Simulates a step on the model: its effect, and whether the cluster has a quorum before, during and after it.
 
+use super::scope::word;
+use crate::base::counted::and_list;
 use crate::cluster::model::Model;
 use crate::engine::runbook::types::Allow;
 use crate::step::{Action, Site};
@@ -44,7 +46,14 @@ pub fn simulate(
     if model.voter_count() == 1 || allow.contains(&Allow::QuorumLoss) {
         return Ok(Simulated { after, outage: Some(text) });
     }
-    Err(Impossible::Outage(format!("quorum would be lost ({text})")))
+    let down: Vec<String> = model.voters().filter(|member| !member.up).map(word).collect();
+    let already = match down.as_slice() {
+        [] => String::new(),
+        [only] => format!(", because {only} is already down"),
+        several => format!(", because {} are already down", and_list(several)),
+    };
+    let (up, voters, needed) = (lost.healthy_voters(), lost.voter_count(), lost.needed());
+    Err(Impossible::Outage(format!("quorum would be lost ({up} of {voters} voters up, {needed} needed){already}")))
 }
 
 /// The model while the calls run. The members of all calls that run in parallel are down together.

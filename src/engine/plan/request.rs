@@ -41,7 +41,7 @@ impl Request<'_> {
 }
 
 /// Why there is no plan.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Refusal {
     /// The step or `requires` that is refused; empty for parameters.
     pub at: String,
@@ -51,6 +51,26 @@ pub struct Refusal {
     pub accept: Option<String>,
     /// The mistake is in the request, not in the state of the cluster.
     pub usage: bool,
+    /// Boxed, because a refusal is the error of many results.
+    pub detail: Box<Detail>,
+}
+
+/// What the error message needs besides the reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Detail {
+    /// The error is in the runbook, so its author needs to see `at`.
+    pub in_runbook: bool,
+    /// The two halves of `why`, if a condition does not hold.
+    pub check: Option<FailedCheck>,
+    /// The title that the plan would have had. It is empty if the parameters are invalid.
+    pub title: String,
+}
+
+/// A condition that does not hold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedCheck {
+    pub required: String,
+    pub found: String,
 }
 
 impl From<String> for Refusal {
@@ -61,10 +81,14 @@ impl From<String> for Refusal {
 
 impl Refusal {
     pub(super) fn usage(why: impl Into<String>) -> Self {
-        Self { at: String::new(), why: why.into(), hint: None, accept: None, usage: true }
+        Self { usage: true, ..Self::at("", why) }
     }
 
     pub fn at(at: &str, why: impl Into<String>) -> Self {
-        Self { at: at.to_owned(), why: why.into(), hint: None, accept: None, usage: false }
+        Self { at: at.to_owned(), why: why.into(), ..Self::default() }
+    }
+
+    pub(super) fn in_runbook(at: &str, why: impl Into<String>) -> Self {
+        Self { detail: Box::new(Detail { in_runbook: true, ..Detail::default() }), ..Self::at(at, why) }
     }
 }

@@ -21,6 +21,8 @@ pub const FORMAT: u32 = 2;
 pub const SCHEMA: &str = "etcdops/plan/v2";
 /// The end of the note of a plan for a step without hosts.
 pub const NO_HOST: &str = "is left out: it has no host";
+/// The end of the note of a plan for a host that `--dead` names.
+pub const DECLARED_DEAD: &str = "is declared dead, so its steps are skipped.";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {

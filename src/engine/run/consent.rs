@@ -2,7 +2,8 @@
 
 use futures_util::future::BoxFuture;
 
-use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::engine::plan::impact::{DataLoss, OpenStep};
+use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::step::Risk;
 use crate::step::actions::messages::Confirm;
 
@@ -46,6 +47,8 @@ pub enum QuestionKind {
     YesNo,
     /// Yes or no to the whole plan, which can be shown in full.
     Plan,
+    /// Like `Plan`, but this name of the cluster must be typed.
+    TypedPlan(String),
     /// This must be typed.
     Typed(String),
 }
@@ -72,34 +75,32 @@ pub enum NoConsent {
     Declined(String),
     #[error("no answer within ten minutes to: {0}")]
     Unanswered(String),
-    #[error("this needs confirmation, and there is no terminal to ask on")]
+    #[error("cannot prompt for confirmation: stdin is not a terminal")]
     NoTerminal,
 }
 
-/// All questions for the rest of a plan, in order: the plan, each destroy step, and the cluster's name if quorum or data is at stake.
+/// The questions for the rest of a plan: one for the plan itself, and then those of its `confirm` steps.
 pub fn questions(plan: &Plan, state: &State) -> Vec<Question> {
-    let open: Vec<_> = plan.steps.iter().filter(|step| !state.is_done(&step.path)).collect();
-    if open.iter().all(|step| step.risk == Risk::Look) {
+    let open = plan.open_steps(|path| state.is_done(path));
+    if open.iter().all(|(_, step)| step.risk == Risk::Look) {
         return Vec::new();
     }
-    let mut found = vec![Question {
-        text: format!("Carry out this plan on cluster {}?", plan.cluster.name),
-        detail: Vec::new(),
-        kind: QuestionKind::Plan,
-    }];
-    for step in &open {
-        found.extend(step.calls.iter().filter_map(confirm));
-        if step.risk == Risk::Destroy {
-            let hosts: Vec<&str> = step.calls.iter().filter_map(|call| call.host.as_deref()).collect();
-            let place = if hosts.is_empty() { String::new() } else { format!(" on {}", hosts.join(", ")) };
-            let first = step.calls.first().map(|call| &call.describe);
-            let what = step.title.as_ref().or(first).unwrap_or(&step.path);
-            let detail = step.calls.iter().filter_map(|call| call.loses.clone()).collect();
-            found.push(Question { text: format!("{what}{place}?"), detail, kind: QuestionKind::YesNo });
-        }
-    }
-    found.extend(quorum_question(plan, &open));
-    found
+    let (text, kind) = if needs_cluster_name(plan, &open) {
+        ("Type the cluster name to proceed", QuestionKind::TypedPlan(plan.cluster.name.clone()))
+    } else {
+        ("Proceed?", QuestionKind::Plan)
+    };
+    let confirms = open.iter().flat_map(|(_, step)| &step.calls).filter_map(confirm);
+    std::iter::once(Question { text: text.to_owned(), detail: Vec::new(), kind }).chain(confirms).collect()
+}
+
+/// Whether writes are lost, the whole cluster stops serving, or the plan relies on the operator's word.
+fn needs_cluster_name(plan: &Plan, open: &[OpenStep<'_>]) -> bool {
+    matches!(plan.data_loss(open), DataLoss::Lost(_))
+        || open.iter().any(|(_, step)| step.outage.is_some())
+        || !plan.dead.is_empty()
+        || !plan.accepted.is_empty()
+        || plan.requires.iter().any(|check| check.accepted)
 }
 
 /// The question of a `confirm` action.
@@ -113,49 +114,6 @@ fn confirm(call: &PlannedCall) -> Option<Question> {
         detail: Vec::new(),
         kind: confirm.typed.map_or(QuestionKind::YesNo, QuestionKind::Typed),
     })
-}
-
-/// The question about risks to quorum or data, whose answer must be typed. If the outage of a single voter is the only risk, yes is enough.
-fn quorum_question(plan: &Plan, open: &[&PlannedStep]) -> Option<Question> {
-    let mut detail: Vec<String> =
-        open.iter().filter_map(|step| Some(format!("{}: {}", step.path, step.outage.as_ref()?))).collect();
-    let outages = detail.len();
-    detail.extend(weaker_at_end(plan));
-    detail.extend(
-        plan.requires
-            .iter()
-            .filter(|check| check.accepted)
-            .map(|check| format!("accepted although it does not hold: {}; found: {}", check.text, check.saw)),
-    );
-    detail.extend(plan.dead.iter().map(|host| format!("{host} is taken for dead on your word")));
-    if detail.is_empty() {
-        return None;
-    }
-    let name = &plan.cluster.name;
-    if detail.len() == outages && plan.baseline.model.voter_count() == 1 {
-        let text = format!("{name} has a single voter and does not serve meanwhile. Continue?");
-        return Some(Question { text, detail, kind: QuestionKind::YesNo });
-    }
-    let text = format!("Quorum or data of {name} is at stake. Type the cluster's name to agree");
-    Some(Question { text, detail, kind: QuestionKind::Typed(name.clone()) })
-}
-
-/// The plan changes the number of voters to an even one, or it leaves several of which none may fail, and this was not so before.
-fn weaker_at_end(plan: &Plan) -> Option<String> {
-    let end = plan.steps.iter().rev().find_map(|step| step.model_after.as_ref())?;
-    let begin = &plan.baseline.model;
-    let voters = end.voter_count();
-    let changed = voters != begin.voter_count();
-    if changed && voters.is_multiple_of(2) {
-        return Some(format!(
-            "it ends with {voters} voters, which tolerate no more failures than {} would ({})",
-            voters.saturating_sub(1),
-            end.strip()
-        ));
-    }
-    let bare = voters > 1 && end.tolerates() == Some(0);
-    let ours = changed || begin.tolerates().is_some_and(|count| count > 0);
-    (bare && ours).then(|| format!("it ends with no voter to spare ({})", end.strip()))
 }
 
 /// Asks all questions; `yes`: none, because `--yes` answers them.

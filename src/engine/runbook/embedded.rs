@@ -6,6 +6,11 @@ pub static EMBEDDED: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/runbo
 /// The same for `runbooks/parts`. A part relies on the checks of the runbook that includes it, so it cannot be run alone.
 pub static PARTS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/parts.rs"));
 
+/// Whether a runbook of this name is built in.
+pub fn is_built_in(name: &str) -> bool {
+    EMBEDDED.iter().any(|(known, _)| *known == name)
+}
+
 /// Whether this is the name of a part, and not of a runbook or a condition.
 pub fn is_part(name: &str) -> bool {
     name.starts_with("parts/")

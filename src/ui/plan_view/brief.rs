@@ -8,10 +8,10 @@ const WORDS: &[(&str, &str)] = &[
     ("service.stop", "stop etcd"),
     ("service.start", "start etcd"),
     ("service.restart", "restart etcd"),
-    ("service.override", "override settings until the next restart"),
-    ("member.add", "add it to the cluster"),
-    ("member.promote", "make it a voter"),
-    ("member.update", "change its peer URL"),
+    ("service.override", "change temporary settings"),
+    ("member.add", "add as a member"),
+    ("member.promote", "promote to voter"),
+    ("member.update", "change the peer URL"),
     ("etcd.log_level", "set the log level"),
     ("config.freeze", "freeze configuration management"),
     ("config.thaw", "thaw configuration management"),
@@ -22,16 +22,16 @@ const WORDS: &[(&str, &str)] = &[
     ("file.move", "rename data"),
     ("file.move_aside", "move old data aside"),
     ("file.own", "set the owner of files"),
-    ("file.swap", "put other data in place"),
+    ("file.swap", "swap directories"),
     ("host.reboot", "reboot"),
     ("etcd.alarm_disarm", "disarm the alarm"),
-    ("etcd.compact", "drop the history of all keys"),
+    ("etcd.compact", "compact the key history"),
     ("etcd.defragment", "defragment"),
-    ("etcd.configure", "write its settings"),
-    ("certificates.make", "make its certificates"),
+    ("etcd.configure", "write etcd's configuration"),
+    ("certificates.make", "issue certificates"),
     ("certificates.renew", "renew certificates"),
-    ("authorities.trust", "change the trusted authorities"),
-    ("etcd.send_programs", "send the programs of another version"),
+    ("authorities.trust", "change the trusted CAs"),
+    ("etcd.send_programs", "upload etcd binaries"),
     ("etcd.raft_snapshot", "write a raft snapshot"),
     ("etcd.upgrade", "install another version of etcd"),
     ("cluster.downgrade", "prepare the data for the older version"),
@@ -40,13 +40,13 @@ const WORDS: &[(&str, &str)] = &[
     ("etcd.restore_for", "restore the data of other hosts"),
     ("etcd.send_data", "send the old data to another host"),
     ("etcd.delete_data", "delete the old data"),
-    ("etcd.swap", "put the restored data in place"),
-    ("etcd.prove", "write and read once as a test"),
-    ("etcd.force_new_cluster", "start etcd as the only member"),
+    ("etcd.swap", "switch to the restored data"),
+    ("etcd.prove", "verify reads and writes"),
+    ("etcd.force_new_cluster", "start etcd as a single-member cluster"),
     ("backup.take", "take a backup"),
     ("backup.copy", "copy the data directory"),
-    ("backup.fetch", "fetch the copy into the library"),
-    ("backup.salvage", "make a backup of what can be read"),
+    ("backup.fetch", "download the copy to the backup store"),
+    ("backup.salvage", "salvage the readable data"),
     ("backup.verify", "verify the backup"),
     ("backup.prune", "remove old backups"),
     ("backup.send", "copy backups off-site"),
@@ -62,18 +62,16 @@ pub(super) fn brief(step: &PlannedStep, call: &PlannedCall) -> String {
         return "stop and fence etcd".to_owned();
     }
     if name == "leader.move" && text("to").is_none() {
-        return "move the leadership away".to_owned();
+        return "hand over leadership".to_owned();
     }
     // Backups that are deleted are always shown by name.
-    let names = &call.action.with["only"];
-    let deletes = names.get(0).is_some() || names.as_object().is_some_and(|places| !places.is_empty());
-    if matches!(name, "backup.prune" | "backup.send") && deletes {
+    if deletes_backups(call) {
         return one_line(&call.describe);
     }
     match (name, text("version"), text("for_version")) {
         ("etcd.upgrade", Some(version), _) => return one_line(&format!("install etcd {version}")),
         ("etcd.configure", _, Some(version)) => {
-            return one_line(&format!("rename settings that etcd {version} does not know"));
+            return one_line(&format!("rename settings that etcd {version} does not support"));
         }
         _ => {}
     }
@@ -83,6 +81,13 @@ pub(super) fn brief(step: &PlannedStep, call: &PlannedCall) -> String {
         None if matches!(name, "member.remove" | "leader.move" | "keys.restore") => one_line(&call.describe),
         None => one_line(step.title.as_ref().unwrap_or(&call.describe)),
     }
+}
+
+/// Whether the call deletes backups, which its description names.
+pub(super) fn deletes_backups(call: &PlannedCall) -> bool {
+    let names = &call.action.with["only"];
+    let deletes = names.get(0).is_some() || names.as_object().is_some_and(|places| !places.is_empty());
+    matches!(call.action.name.as_str(), "backup.prune" | "backup.send") && deletes
 }
 
 /// The host that a call is about, also if the request goes to the cluster.

@@ -1,6 +1,7 @@
-//! The steps of a plan: grouped by path, numbered, each with what must hold before and after.
+//! The steps of a plan: grouped by phase, numbered, each with what must hold before and after.
 
-use super::{View, during, section, strip};
+use super::short::{strip, voters};
+use super::{View, during, section};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::step::{ReleaseWhen, Risk};
 use crate::ui::paint::Tone;
@@ -13,41 +14,19 @@ pub type Commands<'a> = dyn Fn(&PlannedStep, &PlannedCall) -> Vec<String> + 'a;
 /// Under the text of a step: as wide as `   3 DESTROY  `.
 const UNDER: usize = 14;
 
-/// All steps, below the names of their groups.
+/// All steps, below the titles of their phases.
 pub(super) fn render(plan: &Plan, view: &View<'_>) -> String {
     let mut lines: Vec<String> = Vec::new();
-    let mut group: Vec<&str> = Vec::new();
     for (index, step) in plan.steps.iter().enumerate() {
-        let folders = folders(&step.path);
-        if folders != group {
-            let same = folders.iter().zip(&group).take_while(|(new, old)| new == old).count();
-            if !lines.is_empty() && same == 0 {
+        if let Some(phase) = plan.summary.phases.iter().find(|phase| phase.steps.start == index) {
+            if index > 0 {
                 lines.push(String::new());
             }
-            if !folders.is_empty() {
-                let name = folders.join(" › ");
-                lines.push(view.paint.cyan(&text::wrap("  ", &harmless(&name), view.columns)));
-            }
-            group = folders;
+            lines.push(view.paint.cyan(&text::wrap("  ", &text::one_line(&phase.title), view.columns)));
         }
         lines.extend(one(plan, index, step, view));
     }
     section(view, "Steps", &lines.join("\n"))
-}
-
-/// `grow[etcd-2]/joined/add` → `grow[etcd-2]`, `joined`. A slash inside brackets belongs to the key.
-fn folders(path: &str) -> Vec<&str> {
-    let mut depth = 0_i32;
-    let mut parts = vec![0];
-    for (place, letter) in path.char_indices() {
-        match letter {
-            '[' => depth += 1,
-            ']' => depth -= 1,
-            '/' if depth == 0 => parts.push(place + 1),
-            _ => {}
-        }
-    }
-    parts.windows(2).map(|pair| &path[pair[0]..pair[1] - 1]).collect()
 }
 
 fn one(plan: &Plan, index: usize, step: &PlannedStep, view: &View<'_>) -> Vec<String> {
@@ -89,7 +68,7 @@ impl<'a> Drawn<'a> {
     /// The first line of a step: number, risk, hosts, what.
     fn first(&mut self, body: &str) {
         let (word, tone) = match self.risk {
-            Risk::Look => ("look", Tone::Faint),
+            Risk::Look => ("check", Tone::Faint),
             Risk::Change => ("change", Tone::Strong),
             Risk::Destroy => ("DESTROY", Tone::Bad),
         };
@@ -137,7 +116,7 @@ impl<'a> Drawn<'a> {
             self.under(&label, &harmless(loses));
         }
         for condition in &call.done_when {
-            self.under("not needed if:", &wording(plan, step, call, condition));
+            self.under("skipped if:", &wording(plan, step, call, condition));
         }
         for condition in &call.guard {
             self.under("only if:", &wording(plan, step, call, condition));
@@ -168,31 +147,30 @@ impl<'a> Drawn<'a> {
             if hold.take == self.index {
                 let also = match hold.give_back {
                     ReleaseWhen::Always => "also after a failure",
-                    ReleaseWhen::OnSuccess => "only if all goes well; after a failure it stays",
+                    ReleaseWhen::OnSuccess => "but not after a failure",
                 };
-                self.under("held:", &format!("given back by step {}, {also}", hold.give + 1));
+                self.under("temporary:", &format!("reverted by step {}, {also}", hold.give + 1));
             } else if hold.give == self.index {
-                self.under("gives back:", &format!("what step {} took", hold.take + 1));
+                self.under("reverts:", &format!("step {}", hold.take + 1));
             }
         }
     }
 
     fn quorum(&mut self, step: &PlannedStep) {
-        if let Some(outage) = &step.outage {
+        if step.outage.is_some() {
             let label = self.view.paint.red("outage:");
-            self.under(&label, &harmless(outage));
+            self.under(&label, "the cluster stops serving requests");
         }
         let (Some(before), Some(after)) = (&step.model_before, &step.model_after) else {
             return;
         };
         let (before, after) = (before.forecast(), after.forecast());
         let meanwhile = during(step, &before);
-        if meanwhile.strip() != before.strip() && meanwhile.strip() != after.strip() {
+        if voters(&meanwhile) != voters(&before) && voters(&meanwhile) != voters(&after) {
             let text = strip(&meanwhile, self.view.paint);
             self.under("meanwhile:", &text);
         }
-        let in_outage = |outage: &String| outage.ends_with(&after.strip());
-        if before.strip() != after.strip() && !step.outage.as_ref().is_some_and(in_outage) {
+        if voters(&before) != voters(&after) {
             let text = strip(&after, self.view.paint);
             self.under("quorum:", &text);
         }
@@ -217,12 +195,6 @@ mod tests {
     use crate::ui::sample;
 
     #[test]
-    fn folders_of_a_path_keep_their_keys() {
-        assert_eq!(folders("grow[https://a/b]/joined/add"), ["grow[https://a/b]", "joined"]);
-        assert!(folders("stop").is_empty());
-    }
-
-    #[test]
     fn a_plan_at_80_columns() {
         let text = plan_view(&sample::plan(), &View::new(80, Paint::PLAIN));
         assert_eq!(
@@ -232,36 +204,40 @@ Restart etcd-2
   cluster tools-k8s · runbook restart · run 2026-11-20-1304-k3f9
   with hosts=etcd-2
 
-Observed
-  cluster cdf818c672c70bdf: voters 3, up 3, needed 2, tolerates 1
+Members
+  cluster cdf818c672c70bdf: ●●● 3 of 3, can lose 1
   MEMBER            NAME    ROLE   STATE  VERSION
   8211f1d0f64f3261  etcd-1  voter  up     3.5.30
   8211f1d0f64f3262  etcd-2  voter  up     3.5.30
   8211f1d0f64f3263  etcd-3  voter  up     3.5.30
 
-Requires
+Checks
   ✓ every member is healthy (found: 3 of 3 healthy)
-  ! the clocks of all hosts agree within 1s (found: etcd-3 is 4.1s ahead); does
-    not hold, accepted on your word
+  ! the clocks of all hosts agree within 1s (found: etcd-3 is 4.1s ahead);
+    failed, overridden with --accept
 
 Steps
-  restart[etcd-2]
    1 change   move leadership away from etcd-2
    2 DESTROY  etcd-2: stop etcd
               loses: etcd-2 serves no clients until it is started
               only if: every voter is healthy
-              held: given back by step 4, also after a failure
-              quorum: voters 3, up 2, needed 2, tolerates 0
+              temporary: reverted by step 4, also after a failure
+              quorum: ●●○ 2 of 3, can lose 0
    3 change   etcd-2: start etcd
               until: every voter is healthy (within 2m)
-              quorum: voters 3, up 3, needed 2, tolerates 1
+              quorum: ●●● 3 of 3, can lose 1
    4 change   etcd-2: start etcd, if it is stopped
-              gives back: what step 2 took
+              reverts: step 2
 
-Notes
-  - etcd-3 runs with debug logging until 13:30; that is left as it is.
+4 steps: 3 change, 1 destroy; on etcd-2.
 
-4 steps: 3 change, 1 destroy; on etcd-2."
+  Downtime   none
+  Data loss  none
+  Quorum     ●●● 3 of 3 now, ●●○ 2 of 3 at worst, ●●● 3 of 3 afterwards
+
+  ! You override a failed check (--accept clock): etcd-3 is 4.1s ahead
+  ! etcd-2 serves no clients until it is started
+  ! etcd-3 runs with debug logging until 13:30; that is left as it is."
         );
         assert!(text.lines().all(|line| line.chars().count() <= 80 && line.trim_end() == line));
     }

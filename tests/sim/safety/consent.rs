@@ -78,7 +78,7 @@ fn a_living_member_is_replaced_once_its_name_is_typed_or_that_of_its_host_if_oth
         let questions = asked(3, rename, "replace-member", json!({ "member": "etcd-3", "take_backup": false }));
         let words = questions.into_iter().filter_map(|question| match question.kind {
             QuestionKind::Typed(word) => Some(word),
-            QuestionKind::YesNo | QuestionKind::Plan => None,
+            _ => None,
         });
         words.collect::<Vec<_>>()
     };

@@ -145,19 +145,21 @@ impl Builder<'_> {
     fn takes_part(&mut self, host: Option<&str>, path: &str) -> bool {
         let Some(host) = host else { return true };
         if self.request.is_dead(host) {
-            self.notes.push(format!("{host} is declared dead: {path} is left out there and is still to do"));
+            self.note_dead(host);
             return false;
         }
         if let Some(Err(error)) = self.service(host) {
-            let why = format!("{host} cannot be worked on: {}", error.message);
+            let why = format!("failed to access {host}: {}", error.message);
             // A host that refuses the login is not lost.
             let hint = Some(match error.fault {
                 Fault::HostKey | Fault::Auth | Fault::Sudo => "etcdops config check".to_owned(),
                 // Nothing can be done there, and it cannot be left out of what is asked for.
                 _ if self.request.words().any(|word| word == host) && self.model.on_host(host).is_some() => format!(
-                    "switch {host} on (etcdops config check tries the way to it); if it is permanently lost: etcdops replace-member {host}"
+                    "power on {host}, then test the connection: etcdops config check\nif it is gone for good: etcdops replace-member {host}"
                 ),
-                _ => format!("etcdops config check; if {host} is permanently lost: --dead {host}"),
+                _ => {
+                    format!("test the connection: etcdops config check\nif {host} is gone for good, add: --dead {host}")
+                }
             });
             if !self.refusals.iter().any(|refusal| refusal.why == why) {
                 self.refusals.push(Refusal { hint, ..Refusal::at(path, why) });
@@ -246,14 +248,18 @@ impl Builder<'_> {
             return;
         }
         let (saw, hint) = if no_list {
-            ("no member says who belongs to its cluster".to_owned(), ELSEWHERE)
+            ("no member returned the member list".to_owned(), ELSEWHERE)
         } else if out_of_sight {
-            let saw = format!("not all who make the quorum answer here: {}", self.model.strip());
+            let saw = format!(
+                "only {} of {} voters are reachable from this machine",
+                self.model.healthy_voters(),
+                self.model.voter_count()
+            );
             (saw, ELSEWHERE)
         } else {
             (
-                format!("it may be any member whose host is not known: {}", homeless.join(", ")),
-                "give each host of the inventory its `client_url`; etcdops members shows those of the members",
+                format!("it could be any of the members without a known host: {}", homeless.join(", ")),
+                "set `client_url` for each host in the inventory, as listed by: etcdops members",
             )
         };
         let found = Checked {
@@ -285,6 +291,6 @@ impl Builder<'_> {
         if moved.and_then(|word| self.model.find_at(word).ok()?) == Some(member) {
             return Ok(());
         }
-        Err(format!("{host} would go down without `leader.move: {{away_from: {host}}}` right before it"))
+        Err(format!("a step that stops {host} needs `leader.move: {{away_from: {host}}}` right before it"))
     }
 }

@@ -46,7 +46,7 @@ impl Builder<'_> {
             hosts.push(host.to_owned());
             let (index, hosts) = (*index, hosts.join(", "));
             let refusal = Refusal {
-                hint: remedy.map(|remedy| format!("on {hosts}: {remedy}; then type the command again")),
+                hint: remedy.map(|remedy| format!("on {hosts}: {remedy}\nthen run the command again")),
                 ..Refusal::at(&planned.path, format!("{hosts}: {why}"))
             };
             match self.refusals.get_mut(index) {
@@ -143,7 +143,7 @@ impl Builder<'_> {
             let why = if service.is_some_and(|service| service.fenced) {
                 format!("{host} is not a member of the cluster, and etcd is fenced there")
             } else if has_data && self.is_of_removed_member(host, cluster_id) {
-                format!("the member on {host} was removed from the cluster: etcd would end again at once")
+                format!("the member on {host} was removed from the cluster, so etcd would exit at once")
             } else {
                 continue;
             };

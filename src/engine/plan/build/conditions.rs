@@ -13,7 +13,7 @@ use crate::step::actions::messages;
 use crate::step::condition::Unmet;
 
 use super::Builder;
-use crate::engine::plan::request::Refusal;
+use crate::engine::plan::request::{Detail, FailedCheck, Refusal};
 
 impl Builder<'_> {
     /// The entry of a map `{name: {parameters}}`, which must have exactly one, with its expressions evaluated.
@@ -75,7 +75,9 @@ impl Builder<'_> {
             return;
         }
         let why = self.in_names(&format!("needed: {}; found: {}", found.text, found.saw));
-        self.refusals.push(Refusal { hint, accept: may_accept.then_some(name), ..Refusal::at(at, why) });
+        let check = Some(FailedCheck { required: self.in_names(&found.text), found: self.in_names(&found.saw) });
+        let detail = Box::new(Detail { check, ..Detail::default() });
+        self.refusals.push(Refusal { hint, detail, accept: may_accept.then_some(name), ..Refusal::at(at, why) });
     }
 
     /// Checks what a runbook requires; `place` is the path of the include, empty at the top.
@@ -94,7 +96,7 @@ impl Builder<'_> {
                 None => self.require(&at, keyed, scope),
             };
             if let Err(why) = checked {
-                self.refusals.push(Refusal::at(&at, why));
+                self.refusals.push(Refusal::in_runbook(&at, why));
             }
         }
     }
@@ -134,7 +136,7 @@ impl Builder<'_> {
                 return Ok(());
             }
             Err(Unmet::No { saw, hint }) => (saw, hint),
-            Err(Unmet::Unknown(why)) => (format!("could not be found out: {why}"), blind),
+            Err(Unmet::Unknown(why)) => (format!("a check could not run: {why}"), blind),
         };
         let found = Checked { condition: named, text, saw, accepted: false };
         let (missing_peer_url, refused_before) = (condition.missing_peer_url(&site), self.refusals.len());
@@ -158,7 +160,7 @@ impl Builder<'_> {
         }
         hosts.first()?;
         if let Some(dead) = hosts.iter().copied().find(|host| self.request.is_dead(host)) {
-            return Some(format!("{dead} is declared dead: do not ask for it as well"));
+            return Some(format!("{dead} is declared dead, so leave it out of the arguments"));
         }
         if self.takes_the_word_for_dead() {
             return Some(self.without(&hosts));

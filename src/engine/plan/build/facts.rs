@@ -46,11 +46,11 @@ impl Builder<'_> {
         if self.takes_the_word_for_dead() {
             return Some(self.without(&mute));
         }
-        let check = "etcdops config check";
+        let check = "test the connection: etcdops config check";
         let others: Vec<&str> = hosts.iter().map(String::as_str).filter(|host| !mute.contains(host)).collect();
         if chosen.contains_key("hosts") && !others.is_empty() {
             return Some(format!(
-                "{check}; to go without {}, name only the others: {}",
+                "{check}\nto skip {}, name only the other hosts: {}",
                 mute.join(", "),
                 others.join(" ")
             ));
@@ -65,11 +65,11 @@ impl Builder<'_> {
         let spare = self.request.cluster.hosts.iter().map(|host| host.name.as_str());
         let spare: Vec<&str> = spare.filter(|name| *name != first && !carries(name)).collect();
         let other = if spare.is_empty() {
-            format!("{flag}HOST (the inventory names none that is free)")
+            format!("{flag}HOST (the inventory has no spare host)")
         } else {
             format!("{flag}{}", spare.join(&format!(" or {flag}")))
         };
-        Some(format!("{check}; if {first} is permanently lost, run the same command with another host: {other}"))
+        Some(format!("{check}\nif {first} is gone for good, use another host: {other}"))
     }
 
     /// Whether the runbook supports `--dead`, and checks that such hosts do not answer.
@@ -86,10 +86,11 @@ impl Builder<'_> {
         let flags: Vec<String> = mute.iter().map(|host| format!("--dead {}", quote(host))).collect();
         let elsewhere = self.request.runbook.parameters.contains_key("members");
         let first = mute.first().filter(|_| elsewhere).map(|host| quote(host));
-        let other = first.map(|host| format!("; with another host in its place: besides --host-map {host}=NEW"));
+        let other = first.map(|host| format!("\nto use another host in its place, also add: --host-map {host}=NEW"));
         let other = other.unwrap_or_default();
         format!(
-            "make it reachable again (etcdops config check), or, if it is permanently lost: {}, which is checked first{other}",
+            "test the connection: etcdops config check\nif {} gone for good, add: {}{other}",
+            if mute.len() == 1 { "the host is" } else { "the hosts are" },
             flags.join(" ")
         )
     }

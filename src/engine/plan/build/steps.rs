@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::engine::plan::bind::{self, Scope};
-use crate::engine::plan::types::{HoldRole, NO_HOST};
+use crate::engine::plan::types::HoldRole;
 use crate::engine::registry;
 use crate::engine::runbook::scope::plain;
 use crate::engine::runbook::types::{Keyed, Runbook, Step, Unreachable};
@@ -20,12 +20,12 @@ impl<'a> Builder<'a> {
         for step in steps {
             let path = if parent.is_empty() { step.id.clone() } else { format!("{parent}/{}", step.id) };
             if path.matches('/').count() > DEEPEST {
-                self.refusals.push(Refusal::at(&path, "steps are nested too deep"));
+                self.refusals.push(Refusal::in_runbook(&path, "steps are nested too deep"));
                 return;
             }
             let around = self.stuck.clone();
             if let Err(why) = self.step(step, &path, hosts, scope) {
-                self.refusals.push(Refusal::at(&path, why));
+                self.refusals.push(Refusal::in_runbook(&path, why));
             }
             self.stuck = around;
         }
@@ -61,11 +61,11 @@ impl<'a> Builder<'a> {
         }
         let hosts = match step.unreachable {
             Unreachable::Refuse => hosts,
-            Unreachable::Skip => self.answering(hosts, path),
+            Unreachable::Skip => self.answering(hosts, step),
         };
         if hosts.is_empty() && step.hosts.is_some() {
-            if step.unreachable == Unreachable::Refuse && !step.is_declaration() {
-                self.notes.push(format!("{path} {NO_HOST}"));
+            if step.unreachable == Unreachable::Refuse {
+                self.note_without_hosts(step);
             }
             return Ok(());
         }
@@ -116,11 +116,11 @@ impl<'a> Builder<'a> {
     }
 
     /// The hosts that answer. A note for each of the others says that its part is still to do.
-    fn answering(&mut self, hosts: Vec<String>, path: &str) -> Vec<String> {
+    fn answering(&mut self, hosts: Vec<String>, step: &Step) -> Vec<String> {
         let (mute, answering): (Vec<String>, Vec<String>) =
             hosts.into_iter().partition(|host| matches!(self.service(host), Some(Err(_))));
-        for host in mute {
-            self.notes.push(format!("{host} does not answer: {path} is left out there and is still to do"));
+        for host in mute.iter().filter(|_| !step.is_declaration()) {
+            self.note_unreachable(host, step);
         }
         answering
     }

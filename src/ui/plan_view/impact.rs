@@ -1,0 +1,106 @@
+//! The Downtime, Data loss and Quorum rows of a plan.
+
+use std::time::Duration;
+
+use super::short::{tone, voters};
+use super::{View, during};
+use crate::base::counted::and_list;
+use crate::base::duration::Span;
+use crate::cluster::model::Model;
+use crate::engine::plan::impact::{DataLoss, Downtime, OpenStep, downtime};
+use crate::engine::plan::types::Plan;
+use crate::ui::paint::{Paint, Tone};
+use crate::ui::text::{self, one_line};
+
+/// Longer time limits are those of copies, and do not show how long the interruption will be.
+const LONGEST_INTERRUPTION: Duration = Duration::from_mins(30);
+
+/// The number under which the step with an index is shown above the rows.
+type Numbering<'a> = dyn Fn(usize) -> usize + 'a;
+
+/// The rows. A plan that changes neither the cluster nor a host has only those that its runbook declares.
+pub(super) fn render(plan: &Plan, open: &[OpenStep<'_>], view: &View<'_>, number: &Numbering<'_>) -> String {
+    let first = open.iter().find_map(|(_, step)| step.model_before.as_ref());
+    let now = view.now.or(first).unwrap_or(&plan.baseline.model);
+    let touches_cluster = plan.locks_hosts();
+    let derived = || touches_cluster.then(|| derived_downtime(plan, now, open, number));
+    let downtime = plan.summary.downtime.as_deref().map(one_line).or_else(derived);
+    let (loss_tone, loss) = match plan.data_loss(open) {
+        DataLoss::None => (Tone::Plain, touches_cluster.then(|| "none".to_owned())),
+        DataLoss::Unknown(steps) => (Tone::Warning, Some(format!("unknown, depends on {}", numbers(&steps, number)))),
+        DataLoss::Lost(writes) => (Tone::Bad, Some(one_line(&writes))),
+    };
+    let quorum = touches_cluster.then(|| quorum(now, open, view.paint)).flatten();
+    let rows = [("Downtime", Tone::Plain, downtime), ("Data loss", loss_tone, loss), ("Quorum", Tone::Plain, quorum)];
+    let lines = rows.into_iter().filter_map(|(label, tone, body)| {
+        let head = format!("  {}  ", text::pad(&view.paint.tone(tone, label), 9));
+        Some(text::wrap(&head, &body?, view.columns))
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// `step 2`, `steps 2 and 4`.
+fn numbers(steps: &[usize], number: &Numbering<'_>) -> String {
+    let mut numbers: Vec<String> = steps.iter().map(|index| number(*index).to_string()).collect();
+    numbers.dedup();
+    format!("{} {}", if numbers.len() == 1 { "step" } else { "steps" }, and_list(&numbers))
+}
+
+fn derived_downtime(plan: &Plan, now: &Model, open: &[OpenStep<'_>], number: &Numbering<'_>) -> String {
+    match downtime(now, open) {
+        Downtime::None => {
+            let opaque = open.iter().filter(|(_, step)| plan.is_opaque(step));
+            let opaque: Vec<usize> = opaque.map(|(index, _)| *index).collect();
+            if opaque.is_empty() {
+                return "none".to_owned();
+            }
+            format!("none planned, but depends on {}", numbers(&opaque, number))
+        }
+        Downtime::Between(from, to) if number(from) == number(to) => {
+            format!("during step {}{}", number(from), limit(open, from, to))
+        }
+        Downtime::Between(from, to) => {
+            format!("from step {} until step {} is done{}", number(from), number(to), limit(open, from, to))
+        }
+        Downtime::From(from) => format!("from step {} until you start etcd again", number(from)),
+        Downtime::Until(to) => format!("until step {} is done", number(to)),
+        Downtime::Throughout if now.members.is_empty() => "unknown, because no member responds".to_owned(),
+        Downtime::Throughout => "continues, because this plan does not restore quorum".to_owned(),
+    }
+}
+
+/// The sum of the time limits of these steps, if it is informative.
+fn limit(open: &[OpenStep<'_>], from: usize, to: usize) -> String {
+    let inside = open.iter().filter(|(index, _)| (from..=to).contains(index));
+    let spans = inside.filter_map(|(_, step)| step.within.or(step.timeout));
+    let sum = spans.fold(Duration::ZERO, |sum, span| sum.saturating_add(span.0));
+    if sum.is_zero() || sum > LONGEST_INTERRUPTION {
+        return String::new();
+    }
+    format!(" (at most {} if nothing fails)", Span(sum))
+}
+
+/// The voters now, at their lowest, and in the end, as far as they differ. `None` if they are never known.
+fn quorum(now: &Model, open: &[OpenStep<'_>], paint: Paint) -> Option<String> {
+    let mut moments = Vec::new();
+    for (_, step) in open {
+        let (Some(before), Some(after)) = (&step.model_before, &step.model_after) else {
+            continue;
+        };
+        moments.push(during(step, &before.forecast()));
+        moments.push(after.forecast());
+    }
+    let last = moments.last().unwrap_or(now);
+    let shown = |model: &Model, when: &str| format!("{} {when}", paint.tone(tone(model), &voters(model)));
+    if now.voter_count() == 0 {
+        return (last.voter_count() > 0).then(|| shown(last, "afterwards"));
+    }
+    // `None`, for no quorum, sorts first.
+    let lowest = moments.iter().min_by_key(|model| model.tolerates());
+    let dip = lowest.filter(|lowest| lowest.tolerates() < now.tolerates().min(last.tolerates()));
+    Some(match dip {
+        Some(dip) => [shown(now, "now"), shown(dip, "at worst"), shown(last, "afterwards")].join(", "),
+        None if voters(now) == voters(last) => shown(now, "now and afterwards"),
+        None => [shown(now, "now"), shown(last, "afterwards")].join(", "),
+    })
+}

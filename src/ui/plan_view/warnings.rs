@@ -1,0 +1,104 @@
+//! The `!` lines of a plan: everything besides downtime, data loss and quorum that could change the operator's mind.
+
+use super::View;
+use super::brief::deletes_backups;
+use super::short::is_worth_showing;
+use crate::base::counted::and_list;
+use crate::engine::plan::impact::{DataLoss, OpenStep};
+use crate::engine::plan::types::{DECLARED_DEAD, Plan};
+use crate::step::Risk;
+use crate::ui::step_words::{in_one_line, note, warning};
+use crate::ui::text::{self, one_line};
+
+/// Replaces the host's name where sentences are compared. No text contains this character.
+const HOST: &str = "\u{1}";
+
+/// The warnings, wrapped. `asked`: the questions of `confirm` steps follow, with their whole text.
+pub(super) fn lines(plan: &Plan, open: &[OpenStep<'_>], view: &View<'_>, asked: bool) -> Vec<String> {
+    let calls = || open.iter().flat_map(|(_, step)| &step.calls);
+    let mut all: Vec<String> = dead(plan).into_iter().collect();
+    let accepted = plan.requires.iter().filter(|check| check.accepted);
+    all.extend(
+        accepted.map(|check| format!("You override a failed check (--accept {}): {}", check.condition.name, check.saw)),
+    );
+    all.extend(plan.summary.warnings.iter().cloned());
+    all.extend(calls().filter_map(warning).map(|text| if asked { first_sentence(&text).to_owned() } else { text }));
+    if !plan.has_complete_summary() {
+        all.extend(destructive(plan, open));
+    }
+    // Without phases, the numbered list names the backups that are deleted.
+    if !plan.summary.phases.is_empty() {
+        let deletions = calls().filter(|call| deletes_backups(call));
+        all.extend(deletions.map(|call| format!("This run will {}", call.describe)));
+    }
+    all.extend(weaker_at_end(plan));
+    all.extend(early_notes(open));
+    let notes = plan.notes.iter().filter(|note| is_worth_showing(note) && !note.ends_with(DECLARED_DEAD));
+    all.extend(notes.cloned());
+
+    let head = format!("  {} ", view.paint.yellow("!"));
+    let mut lines: Vec<String> = Vec::new();
+    for text in all {
+        let line = text::wrap(&head, &one_line(&text.replace('\n', " ")), view.columns);
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    lines
+}
+
+fn dead(plan: &Plan) -> Option<String> {
+    (!plan.dead.is_empty()).then(|| format!("You declare {} dead. Dead hosts are not fenced.", and_list(&plan.dead)))
+}
+
+/// What the destructive steps lose. Hosts that lose the same share a sentence.
+fn destructive(plan: &Plan, open: &[OpenStep<'_>]) -> Vec<String> {
+    let in_row = plan.data_loss(open);
+    let mut losses: Vec<(String, Vec<&str>)> = Vec::new();
+    for (_, step) in open {
+        if step.risk == Risk::Destroy && step.calls.iter().all(|call| call.loses.is_none()) {
+            // A stop loses nothing if etcd is started again.
+            if !step.calls.iter().all(|call| call.action.name == "service.stop") {
+                losses.push((format!("Destructive step: {}", one_line(&in_one_line(plan, step))), Vec::new()));
+            }
+            continue;
+        }
+        for call in &step.calls {
+            let Some(loss) = call.loses.as_ref().filter(|loss| in_row != DataLoss::Lost((*loss).clone())) else {
+                continue;
+            };
+            let (loss, host) = (one_line(loss), call.host.as_deref().unwrap_or_default());
+            let pattern = if host.is_empty() { loss } else { loss.replace(host, HOST) };
+            match losses.iter_mut().find(|(known, _)| *known == pattern) {
+                Some((_, hosts)) if !hosts.contains(&host) => hosts.push(host),
+                Some(_) => {}
+                None => losses.push((pattern, vec![host])),
+            }
+        }
+    }
+    losses.iter().map(|(pattern, hosts)| pattern.replace(HOST, &hosts.join(", "))).collect()
+}
+
+/// The plan changes the number of voters to an even one, or leaves several of which none may fail.
+fn weaker_at_end(plan: &Plan) -> Option<String> {
+    let end = plan.steps.iter().rev().find_map(|step| step.model_after.as_ref())?.forecast();
+    let begin = &plan.baseline.model;
+    let voters = end.voter_count();
+    let changed = voters != begin.voter_count();
+    let is_our_doing = changed || begin.tolerates().is_some_and(|count| count > 0);
+    if voters > 1 && end.tolerates() == Some(0) && is_our_doing {
+        return Some("Afterwards, the cluster loses quorum if any voter fails.".to_owned());
+    }
+    (changed && voters > 0 && voters.is_multiple_of(2))
+        .then(|| format!("{voters} voters tolerate no more failures than {} do. Prefer an odd number.", voters - 1))
+}
+
+/// The `note` steps before the first change, which may be a reason against it. Later notes are shown during the run.
+fn early_notes(open: &[OpenStep<'_>]) -> Vec<String> {
+    let first_change = open.iter().position(|(_, step)| step.risk > Risk::Look).unwrap_or(0);
+    open[..first_change].iter().flat_map(|(_, step)| &step.calls).filter_map(note).collect()
+}
+
+fn first_sentence(text: &str) -> &str {
+    text.find(". ").map_or(text, |end| &text[..=end])
+}
