@@ -2,5 +2,5 @@
 
 mod engine;
 mod recovery_plans;
-mod safety;
+pub mod safety;
 mod simulated;

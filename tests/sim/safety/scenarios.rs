@@ -157,6 +157,28 @@ pub fn of(catalogue: &Catalogue) -> Vec<Scenario> {
 
 /// The scenarios of the runbooks whose names start with `prefix`.
 pub fn of_runbooks(catalogue: &Catalogue, prefix: &str) -> Vec<Scenario> {
+    build(catalogue, prefix, every_cluster)
+}
+
+/// One scenario for each way to try a runbook, with three members of etcd 3.5 where possible.
+pub fn typical(catalogue: &Catalogue) -> Vec<Scenario> {
+    build(catalogue, "", |way| {
+        let unusual = |&(version, size): &(Version, usize)| {
+            ((way.refused)(size, version), size != 3, version != Version::new(3, 5, 35))
+        };
+        every_cluster(way).into_iter().min_by_key(unusual).into_iter().collect()
+    })
+}
+
+/// Selects the versions and sizes on which a runbook is tried.
+type Clusters = fn(&Way) -> Vec<(Version, usize)>;
+
+fn every_cluster(way: &Way) -> Vec<(Version, usize)> {
+    let all = VERSIONS.into_iter().flat_map(|version| way.sizes.iter().map(move |&size| (version, size)));
+    all.filter(|&(version, size)| (way.on)(size, version)).collect()
+}
+
+fn build(catalogue: &Catalogue, prefix: &str, clusters: Clusters) -> Vec<Scenario> {
     let names: Vec<String> = catalogue.names().map(str::to_owned).collect();
     let books: BTreeMap<String, Runbook> = names
         .iter()
@@ -167,46 +189,44 @@ pub fn of_runbooks(catalogue: &Catalogue, prefix: &str) -> Vec<Scenario> {
     let books = Arc::new(books);
     std::thread::scope(|scope| {
         let wanted = names.iter().filter(|name| name.starts_with(prefix));
-        let of_each = wanted.map(|name| scope.spawn(|| of_runbook(name, &books)));
+        let of_each = wanted.map(|name| scope.spawn(|| of_runbook(name, &books, clusters)));
         let of_each: Vec<_> = of_each.collect();
         of_each.into_iter().flat_map(|made| made.join().unwrap()).collect()
     })
 }
 
-fn of_runbook(name: &str, books: &Arc<BTreeMap<String, Runbook>>) -> Vec<Scenario> {
+fn of_runbook(name: &str, books: &Arc<BTreeMap<String, Runbook>>, clusters: Clusters) -> Vec<Scenario> {
     let mut found = Vec::new();
     for way in ways(name) {
-        for version in VERSIONS {
-            for &size in way.sizes.iter().filter(|size| (way.on)(**size, version)) {
-                let builder = World::of(version, size).spare(way.spares).writer();
-                let builder = if way.agent { builder.agent() } else { builder };
-                let (world, mut cluster) = (way.runs)(builder).build();
-                (way.inventory)(&mut cluster);
-                (way.prepare)(&world, size);
-                world.tell_content();
-                world.leap();
-                let dead = (way.dead)(size);
-                world.declare_dead(&dead);
-                let parameters = serde_json::from_value((way.parameters)(size)).unwrap();
-                found.push(Scenario {
-                    name: name.to_owned(),
-                    label: way.label.to_owned(),
-                    version,
-                    size,
-                    world,
-                    cluster,
-                    runbook: books[name].clone(),
-                    parameters,
-                    dead,
-                    kept: way.kept,
-                    refused: (way.refused)(size, version),
-                    refusal: way.refusal,
-                    recovers: way.recovers,
-                    reboot_undoes: way.reboot_undoes,
-                    end: way.end,
-                    books: Arc::clone(books),
-                });
-            }
+        for (version, size) in clusters(&way) {
+            let builder = World::of(version, size).spare(way.spares).writer();
+            let builder = if way.agent { builder.agent() } else { builder };
+            let (world, mut cluster) = (way.runs)(builder).build();
+            (way.inventory)(&mut cluster);
+            (way.prepare)(&world, size);
+            world.tell_content();
+            world.leap();
+            let dead = (way.dead)(size);
+            world.declare_dead(&dead);
+            let parameters = serde_json::from_value((way.parameters)(size)).unwrap();
+            found.push(Scenario {
+                name: name.to_owned(),
+                label: way.label.to_owned(),
+                version,
+                size,
+                world,
+                cluster,
+                runbook: books[name].clone(),
+                parameters,
+                dead,
+                kept: way.kept,
+                refused: (way.refused)(size, version),
+                refusal: way.refusal,
+                recovers: way.recovers,
+                reboot_undoes: way.reboot_undoes,
+                end: way.end,
+                books: Arc::clone(books),
+            });
         }
     }
     found
