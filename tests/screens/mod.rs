@@ -1,3 +1,4 @@
 //! Golden screens at 80 columns. After a change of text, run these tests with `INSTA_UPDATE=always` and review the diff.
 mod help;
 mod runs;
+mod setup;

@@ -14,7 +14,7 @@ use crate::transport::process;
 /// Logs in and leaves ssh in the background; the error is the message of ssh. `patience`: the time limit, which ssh counts in whole
 /// seconds.
 pub(super) async fn start(target: &SshTarget, control: &Path, patience: Duration) -> Result<Session, String> {
-    let failed = |error: io::Error| format!("ssh cannot be started: {error}");
+    let failed = |error: io::Error| format!("failed to start ssh: {error}");
     // The `openssh` crate expects the socket `master` in this folder, and removes the folder when the session ends.
     let folder = tempfile::Builder::new().prefix("").tempdir_in(control).map_err(failed)?;
     let [socket, log] = ["master", "log"].map(|name| folder.path().join(name).to_string_lossy().into_owned());
@@ -40,7 +40,7 @@ pub(super) async fn start(target: &SshTarget, control: &Path, patience: Duration
     if status.success() {
         return Ok(Session::new_native_mux(folder));
     }
-    Err(said(&folder).unwrap_or_else(|| format!("it ended with {status} and said nothing")))
+    Err(said(&folder).unwrap_or_else(|| format!("failed without a message ({status})")))
 }
 
 /// The content of ssh's log, on one line.

@@ -1,0 +1,182 @@
+//! Setup commands, the backup store and common errors.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+use etcdops::op::host::{CertificateSeen, CertificatesSeen, OldCopy};
+use etcdops::procedures::certs::listing::Overview;
+use etcdops::procedures::maintenance::old_copies::CopyDecision;
+use etcdops::ui::screen::Screen;
+use etcdops::ui::{OutputOptions, Ui, backups_view, certs_view, clean_view};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::support::certificates::Authority;
+use crate::support::cli::{Cli, program_path};
+use crate::support::terminal::{MENU, Terminal, screen};
+
+/// Nothing listens on port 1.
+const INVENTORY: &str = "clusters:\n  prod:\n    endpoints: [http://127.0.0.1:1]\n";
+/// The unencrypted backup among the files of version 0.2.0.
+const BACKUP: &str = "2026-12-26-1833-m6jj-take";
+
+/// A machine whose `ssh` only logs this message and fails. Its paths are the same in every run.
+fn machine(ssh_error: &str) -> Cli {
+    let mut cli = Cli::new();
+    let script = format!("#!/bin/sh\n[ \"$1\" = -E ] && echo '{ssh_error}' >\"$2\"\nexit 255\n");
+    fs::set_permissions(cli.write("bin/ssh", &script), fs::Permissions::from_mode(0o755)).unwrap();
+    cli.set("PATH", &format!("{}/bin", cli.work().display()));
+    cli.set("XDG_CONFIG_HOME", "/nonexistent/.config");
+    cli.set("COLUMNS", "80");
+    cli
+}
+
+/// Each command with its output and its exit code.
+fn transcript(cli: &Cli, commands: &[&str]) -> String {
+    let mut text = String::new();
+    for command in commands {
+        let ran = cli.run(command.split(' '));
+        writeln!(text, "$ etcdops {command}\n{}{}[exit {}]\n", ran.stdout, ran.stderr, ran.code).unwrap();
+    }
+    text
+}
+
+fn ui() -> Arc<Ui> {
+    Ui::captured(OutputOptions::default(), Screen::plain(80)).0
+}
+
+fn now() -> Timestamp {
+    "2026-12-27T08:00:00Z".parse().unwrap()
+}
+
+#[test]
+fn nothing_is_configured() {
+    let commands = [
+        "config show",
+        "config show --config missing.yaml",
+        "init",
+        "init 127.0.0.1:1",
+        "init https://127.0.0.1:1 --cacert missing.crt",
+        "playground up",
+        "playground status",
+        "playground down",
+    ];
+    let cli = machine("ssh: connect to host 127.0.0.1 port 22: Connection refused");
+    insta::assert_snapshot!(transcript(&cli, &commands));
+}
+
+#[test]
+fn invalid_inventory() {
+    let cli = machine("");
+    let keys = ["endpoints: a:2379 b:2379", "hosts: [a, b]", "ssh: ops", "service: etcd.service", "api: ssh\u{a0}"];
+    cli.write("etcdops.yaml", &format!("clusters:\n  prod:\n    {}\n", keys.join("\n    ")));
+    insta::assert_snapshot!(transcript(&cli, &["config show"]));
+}
+
+#[test]
+fn cluster_selection() {
+    let cli = machine("");
+    cli.write("etcdops.yaml", &format!("{INVENTORY}  staging:\n    endpoints: [http://127.0.0.1:2]\n"));
+    let commands = [
+        "config show",
+        "config show --cluster prd",
+        "config show --cluster prod",
+        "top --cluster prod --user root",
+        "certs --cluster prod -K",
+        "init 127.0.0.1:1 --yes",
+    ];
+    insta::assert_snapshot!(transcript(&cli, &commands));
+}
+
+#[test]
+fn unreachable_cluster() {
+    let cli = machine("ops@127.0.0.1: Permission denied (publickey).");
+    cli.write("etcdops.yaml", INVENTORY);
+    let commands = ["config check", "certs", "clean --plan", "clean --yes", "top", "init 127.0.0.1"];
+    insta::assert_snapshot!(transcript(&cli, &commands));
+}
+
+#[test]
+fn empty_backup_store() {
+    let cli = machine("");
+    cli.write("etcdops.yaml", INVENTORY);
+    let commands = ["backups list", "backups verify", "backups show nightly", "backups prune", "backups sync"];
+    insta::assert_snapshot!(transcript(&cli, &commands));
+}
+
+#[test]
+fn backups() {
+    let cli = machine("");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/0.2.0/state.tar.gz");
+    let mut tar = Command::new("tar");
+    tar.args(["--no-same-owner", "-xzf"]).arg(archive).arg("-C").arg(cli.work());
+    assert!(tar.status().unwrap().success());
+    let inventory = INVENTORY.replace("prod", "lab");
+    cli.write("etcdops.yaml", &format!("{inventory}    backups: {{store: backups}}\n"));
+    let stored = etcdops::procedures::backup::store::list(&cli.work().join("backups/lab")).unwrap();
+    let list = backups_view::table(&ui(), &stored.backups, now());
+    let commands = [
+        format!("backups show {BACKUP}"),
+        "backups verify --all".to_owned(),
+        format!("backups keys {BACKUP}"),
+        format!("backups get gone --from {BACKUP}"),
+        format!("backups diff {BACKUP} {BACKUP}"),
+        format!("top --backup {BACKUP}"),
+        "backups show 2026-12-26-1833-m6j-take".to_owned(),
+    ];
+    let rest = transcript(&cli, &commands.each_ref().map(String::as_str));
+    insta::assert_snapshot!(format!("$ etcdops backups list\n{list}\n\n{rest}"));
+}
+
+#[test]
+fn certificates() {
+    let directory = tempfile::tempdir().unwrap();
+    let ca = Authority::new(directory.path(), "prod-ca");
+    let seen = [("etcd-1", (2027, 1, 8)), ("etcd-2", (2027, 11, 1))].map(|(host, until)| {
+        ca.issue_until(directory.path(), host, &[host], host, until);
+        let file = CertificateSeen {
+            setting: "cert-file".to_owned(),
+            path: "/etc/etcd/server.crt".to_owned(),
+            pem: fs::read_to_string(directory.path().join(format!("{host}.pem"))).unwrap(),
+            ..CertificateSeen::default()
+        };
+        (host.to_owned(), Ok(CertificatesSeen { files: vec![file], ..CertificatesSeen::default() }))
+    });
+    let (overview, month) = (Overview::of(&seen), SignedDuration::from_hours(30 * 24));
+    let mut text = certs_view::table(&overview, now(), now() + month, false).render(ui().paint(), Some(80));
+    for due in overview.due(now(), month) {
+        write!(text, "\nwarning: {}\nhint: {}", due.text, due.hint).unwrap();
+    }
+    insta::assert_snapshot!(text);
+}
+
+#[test]
+fn old_data() {
+    let decisions = [("etcd-1", true, "backup nightly has all of its data"), ("etcd-2", false, "contains no database")];
+    let decisions = decisions.map(|(host, goes, why)| CopyDecision {
+        host: host.to_owned(),
+        copy: OldCopy { path: "/var/lib/etcd.old".to_owned(), size: 412 << 20, ..OldCopy::default() },
+        goes,
+        why: why.to_owned(),
+        put_back: false,
+    });
+    insta::assert_snapshot!(clean_view::table(&decisions).render(ui().paint(), Some(80)));
+}
+
+#[test]
+fn a_picker_leaves_only_the_question_and_the_answer() {
+    let mut cli = machine("");
+    cli.set("TERM", "xterm");
+    let mut command = Command::new(program_path());
+    command.arg("config").env_clear().envs(cli.environment()).current_dir(cli.work());
+    let mut terminal = Terminal::with_columns(command, 80);
+    let mut shown = terminal.sees(MENU) + MENU;
+    terminal.types("sho\r");
+    shown.push_str(&terminal.sees("$ etcdops config show"));
+    let lines: Vec<String> = screen(&shown, 80).into_iter().filter(|line| !line.is_empty()).collect();
+    assert_eq!(lines.len(), 1, "{lines:#?}");
+    assert!(lines[0].starts_with("? ") && lines[0].ends_with(" show"), "{lines:#?}");
+}
