@@ -48,7 +48,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     let stored = &mut run.stored;
     if matches!(stored.state.ended, Some(RunOutcome::Done)) {
         if !runs::abandon::clear_old_markers(context, stored).await? {
-            context.ui.say(&format!("Run {} has ended well; nothing remains to be done.", stored.id));
+            context.ui.say(&format!("Run {} is already done. Nothing to resume.", stored.id));
         }
         if args.write_inventory {
             let settings = context.settings_of(&stored.plan.cluster).await?;
@@ -58,7 +58,9 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         return Ok(Exit::Done);
     }
     if stored.state.abandoned {
-        return Err(Failure::refused(format!("run {} was abandoned", stored.id)).cause("nothing was changed"));
+        return Err(
+            Failure::refused(format!("cannot resume run {}: it was abandoned", stored.id)).cause("nothing was changed")
+        );
     }
     adopt::refuse_if_running(stored)?;
     let settings = context.settings_of(&stored.plan.cluster).await?;
@@ -82,7 +84,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     if !context.ui.is_json() {
         context.ui.talk(&remaining_steps(stored, &state));
         for (_, call, saw) in &undone {
-            context.ui.warn(&format!("this no longer holds, and is done again: {} ({saw})", left::on_host(call)));
+            context.ui.warn(&format!("repeating a step that was undone: {} ({saw})", left::on_host(call)));
         }
         let is_done = |path: &&String| state.is_done(path);
         let done: Vec<String> = stored.plan.steps.iter().map(|step| &step.path).filter(is_done).cloned().collect();
@@ -115,14 +117,15 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
 /// The remaining steps, and the doubtful ones. `state`: what the resume will find.
 fn remaining_steps(stored: &Stored, state: &State) -> String {
     let open = crate::engine::run::next::remaining(&stored.plan, state);
-    let mut lines =
-        vec![format!("Resuming run {}; {} of {} steps remain.", stored.id, open.len(), stored.plan.steps.len())];
-    for ((step, host), call) in &stored.state.calls {
-        let place = host.as_ref().map(|host| format!(" on {host}")).unwrap_or_default();
-        if call.in_doubt() {
-            lines.push(format!("  in doubt: {step}{place}: begun, its end is not known; it is looked at first"));
-        } else if let Some(CallEnd::Failed { why, .. }) = &call.end {
-            lines.push(format!("  failed: {step}{place}: {why}"));
+    let plan = &stored.plan;
+    let mut lines = vec![format!("Resuming run {} ({} of {} steps remain).", stored.id, open.len(), plan.steps.len())];
+    for (step, call) in plan.calls() {
+        let Some(found) = stored.state.call(&step.path, call.host.as_deref()) else { continue };
+        let what = plan.in_names(&left::on_host(call));
+        if found.in_doubt() {
+            lines.push(format!("  Outcome unknown, will be checked first: {what}"));
+        } else if let Some(CallEnd::Failed { why, .. }) = &found.end {
+            lines.push(format!("  Failed, will be retried: {what}\n    {}", plan.in_names(why)));
         }
     }
     lines.join("\n")

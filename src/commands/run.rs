@@ -58,10 +58,10 @@ fn parameters(given: &[String]) -> Result<Parameters, Failure> {
     let mut parameters = Parameters::new();
     for text in given {
         let pair = text.split_once('=').filter(|(name, _)| !name.is_empty());
-        let (name, value) =
-            pair.ok_or_else(|| Failure::usage(format!("--set {text}: a parameter is given as NAME=VALUE")))?;
+        let (name, value) = pair.ok_or_else(|| Failure::usage(format!("invalid --set {text}: expected NAME=VALUE")))?;
         if parameters.insert(name.to_owned(), Value::from(value)).is_some() {
-            return Err(Failure::usage(format!("--set gives {name} twice")).hint(format!("a list: --set {name}=a,b,c")));
+            return Err(Failure::usage(format!("parameter {name} is set twice"))
+                .hint(format!("to pass a list: --set {name}=a,b,c")));
         }
     }
     Ok(parameters)
@@ -83,7 +83,7 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
     }
     if context.global.cluster.as_ref().is_some_and(|named| *named != plan.cluster.name) {
         return Err(Failure::usage(format!("the plan is for cluster {}", plan.cluster.name))
-            .hint(format!("without `--cluster` it is: etcdops apply {}", quote(&args.file.to_string_lossy()))));
+            .hint(format!("omit --cluster: etcdops apply {}", quote(&args.file.to_string_lossy()))));
     }
     let settings = context.settings_of(&plan.cluster).await?;
     act::take_commands(&mut plan, &settings)?;
@@ -113,6 +113,6 @@ mod tests {
         assert_eq!(given(&["hosts=a,b", "text=x=y"]).unwrap()["text"], "x=y");
         assert!(given(&["=a"]).is_err());
         let twice = given(&["hosts=a", "hosts=b"]).unwrap_err();
-        assert_eq!(twice.hint.as_deref(), Some("a list: --set hosts=a,b,c"));
+        assert_eq!(twice.hint.as_deref(), Some("to pass a list: --set hosts=a,b,c"));
     }
 }

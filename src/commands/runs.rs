@@ -103,17 +103,17 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if rows.is_empty() {
-        ui.say("No run has been begun on this machine.");
+        ui.say("No runs on this machine.");
         return Ok(Exit::Done);
     }
     ui.data(&runs_view::table(&rows).render(ui.paint(), ui.screen.data_columns));
     for row in rows.iter().filter(|row| row.state != RunStanding::Running) {
         for left in &row.left {
-            ui.warn(&format!("run {} has left something behind: {left}", row.id));
+            ui.warn(&format!("run {} has not reverted a change: {left}", row.id));
         }
     }
     if let Some(row) = rows.iter().find(|row| row.resumable) {
-        ui.hint(&format!("`etcdops resume {}` carries on, `etcdops runs abandon {}` gives it up", row.id, row.id));
+        ui.hint(&format!("continue with: etcdops resume {0}\nor abandon the run: etcdops runs abandon {0}", row.id));
     }
     Ok(Exit::Done)
 }
@@ -129,12 +129,11 @@ async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Opti
     let own = PathBuf::from(format!("{}.{}", stored.id, form.ending()));
     let file = to.unwrap_or(own.as_path());
     if to.is_none() && file.exists() {
-        return Err(Failure::refused(format!("{} is there already", file.display()))
-            .cause("nothing was written")
+        return Err(Failure::refused(format!("cannot write the report: {} already exists", file.display()))
             .hint(format!("etcdops runs report {} --to FILE", stored.id)));
     }
     write_private(file, page.as_bytes()).map_err(|error| Failure::of(Exit::Refused, &error))?;
-    context.ui.say(&format!("{} is written.", file.display()));
+    context.ui.say(&format!("Wrote {}", file.display()));
     Ok(Exit::Done)
 }
 
@@ -148,10 +147,14 @@ fn show(context: &Context, stored: &Stored, plan: bool) {
     if plan {
         show_plan(ui, stored);
     }
-    let mut renderer = Lines::new(ui).from_record();
-    stored.events.iter().for_each(|event| renderer.show(event));
+    if ui.manner.verbose > 0 {
+        let mut renderer = Lines::new(ui).from_record();
+        stored.events.iter().for_each(|event| renderer.show(event));
+    } else {
+        ui.data(&report::record::render(stored, ui));
+    }
     if runs_view::standing(&stored.state) == RunStanding::Running {
-        ui.say("It is under way.");
+        ui.hint(&format!("to watch its progress: etcdops runs show {} --follow", stored.id));
         return;
     }
     show_leftovers(context, stored);
@@ -166,13 +169,13 @@ fn show_plan(ui: &Ui, stored: &Stored) {
 fn show_leftovers(context: &Context, stored: &Stored) {
     let ui = &context.ui;
     for call in left::doubtful(stored) {
-        ui.warn(&format!("in doubt: {call}: begun, its end is not known"));
+        ui.warn(&format!("outcome unknown: {call}"));
     }
     for left in left::texts(&stored.plan, &stored.state) {
-        ui.warn(&format!("not given back: {left}"));
+        ui.warn(&format!("not reverted: {left}"));
     }
     if runs_view::standing(&stored.state).resumable() {
-        ui.hint(&format!("`etcdops resume {}` carries on", stored.id));
+        ui.hint(&format!("continue with: etcdops resume {}", stored.id));
     }
 }
 
@@ -181,7 +184,7 @@ fn find(store: &Store, run: Option<&str>) -> Result<Stored, Failure> {
         Some(prefix) => store.find(prefix).map_err(|error| wrong(&error))?,
         None => {
             let newest = store.list().map_err(|error| wrong(&error))?.into_iter().next();
-            newest.ok_or_else(|| Failure::usage("no run has been begun on this machine"))?
+            newest.ok_or_else(|| Failure::usage("no runs on this machine"))?
         }
     };
     store.load(&id).map_err(|error| wrong(&error))

@@ -39,8 +39,8 @@ impl AdoptedRun {
 /// A run of another bastion must be named in full: only its own bastion can complete the name.
 pub(crate) fn parse_full_name(name: &str) -> Result<RunId, Failure> {
     name.parse().map_err(|_| {
-        Failure::usage(format!("`{name}` is not the full name of a run"))
-            .hint("its marker on the host names it: etcdops health")
+        Failure::usage(format!("`{name}` is not a full run ID"))
+            .hint("to see the IDs of unfinished runs: etcdops health")
     })
 }
 
@@ -77,10 +77,7 @@ pub(crate) async fn find_run(
         return Err(Failure::bug("the copy that was just read is gone"));
     };
     if !others.is_empty() {
-        context.ui.warn(&format!(
-            "the copies of the record on {} differ from the one on {host}, which is used",
-            others.join(", ")
-        ));
+        context.ui.warn(&format!("the journal copies on {} differ. Using the copy on {host}.", others.join(", ")));
     }
     match local.as_deref().map(|local| copies::relation(local, best)) {
         None | Some(Relation::Lags) => Ok(Some(AdoptedRun {
@@ -100,17 +97,17 @@ fn restrict_to_inventory(mut stored: Stored, own: &ClusterConfig) -> Result<Stor
     stored.plan.cluster.clients.clone_from(&own.clients);
     for host in &mut stored.plan.cluster.hosts {
         let Some(known) = own.host(&host.name) else {
-            let text = format!("run {run} works on {}, which the inventory here does not have", host.name);
-            let hint = format!("add {} under `hosts:` of {}, then the same again", host.name, own.name);
+            let text = format!("run {run} has steps on {}, which is not in this inventory", host.name);
+            let hint = format!("add {} under `hosts:` of {}, then try again", host.name, own.name);
             return Err(Failure::refused(text).cause("nothing was changed").hint(hint));
         };
         host.freeze.clone_from(&known.freeze);
     }
     stored.plan = stored.plan.redescribed().map_err(|why| {
-        Failure::refused(format!("run {run} is of another etcdops"))
+        Failure::refused(format!("run {run} was started by an incompatible version of etcdops"))
             .cause(why)
             .cause("nothing was changed")
-            .hint("carry it on with the etcdops that began it")
+            .hint("resume it with the version that started it")
     })?;
     Ok(stored)
 }
@@ -131,11 +128,11 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
                     refuse_if_running(&later)?;
                 }
                 return Err(Failure::refused(format!(
-                    "run {} went on from another bastion: the copy of its record on {host} is longer than the one here",
+                    "run {} was continued from another machine: {host} has a newer journal",
                     stored.id
                 ))
-                .cause("nothing was changed; two must not work on one run")
-                .hint(format!("once no other process is working on it: etcdops resume {} --from {host}", stored.id)));
+                .cause("nothing was changed")
+                .hint(format!("once no other process is running it: etcdops resume {} --from {host}", stored.id)));
             }
             Relation::Forks(common) => return Err(diverged(&stored.id, &host, common)),
         }
@@ -156,21 +153,21 @@ pub(crate) async fn ended_elsewhere(run: &AdoptedRun, transport: &dyn Transport)
 /// How another bastion has ended the run.
 pub(crate) fn end_in_words(later: &Stored) -> String {
     if later.state.abandoned {
-        return format!("Run {} was given up from another bastion.", later.id);
+        return format!("Run {} was abandoned from another machine.", later.id);
     }
     let who = later.state.operator.as_ref().map_or("another operator", |operator| operator.who.as_str());
-    format!("Run {} has ended well: {who} carried it on from another bastion; nothing remains to be done.", later.id)
+    format!("Run {} is already done. {who} finished it from another machine.", later.id)
 }
 
 fn diverged(run: &RunId, host: &str, common: usize) -> Failure {
     let own = Store::new(folders::runs()).journal_of(run);
     let own = own.display();
     Failure::refused(format!(
-        "the record of run {run} here and its copy on {host} differ after record {common}"
+        "the local journal of run {run} and its copy on {host} differ after record {common}"
     ))
-    .cause("it went on from another bastion while this one had not ended; nothing was changed")
+    .cause("another machine resumed it while it was still running here, so nothing was changed")
     .hint(format!(
-        "to go by the host's, set the one here aside: `mv {own} {own}.aside`, then `etcdops resume {run} --from {host}`"
+        "to use the copy on {host}, move the local journal: mv {own} {own}.aside\nthen run: etcdops resume {run} --from {host}"
     ))
 }
 
@@ -180,9 +177,9 @@ pub(crate) fn refuse_if_running(stored: &Stored) -> Result<(), Failure> {
         return Ok(());
     };
     if stored.state.ended.is_none() && operator::lives(by) == Some(true) {
-        return Err(Failure::refused(format!("run {} is under way: process {} of {}", stored.id, by.pid, by.who))
+        return Err(Failure::refused(format!("run {} is still running (process {} of {})", stored.id, by.pid, by.who))
             .cause("nothing was changed")
-            .hint("wait for it, or interrupt it there with Ctrl-C"));
+            .hint("wait for the run, or interrupt it with Ctrl-C in its terminal"));
     }
     Ok(())
 }

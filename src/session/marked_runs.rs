@@ -85,7 +85,7 @@ impl MarkedRun {
             } else {
                 Code::RunUnfinished
             },
-            text: format!("{hosts}: run {run} of {who} has been there since {since}: {doing}; {}", self.other.state()),
+            text: format!("Run {run} ({doing}) {}. {who} has had {hosts} locked since {since}.", self.other.state()),
             hint: self.other.hint(),
         }
     }
@@ -100,7 +100,7 @@ pub(crate) fn put_first(health: &mut Health, runs: &[MarkedRun]) {
     if let Some(first) = runs.iter().find(unfinished) {
         for problem in &mut health.problems {
             if is_blocked(&problem.hint) {
-                problem.hint = Hint::when(format!("once run {} has ended", first.other.run), etcdops("health"));
+                problem.hint = Hint::when(format!("once run {} has finished", first.other.run), etcdops("health"));
             }
         }
     }
@@ -115,12 +115,12 @@ pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
     let Some(MarkedRun { marker, other, .. }) = runs.iter().find(|marked| !marked.other.is_over_here()) else {
         return Ok(());
     };
-    let text = format!("run {} has not ended, and none of this can begin before it has", marker.run);
+    let text = format!("the cluster is locked by the unfinished run {}", marker.run);
     Err(Failure::refused(text)
-        .cause(format!("{}, by {} since {}", marker.doing, marker.who, marker.since))
+        .cause(format!("{}, started by {} at {}", marker.doing, marker.who, marker.since))
         .cause(format!("That run {}.", other.state()))
         .cause("nothing was changed")
-        .hint(other.hint().on_one_line().to_string()))
+        .hint(other.hint().to_string()))
 }
 
 #[cfg(test)]
@@ -172,8 +172,8 @@ mod tests {
             assert_eq!(
                 hints,
                 [
-                    "etcdops resume 2026-11-20-1304-k3f9\nonly if that cannot help: etcdops runs abandon 2026-11-20-1304-k3f9",
-                    "once run 2026-11-20-1304-k3f9 has ended: etcdops health",
+                    "etcdops resume 2026-11-20-1304-k3f9\nif it cannot be resumed: etcdops runs abandon 2026-11-20-1304-k3f9",
+                    "once run 2026-11-20-1304-k3f9 has finished: etcdops health",
                     "etcdops logs etcd-1",
                 ]
             );

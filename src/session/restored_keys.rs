@@ -22,15 +22,13 @@ pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
     if restored.changed_since == 0 {
         return None;
     }
-    let text =
-        format!("other clients have changed {} since the comparison", counted(restored.changed_since, "key", "keys"));
+    let text = format!(
+        "skipped {} that other clients changed after the comparison",
+        counted(restored.changed_since, "key", "keys")
+    );
     let failure = Failure::new(Exit::Failed, text)
-        .cause(format!("left as they are: {}", restored.names.join(", ")))
-        .cause("everything else is written");
+        .cause(format!("Skipped: {}", restored.names.join(", ")))
+        .cause("All other keys were restored.");
     let backup = action.with["backup"].as_str().unwrap_or("BACKUP");
-    Some(
-        failure.hint(format!(
-            "compare again, which shows only what still differs: etcdops restore-keys --from {backup} …"
-        )),
-    )
+    Some(failure.hint(format!("to see what still differs: etcdops restore-keys --from {backup} …")))
 }

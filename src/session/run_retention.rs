@@ -25,7 +25,7 @@ pub(crate) fn prune(context: &Context, settings: &Settings) {
     let gone = old.filter(|row| row.id.parse().is_ok_and(|run| store.forget(&run))).count();
     if gone > 0 {
         context.ui.say(&format!(
-            "{} of {name} removed from this machine: it keeps the newest {} (`runs.keep` of the inventory).",
+            "Removed {} of {name} from this machine, keeping the newest {} (runs.keep in the inventory).",
             text::count(gone, "old run"),
             settings.keep_runs
         ));

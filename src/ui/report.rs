@@ -2,16 +2,15 @@
 
 mod html;
 mod markdown;
+pub mod record;
 mod rows;
 
 use super::paint::Paint;
 use super::plan_view::{self, View};
-use super::runs_view;
 use super::step_words::{message, note, warning};
-use crate::base::clock::rfc3339;
-use crate::base::duration::in_seconds;
+use super::{closing, runs_view, step_output};
 use crate::cluster::model::{Model, ModelMember};
-use crate::engine::event::{CallEnd, EventKind};
+use crate::engine::event::{CallEnd, EventKind, RunOutcome};
 use crate::engine::plan::types::Plan;
 use crate::engine::run::left;
 use crate::engine::run::state::CallState;
@@ -43,10 +42,13 @@ impl ReportForm {
 /// The parts of a report, in order. All texts are as they were recorded: each form escapes them.
 enum ReportPart {
     Heading(&'static str),
+    /// A phase above its steps.
+    Subheading(String),
     Text(String),
     /// Name and value.
     Facts(Vec<(&'static str, String)>),
     List(Vec<String>),
+    Numbered(Vec<String>),
     Table(Vec<&'static str>, Vec<Vec<String>>),
     Steps(Vec<CallRow>),
     /// Text with its own line breaks.
@@ -75,74 +77,115 @@ fn parts(stored: &Stored) -> Vec<ReportPart> {
     let plan = &stored.plan;
     let calls = calls(stored);
     let mut parts = vec![ReportPart::Facts(facts(stored))];
-    let mut section = |heading, part| parts.extend([ReportPart::Heading(heading), part]);
-    let lost = lost(plan, &calls);
-    section("Losses and warnings", or_text(lost, "None that the plan knows of."));
-    let remains = remains(stored);
-    section("What remains to be done", or_text(remains, "Nothing."));
+    let lost = or_text(lost(plan, &calls), ReportPart::List);
+    parts.extend([ReportPart::Heading("Data loss and warnings"), lost]);
+    parts.extend([ReportPart::Heading("Next steps"), or_text(remains(stored), ReportPart::Numbered)]);
     let (head, rows) = members(plan, &calls);
     if !rows.is_empty() {
-        section("Before and after", ReportPart::Table(head, rows));
+        parts.extend([ReportPart::Heading("Members"), ReportPart::Table(head, rows)]);
     }
     if !calls.is_empty() {
-        section("What was done", ReportPart::Steps(calls));
+        parts.push(ReportPart::Heading("Timeline"));
+        parts.extend(timeline(plan, calls));
+    }
+    let messages = messages(stored);
+    if !messages.is_empty() {
+        parts.extend([ReportPart::Heading("Messages"), ReportPart::List(messages)]);
     }
     if !plan.requires.is_empty() {
         let rows = plan.requires.iter().map(|check| {
-            let result = if check.accepted { "does not hold, accepted" } else { "holds" };
+            let result = if check.accepted { "failed, overridden" } else { "passed" };
             vec![check.text.clone(), check.saw.clone(), result.to_owned()]
         });
-        let head = vec!["Check before the first change", "Found", "Result"];
-        section("What was checked", ReportPart::Table(head, rows.collect()));
+        let table = ReportPart::Table(vec!["Check", "Found", "Result"], rows.collect());
+        parts.extend([ReportPart::Heading("Safety checks"), table]);
     }
     let whole = plan_view::render(plan, &View::new(100, Paint::PLAIN));
-    section("The plan", ReportPart::Verbatim(whole));
+    parts.extend([ReportPart::Heading("Plan"), ReportPart::Verbatim(whole)]);
     parts
 }
 
-fn or_text(items: Vec<String>, otherwise: &str) -> ReportPart {
-    if items.is_empty() { ReportPart::Text(otherwise.to_owned()) } else { ReportPart::List(items) }
+fn or_text(items: Vec<String>, list: fn(Vec<String>) -> ReportPart) -> ReportPart {
+    if items.is_empty() { ReportPart::Text("None.".to_owned()) } else { list(items) }
+}
+
+/// The calls under their phases. Notes are not work that was done, so they are omitted.
+fn timeline(plan: &Plan, mut calls: Vec<CallRow>) -> Vec<ReportPart> {
+    calls.retain(|call| !step_output::is_message(&plan.steps[call.number - 1]));
+    if plan.summary.phases.is_empty() {
+        return vec![ReportPart::Steps(calls)];
+    }
+    let mut parts = Vec::new();
+    for (phase, number) in plan.summary.phases.iter().zip(1..) {
+        let own: Vec<CallRow>;
+        (own, calls) = calls.into_iter().partition(|call| phase.steps.contains(&(call.number - 1)));
+        parts.push(ReportPart::Subheading(format!("{number}. {}", phase.title)));
+        parts.push(if own.is_empty() { ReportPart::Text("Not run.".to_owned()) } else { ReportPart::Steps(own) });
+    }
+    parts
+}
+
+/// Splits a text at pairs of backticks. The flag is set for the parts between them.
+fn code_spans(text: &str) -> Vec<(&str, bool)> {
+    let parts: Vec<&str> = text.split('`').collect();
+    if parts.len() % 2 == 0 {
+        return vec![(text, false)];
+    }
+    parts.into_iter().zip([false, true].into_iter().cycle()).collect()
 }
 
 fn facts(stored: &Stored) -> Vec<(&'static str, String)> {
     let plan = &stored.plan;
-    let mut facts = vec![("Cluster", plan.cluster.name.clone()), ("Run", plan.run.to_string())];
-    let asked = format!("{} {}", plan.runbook, plan_view::parameters(plan).join(" "));
-    facts.push(("Asked for", plan.in_names(asked.trim())));
-    let (first, last) = (stored.events.first(), stored.events.last());
-    if let (Some(first), Some(last)) = (first, last) {
-        facts.push(("Began", rfc3339(first.at)));
-        let took = last.at.duration_since(first.at).unsigned_abs();
-        facts.push(("Last record", format!("{}, {} later", rfc3339(last.at), in_seconds(took))));
-    }
-    let mut who = "";
-    for event in &stored.events {
-        match &event.kind {
-            EventKind::Created { operator, .. } | EventKind::Resumed { operator, .. } => who = &operator.who,
-            EventKind::Consented { how, from, .. } => {
-                let from = match from {
-                    0 => String::new(),
-                    from => format!(", from step {} on", from + 1),
-                };
-                let how = format!("{who} at {} ({how}{from})", event.at.strftime("%H:%M:%S"));
-                facts.push(("Agreed to by", how));
-            }
-            EventKind::Abandoned { operator } => facts.push(("Abandoned by", operator.who.clone())),
-            _ => {}
-        }
+    let mut facts = vec![("Run", plan.run.to_string()), ("Cluster", plan.cluster.name.clone())];
+    facts.push(("Runbook", format!("{} (etcdops {})", plan.runbook, plan.made_by)));
+    let mut parameters = plan_view::parameters(plan);
+    parameters.retain(|parameter| parameter.split_once('=').is_none_or(|(_, value)| !value.is_empty()));
+    if !parameters.is_empty() {
+        facts.push(("Parameters", plan.in_names(&parameters.join(" "))));
     }
     if !plan.dead.is_empty() {
-        facts.push(("Taken for dead", plan.dead.join(", ")));
+        facts.push(("Declared dead", plan.dead.join(", ")));
     }
-    facts.push(("etcdops", plan.made_by.clone()));
+    for event in &stored.events {
+        let at = event.at.strftime("%Y-%m-%d %H:%M:%S UTC");
+        facts.push(match &event.kind {
+            EventKind::Created { operator, .. } => ("Started", format!("{at} by {}", operator.who)),
+            EventKind::Consented { how, .. } => ("Confirmation", how.clone()),
+            EventKind::Resumed { operator, adopted_from } => {
+                let from = adopted_from.as_ref().map(|host| format!(", with the journal from {host}"));
+                ("Resumed", format!("{at} by {}{}", operator.who, from.unwrap_or_default()))
+            }
+            EventKind::Ended { outcome, .. } => {
+                ("Ended", format!("{at}, {}", runs_view::of_outcome(*outcome).words().0))
+            }
+            EventKind::Abandoned { operator } => ("Abandoned", format!("{at} by {}", operator.who)),
+            _ => continue,
+        });
+    }
     facts
 }
 
-/// The losses of the steps that were started, and their warnings.
+/// The warnings of the run, and the reason for its end unless a step shows it.
+fn messages(stored: &Stored) -> Vec<String> {
+    let has_cause = stored.state.calls.values().any(|call| call.output().is_none());
+    let last = stored.events.iter().rposition(|event| matches!(event.kind, EventKind::Ended { .. }));
+    let texts = stored.events.iter().enumerate().filter_map(|(index, event)| match &event.kind {
+        EventKind::Said { text } | EventKind::HoldLost { text, .. } => Some(text.clone()),
+        EventKind::Ended { outcome: RunOutcome::Done, .. } => None,
+        EventKind::Ended { text, .. } if Some(index) == last && stored.state.ended.is_some() && !has_cause => {
+            Some(text.clone())
+        }
+        _ => None,
+    });
+    texts.collect()
+}
+
+/// The declared data loss and warnings, and the losses of the steps that were started.
 fn lost(plan: &Plan, calls: &[CallRow]) -> Vec<String> {
     let is_started = |number: usize| calls.iter().any(|call| call.number == number);
     let started = plan.steps.iter().zip(1..).filter(|(_, number)| is_started(*number));
-    let mut lost: Vec<String> = Vec::new();
+    let mut lost: Vec<String> = plan.summary.data_loss.iter().map(|loss| format!("Data loss: {loss}")).collect();
+    lost.extend(plan.summary.warnings.iter().cloned());
     for call in started.flat_map(|(step, _)| &step.calls) {
         for text in call.loses.clone().into_iter().chain(warning(call)) {
             if !lost.contains(&text) {
@@ -155,16 +198,21 @@ fn lost(plan: &Plan, calls: &[CallRow]) -> Vec<String> {
 
 fn remains(stored: &Stored) -> Vec<String> {
     let (plan, state) = (&stored.plan, &stored.state);
-    let mut remains: Vec<String> = left::doubtful(stored)
-        .into_iter()
-        .map(|call| format!("In doubt: {call}: begun, its end is not known."))
-        .collect();
-    remains.extend(left::texts(plan, state).into_iter().map(|left| format!("Not given back: {left}.")));
+    let doubtful = left::doubtful(stored).into_iter();
+    let mut remains: Vec<String> =
+        doubtful.map(|call| format!("Check a step whose outcome is unknown: {call}")).collect();
+    remains.extend(left::texts(plan, state).into_iter().map(|left| format!("Revert a temporary change: {left}")));
     if runs_view::standing(state).resumable() {
-        remains.push(format!("The run can be carried on: etcdops resume {}", plan.run));
+        remains.push(format!("Resume the run: etcdops resume {}", plan.run));
     }
+    if state.ended == Some(RunOutcome::Done) {
+        remains.extend(closing::next_step_texts(plan));
+    }
+    if !plan.summary.next_steps.is_empty() {
+        return remains;
+    }
+    // Runbooks without declared next steps describe the remaining work in notes.
     remains.extend(plan.notes.iter().filter(|note| plan_view::short::is_worth_showing(note)).cloned());
-    // Notes before the first change are about the plan, not about what remains.
     let changes = plan.steps.iter().skip_while(|step| step.risk == Risk::Look);
     for step in changes.filter(|step| state.is_done(&step.path)) {
         for call in &step.calls {
@@ -173,11 +221,6 @@ fn remains(stored: &Stored) -> Vec<String> {
                 let output = state.call(&step.path, call.host.as_deref()).and_then(CallState::output);
                 remains.extend(output.and_then(message).map(str::to_owned));
             }
-        }
-    }
-    for event in &stored.events {
-        if let EventKind::Said { text } = &event.kind {
-            remains.push(text.clone());
         }
     }
     remains
@@ -205,7 +248,13 @@ fn members(plan: &Plan, calls: &[CallRow]) -> (Vec<&'static str>, Vec<Vec<String
             || "not a member".to_owned(),
             |member| {
                 let role = if member.learner { "learner" } else { "voter" };
-                format!("{role}, {}", if member.up { "up" } else { "down" })
+                let state = match (member.up, member.id) {
+                    (true, _) => "up",
+                    (false, Some(id)) if model.waiting.contains(&id) => "running without quorum",
+                    (false, _) if !model.has_quorum() => "not serving",
+                    (false, _) => "down",
+                };
+                format!("{role}, {state}")
             },
         )
     };
@@ -260,6 +309,24 @@ mod tests {
         let lines = text.lines().filter(|line| !line.starts_with("    "));
         let outside = lines.collect::<Vec<_>>().join("\n");
         assert!(!outside.contains("<script") && !outside.contains("[a]("), "{text}");
+    }
+
+    #[test]
+    fn backticks_become_code_and_empty_parameters_are_omitted() {
+        let mut stored = stored("etcd-2");
+        stored.plan.parameters.insert("then".to_owned(), "".into());
+        assert!(render(&stored, ReportForm::Html).contains("<code>ss -ltnp</code>"));
+        assert!(render(&stored, ReportForm::Markdown).contains(" `ss -ltnp` "));
+        assert!(facts(&stored).iter().all(|(_, value)| !value.contains("then=")));
+    }
+
+    #[test]
+    fn a_member_that_runs_without_quorum_is_not_down() {
+        let mut plan = sample::plan();
+        plan.baseline.model = crate::engine::plan::sample::model(&["etcd-1", "etcd-2", "etcd-3"]);
+        let survivor = plan.baseline.model.members[0].id;
+        plan.baseline.model.waiting.extend(survivor);
+        assert_eq!(members(&plan, &[]).1[0][1], "voter, running without quorum");
     }
 
     #[test]

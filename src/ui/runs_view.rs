@@ -51,7 +51,7 @@ impl RunStanding {
     pub(super) fn words(self) -> (&'static str, Tone) {
         match self {
             Self::Done => ("done", Tone::Good),
-            Self::DoneUncleanly => ("done, unclean", Tone::Warning),
+            Self::DoneUncleanly => ("cleanup failed", Tone::Warning),
             Self::Failed => ("failed", Tone::Bad),
             Self::InDoubt => ("in doubt", Tone::Bad),
             Self::Stopped => ("stopped", Tone::Warning),
@@ -59,7 +59,7 @@ impl RunStanding {
             Self::Abandoned => ("abandoned", Tone::Faint),
             Self::Running => ("running", Tone::Strong),
             Self::Crashed => ("crashed", Tone::Bad),
-            Self::Elsewhere => ("no end known", Tone::Warning),
+            Self::Elsewhere => ("unknown", Tone::Warning),
             Self::Unreadable => ("unreadable", Tone::Bad),
         }
     }
@@ -139,17 +139,23 @@ pub fn standing(state: &State) -> RunStanding {
         return RunStanding::Abandoned;
     }
     match state.ended {
-        Some(RunOutcome::Done) => RunStanding::Done,
-        Some(RunOutcome::DoneUncleanly) => RunStanding::DoneUncleanly,
-        Some(RunOutcome::Failed) => RunStanding::Failed,
-        Some(RunOutcome::InDoubt) => RunStanding::InDoubt,
-        Some(RunOutcome::Stopped) => RunStanding::Stopped,
-        Some(RunOutcome::Refused) => RunStanding::Refused,
+        Some(outcome) => of_outcome(outcome),
         None => match state.operator.as_ref().and_then(operator::lives) {
             Some(true) => RunStanding::Running,
             Some(false) => RunStanding::Crashed,
             None => RunStanding::Elsewhere,
         },
+    }
+}
+
+pub(super) const fn of_outcome(outcome: RunOutcome) -> RunStanding {
+    match outcome {
+        RunOutcome::Done => RunStanding::Done,
+        RunOutcome::DoneUncleanly => RunStanding::DoneUncleanly,
+        RunOutcome::Failed => RunStanding::Failed,
+        RunOutcome::InDoubt => RunStanding::InDoubt,
+        RunOutcome::Stopped => RunStanding::Stopped,
+        RunOutcome::Refused => RunStanding::Refused,
     }
 }
 
@@ -160,7 +166,7 @@ pub fn table(rows: &[RunRow]) -> Table {
         Column::Name("STATE"),
         Column::Name("STEPS"),
         Column::Name("CLUSTER"),
-        Column::Prose("WHAT"),
+        Column::Prose("TITLE"),
         Column::Name("BY"),
     ]);
     for row in rows {
@@ -203,7 +209,7 @@ mod tests {
         assert_eq!(
             table(&[row, unreadable("2026-11-19-0900-aaaa", "line 3 is damaged")]).render(Paint::PLAIN, Some(100)),
             "\
-RUN                   STATE       STEPS  CLUSTER    WHAT               BY
+RUN                   STATE       STEPS  CLUSTER    TITLE              BY
 2026-11-20-1304-k3f9  failed      1/4    tools-k8s  Restart etcd-2     ada@bastion-1
 2026-11-19-0900-aaaa  unreadable                    line 3 is damaged"
         );

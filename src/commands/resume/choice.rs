@@ -11,7 +11,7 @@ use crate::ui::runs_view::{self, RunRow, RunStanding};
 pub(super) async fn find_own(context: &Context, prefix: Option<&str>) -> Result<Stored, Failure> {
     let store = context.runs();
     let wrong = |error: &dyn std::error::Error| {
-        Failure::of(Exit::Usage, error).hint("of a run begun on another bastion: etcdops resume RUN --from HOST")
+        Failure::of(Exit::Usage, error).hint("if it was started on another machine: etcdops resume RUN --from HOST")
     };
     let load = |name: &str| {
         let run = store.find(name).map_err(|error| wrong(&error))?;
@@ -23,7 +23,7 @@ pub(super) async fn find_own(context: &Context, prefix: Option<&str>) -> Result<
     let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
     for row in rows.iter().filter(|row| row.state == RunStanding::Unreadable) {
         let why = row.problem.as_deref().unwrap_or_default();
-        context.ui.warn(&format!("run {} is passed over: {why}", row.id));
+        context.ui.warn(&format!("skipping run {}: {why}", row.id));
     }
     let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == RunStanding::Running).collect();
     let has_replaced =
@@ -33,7 +33,7 @@ pub(super) async fn find_own(context: &Context, prefix: Option<&str>) -> Result<
         if let Some(recovery) = recovery {
             let (run, recovery) = (&row.id, &recovery.id);
             let text = format!(
-                "run {run} is passed over: it is from before the recovery {recovery}; to give it up: etcdops runs abandon {run}"
+                "skipping run {run}, which predates the recovery {recovery}. To abandon it: etcdops runs abandon {run}"
             );
             context.ui.warn(&context.ui.with_cluster_flags(&text));
         }
@@ -62,8 +62,8 @@ fn newest<'r>(open: &[&'r RunRow], chosen: Option<&str>) -> Result<&'r RunRow, F
             let of =
                 |row: &&RunRow| format!("{} of {}", row.id, row.cluster.as_deref().unwrap_or("an unknown cluster"));
             let text = chosen.map_or_else(
-                || "runs of several clusters are unfinished".to_owned(),
-                |chosen| format!("no run of {chosen} is unfinished"),
+                || "several clusters have unfinished runs".to_owned(),
+                |chosen| format!("{chosen} has no unfinished run"),
             );
             let all: Vec<String> = open.iter().map(of).collect();
             Err(Failure::usage(text).cause(format!("unfinished: {}", all.join(", "))).hint("etcdops resume RUN"))
@@ -77,18 +77,18 @@ pub(super) async fn run_of_marker(host: &str, transport: &dyn Transport) -> Resu
     let marker = lock::read(transport, host).await?;
     let run = marker.map(|marker| marker.run);
     run.ok_or_else(|| {
-        Failure::usage(format!("{host} has no marker of a run: none is unfinished there"))
+        Failure::usage(format!("no unfinished run has locked {host}"))
             .cause("nothing was changed")
-            .hint("etcdops runs list; of a run that has ended: etcdops resume RUN --from HOST")
+            .hint("to list the runs of this machine: etcdops runs list\nto resume a run that holds no lock: etcdops resume RUN --from HOST")
     })
 }
 
 /// There is nothing to resume, but its markers are still there.
 pub(super) fn no_record(run: &RunId, host: &str) -> Failure {
-    Failure::usage(format!("neither this machine nor any host that answers has a record of run {run}"))
-        .cause("it was cut off before its first change; nothing was changed")
+    Failure::usage(format!("no journal of run {run} found on this machine or on any reachable host"))
+        .cause("it was killed before its first change, so nothing was changed")
         .hint(format!(
-            "on the machine that started it: `etcdops resume {run}`; if that machine is lost: `etcdops runs abandon {run} --from {host}`"
+            "on the machine that started it: etcdops resume {run}\nif that machine is lost: etcdops runs abandon {run} --from {host}"
         ))
 }
 
@@ -106,7 +106,7 @@ mod tests {
         assert_eq!(newest(&[&lab, &old], None), Ok("2".to_owned()));
         let refused = |open: &[&RunRow], chosen| newest(open, chosen).unwrap_err().what;
         assert_eq!(refused(&[&prod], Some("lab")), "no run of lab is unfinished");
-        assert_eq!(refused(&[&prod, &lab], None), "runs of several clusters are unfinished");
+        assert_eq!(refused(&[&prod, &lab], None), "several clusters have unfinished runs");
         assert_eq!(refused(&[], Some("lab")), "no run to resume");
     }
 

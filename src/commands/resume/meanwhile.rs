@@ -46,7 +46,7 @@ pub(super) async fn look_again(
         return Err(failure);
     }
     if let Some(change) = change_since(expected, &now) {
-        context.ui.warn(&format!("{} is not as this run left it: {change}", cluster.name));
+        context.ui.warn(&format!("{} has changed since the run stopped: {change}", cluster.name));
     }
     if now.quorum_proved && left::expects_silence(&stored.plan, &stored.state) {
         return Err(served_again(&stored.id, &now));
@@ -65,10 +65,10 @@ fn of_another_cluster(stored: &Stored, expected: &Model, now: &Observed) -> Opti
     }
     let run = &stored.id;
     Some(
-        Failure::refused(format!("run {run} belongs to the cluster before a recovery"))
-            .cause(format!("its cluster had the ID {planned}; the one that answers has {found}"))
+        Failure::refused(format!("cannot resume run {run}: the cluster has been recovered since"))
+            .cause(format!("The cluster ID changed from {planned} to {found}."))
             .cause("nothing was changed")
-            .hint(format!("etcdops runs abandon {run}, then etcdops health")),
+            .hint(format!("abandon the run: etcdops runs abandon {run}\nthen check the cluster: etcdops health")),
     )
 }
 
@@ -91,9 +91,9 @@ fn change_since(then: &Model, now: &Observed) -> Option<String> {
 fn loses_later_writes(stored: &Stored, now: &Observed) -> Option<String> {
     let is_lost = now.quorum_proved && left::will_replace_cluster(&stored.plan, &stored.state);
     is_lost.then(|| {
-        let revision = now.highest_revision().map(|revision| format!(", at revision {revision}"));
+        let revision = now.highest_revision().map(|revision| format!(" at revision {revision}"));
         format!(
-            "{} serves{}, and this run replaces all its data: what was written since the run began is lost as well; to keep the cluster as it is: etcdops runs abandon {}",
+            "{} is serving{}, and this run replaces all its data. Writes since the start of the run will also be lost. To keep the cluster unchanged: etcdops runs abandon {}",
             stored.plan.cluster.name,
             revision.unwrap_or_default(),
             stored.id
@@ -104,10 +104,10 @@ fn loses_later_writes(stored: &Stored, now: &Observed) -> Option<String> {
 fn served_again(run: &RunId, now: &Observed) -> Failure {
     let serving = now.members.iter().filter(|seen| seen.standing == Standing::Healthy).map(name);
     let serving: Vec<String> = serving.collect();
-    Failure::refused(format!("run {run} would make a second cluster: the old one serves again"))
-        .cause(format!("it has a quorum: {}", serving.join(", ")))
+    Failure::refused(format!("cannot resume run {run}: it would create a second cluster"))
+        .cause(format!("The original cluster has quorum again: {}", serving.join(", ")))
         .cause("nothing was changed")
-        .hint(format!("to keep the cluster that serves: etcdops runs abandon {run}, then etcdops health"))
+        .hint(format!("to keep the original cluster: etcdops runs abandon {run}\nthen check it: etcdops health"))
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ use crate::ui::runs_view::{self, RunStanding};
 pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, yes: bool) -> Result<Exit, Failure> {
     let run = match from {
         None => AdoptedRun::own(find(&context.runs(), Some(run)).map_err(|failure| {
-            failure.hint("of a run begun on another bastion: `etcdops runs abandon RUN --from HOST`")
+            failure.hint("if it was started on another machine: etcdops runs abandon RUN --from HOST")
         })?),
         Some(host) => {
             let (settings, transport) = context.connected().await?;
@@ -50,7 +50,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     let state = runs_view::standing(&stored.state);
     if matches!(state, RunStanding::Done | RunStanding::Refused) {
         if !clear_old_markers(context, stored).await? {
-            context.ui.say(&format!("Run {} has ended; there is nothing to give up.", stored.id));
+            context.ui.say(&format!("Run {} has already finished. Nothing to abandon.", stored.id));
         }
         return Ok(Exit::Done);
     }
@@ -91,13 +91,13 @@ pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &S
     }
     let left = lock::clear(&plan.run, &transport, &markers).await;
     if !left.is_empty() {
-        return Err(Failure::new(Exit::Failed, format!("the marker of run {} could not be cleared", stored.id))
-            .cause(format!("it is still on {}", left.join(", ")))
-            .hint("etcdops config check, then the same again"));
+        return Err(Failure::new(Exit::Failed, format!("failed to remove the lock of run {}", stored.id))
+            .cause(format!("Still locked: {}", left.join(", ")))
+            .hint("test the connections, then try again: etcdops config check"));
     }
     let hosts: Vec<&str> = markers.iter().map(|(host, _)| host.as_str()).collect();
     context.ui.say(&format!(
-        "Run {} has ended; its marker was still on {} and is taken away.",
+        "Run {} has already finished. Removed its stale lock from {}.",
         stored.id,
         hosts.join(", ")
     ));
@@ -107,17 +107,18 @@ pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &S
 /// Asks for a typed confirmation: the run can never be resumed, and what it holds stays.
 async fn confirm_abandon(context: &Context, stored: &Stored, restarts: &Restarts, yes: bool) -> Result<(), Failure> {
     let name = &stored.plan.cluster.name;
-    let mut detail: Vec<String> = left::doubtful(stored).into_iter().map(|call| format!("in doubt: {call}")).collect();
+    let mut detail: Vec<String> =
+        left::doubtful(stored).into_iter().map(|call| format!("Outcome unknown: {call}")).collect();
     let stopped = restarts.hosts();
     for left in left::all(&stored.plan, &stored.state) {
         let is_started =
             left.call.host.as_ref().is_some_and(|host| stopped.contains(&host.as_str())) && left.proof_is_end;
-        let what = if is_started { "is started again" } else { "stays as it is" };
+        let what = if is_started { "Will be started again" } else { "Will not be reverted" };
         detail.push(format!("{what}: {}", left.text()));
     }
-    detail.push("it can never be resumed; the next run does not know how far it came".to_owned());
+    detail.push("An abandoned run cannot be resumed.".to_owned());
     let question = Question {
-        text: format!("Give up run {} ({}) on {name}? Type the cluster's name to agree", stored.id, stored.plan.title),
+        text: format!("Abandon run {} ({}) on cluster {name}?", stored.id, stored.plan.title),
         detail,
         kind: QuestionKind::Typed(name.clone()),
     };
@@ -152,7 +153,7 @@ async fn give_up(
     let all: Vec<&Host> = cluster.hosts.iter().collect();
     let (cleared, left) =
         tokio::join!(clear_markers(cluster, &stored.id, transport, ""), leftovers::ask(&all, transport, CALL_BOUND));
-    ui.say(&format!("Run {} is given up.", stored.id));
+    ui.say(&format!("Abandoned run {}.", stored.id));
     report_manual_steps(context, stored);
     report_fenced_hosts(context, stored, &left);
     changed_settings::report(context, stored, transport).await;
@@ -168,7 +169,7 @@ async fn give_up(
         for (host, path) in left::files(&stored.plan, &stored.state) {
             ui.warn(&format!("{host} may still have {path}"));
         }
-        ui.warn(&format!("old data was not looked for: {}", failure.what));
+        ui.warn(&format!("failed to search for old data: {}", failure.what));
     }
     Ok(Exit::Done)
 }
@@ -205,19 +206,19 @@ fn unfinished_member(member: &Member, cluster: &ClusterConfig) -> Option<(String
     let place = host.as_ref().map(|host| format!(" on {host}")).unwrap_or_default();
     let (what, first) = match (member.started(), member.learner) {
         (true, false) => return None,
-        (true, true) => ("is a learner and does not vote", format!("etcdops promote-member {id}")),
+        (true, true) => ("is still a learner", format!("etcdops promote-member {id}")),
         (false, learner) => (
             if learner {
                 "is a learner that has never started"
             } else {
-                "votes and has never started: it counts as one that is down"
+                "is a voter that has never started, so it counts as down"
             },
             format!("etcdops add-member {}", host.unwrap_or_else(|| "HOST".to_owned())),
         ),
     };
     Some((
-        format!("member {id}{place}, which the run has added, {what}"),
-        format!("{first} carries on with it; or take it out: etcdops remove-member {id}"),
+        format!("the new member {id}{place} {what}"),
+        format!("to finish adding it: {first}\nto remove it: etcdops remove-member {id}"),
     ))
 }
 
@@ -245,13 +246,13 @@ fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::Le
     let fenced: Vec<&str> = fenced.map(|(host, _)| host.as_str()).collect();
     if !fenced.is_empty() {
         let hosts = fenced.join(", ");
-        ui.warn(&format!("etcd is stopped and fenced on {hosts}: nothing starts it there"));
+        ui.warn(&format!("etcd is stopped and fenced on {hosts}, and will not start by itself"));
         let is_restored =
             stored.plan.runbook == "recover-from-backup" && left::has_replaced_cluster(&stored.plan, &stored.state);
         ui.hint(if is_restored {
-            "etcdops recover: it offers the data from before the run, too; `etcdops recover --start` would start the restored data"
+            "to see all options, including the data from before the run: etcdops recover\nto start with the restored data: etcdops recover --start"
         } else {
-            "to start a member as it was: etcdops recover --start; for every other way: etcdops recover; a host that has left the cluster stays so until etcdops add-member"
+            "to start the members unchanged: etcdops recover --start\nto see other options: etcdops recover\nto rejoin a host that was removed: etcdops add-member"
         });
     }
 }
@@ -261,7 +262,7 @@ fn report_manual_steps(context: &Context, stored: &Stored) {
     for step in left::owed(&stored.plan, &stored.state) {
         for call in step.calls.iter().filter(|call| call.action.name != "note") {
             let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
-            ui.warn(&format!("still to do by hand: {place}{}", call.describe));
+            ui.warn(&format!("manual cleanup needed: {place}{}", call.describe));
             for command in manual(&stored.plan, step, call, &Units::new()) {
                 ui.talk(&format!("    {}", command.replace('\n', "\n    ")));
             }

@@ -26,7 +26,7 @@ pub(super) async fn report(context: &Context, stored: &Stored, transport: &dyn T
             next_start::ask(&hosts, transport, CALL_BOUND.0)
         );
         if before.as_ref().is_some_and(|before| before.kind.is_none()) {
-            ui.warn(&format!("{name}: the run has changed {path}, of which no earlier version is kept"));
+            ui.warn(&format!("{name}: the run changed {path}. No previous version was saved."));
             continue;
         }
         let unit = unit.first().map(|(_, unit)| unit);
@@ -37,15 +37,15 @@ pub(super) async fn report(context: &Context, stored: &Stored, transport: &dyn T
         if since.as_deref() == Some("") {
             continue;
         }
-        ui.warn(&format!("{name}: the run has changed {path}; the file from before is {kept}"));
+        ui.warn(&format!("{name}: the run changed {path}. The previous version is {kept}"));
         // Another run or an operator may have changed it again.
         if since.is_some_and(|since| change.is_some_and(|change| change.contains(&since))) {
             let then = if unit.is_some_and(|unit| unit.main_pid.is_some()) { "restart" } else { "start" };
             let command = manifest.map_or_else(|| put_back(&kept, path), |(place, _)| join(["cp", &kept, place]));
-            ui.talk(&format!("    to put it back, on {name}: {command}"));
+            ui.talk(&format!("    to revert it, run on {name}: {command}"));
             ui.talk(&ui.with_cluster_flags(&format!("    then: etcdops {then} {}", quote(name))));
         } else {
-            ui.talk("    the cluster may need the new one by now: compare the two before you put the old one back");
+            ui.talk("    The cluster may now depend on the new version. Compare both before you revert it.");
         }
     }
 }

@@ -6,6 +6,7 @@ use crate::engine::event::Event;
 use crate::engine::run::present;
 use crate::engine::run::store::Stored;
 use crate::session::{Context, Exit, Failure, signals};
+use crate::ui::lines::Lines;
 use crate::ui::live;
 use crate::ui::runs_view::{self, RunStanding};
 
@@ -24,7 +25,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: Stored, plan: b
         show_plan(ui, &stored);
     }
     let store = context.runs();
-    let mut renderer = live::renderer(ui, &[]);
+    let mut renderer = if ui.is_json() { live::renderer(ui, &[]) } else { live::by_step(ui, Lines::new(ui)) };
     let mut shown = 0;
     let mut now: Vec<Event> = Vec::new();
     let mut stop = std::pin::pin!(signals::stop());

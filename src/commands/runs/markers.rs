@@ -22,16 +22,14 @@ pub(super) async fn clear_markers(
     let looks = hosts.iter().map(|host| lock::read(transport, host));
     let found = join_all(looks).await;
     let uncleared = hosts.iter().zip(found).filter_map(|(host, marker)| match marker {
-        Ok(marker) => {
-            marker.is_some_and(|marker| marker.run == *run).then(|| format!("{host}: its marker is still there"))
-        }
+        Ok(marker) => marker.is_some_and(|marker| marker.run == *run).then(|| format!("{host} is still locked")),
         Err(error) => Some(format!("{host}: {}", error.message)),
     });
     let uncleared: Vec<String> = uncleared.collect();
     if uncleared.is_empty() {
         return Ok(());
     }
-    let failure = Failure::new(Exit::Failed, "the run's marker could not be cleared everywhere");
+    let failure = Failure::new(Exit::Failed, "failed to unlock all hosts");
     let failure = uncleared.into_iter().fold(failure, Failure::cause);
-    Err(failure.hint(format!("once they can be reached: `etcdops runs abandon {run}{from}`")))
+    Err(failure.hint(format!("once they are reachable: etcdops runs abandon {run}{from}")))
 }

@@ -27,30 +27,29 @@ pub(super) async fn give_up(
         match marker {
             Ok(Some(marker)) if marker.run == *run => standing.push((host, marker)),
             Ok(_) => {}
-            Err(error) => silent.push(format!("{host} cannot be asked: {}", error.message)),
+            Err(error) => silent.push(format!("{host} is unreachable: {}", error.message)),
         }
     }
     let Some((_, marker)) = standing.first() else {
-        let failure = Failure::usage(format!("no host that answers has a record or a marker of run {run}"));
+        let failure = Failure::usage(format!("run {run} not found on any reachable host"));
         let failure = silent.into_iter().fold(failure, Failure::cause);
-        return Err(failure.cause("nothing was changed").hint("`etcdops health` names the runs that left markers"));
+        return Err(failure
+            .cause("nothing was changed")
+            .hint("to list the runs that have locked hosts: etcdops health"));
     };
     let hosts: Vec<&str> = standing.iter().map(|(host, _)| *host).collect();
     let mut detail = vec![
-        format!("its marker has been on {} since {}", hosts.join(", "), marker.since),
-        "no host that answers has a record of it: it was cut off before its first change".to_owned(),
+        format!("It has locked {} since {}.", hosts.join(", "), marker.since),
+        "No reachable host has its journal, so it was killed before its first change.".to_owned(),
     ];
     detail.extend(silent);
     let question = Question {
-        text: format!(
-            "Give up run {run} of {} ({}) on {}? Type the cluster's name to agree",
-            marker.who, marker.doing, cluster.name
-        ),
+        text: format!("Abandon run {run} of {} ({}) on cluster {}?", marker.who, marker.doing, cluster.name),
         detail,
         kind: QuestionKind::Typed(cluster.name.clone()),
     };
     confirm(context, &question, yes, "nothing was changed").await?;
     let cleared = clear_markers(cluster, run, transport, &format!(" --from {from}")).await;
-    context.ui.say(&format!("Run {run} is given up."));
+    context.ui.say(&format!("Abandoned run {run}."));
     cleared.map(|()| Exit::Done)
 }

@@ -168,7 +168,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
                 self.waiting(&why);
                 return Turn::Again;
             }
-            why = format!("nothing could be seen for {SILENCE}: {why}");
+            why = format!("no response for {SILENCE}: {why}");
         }
         if so_far.in_doubt() {
             return Turn::End(CallEnd::InDoubt { why });
@@ -196,13 +196,13 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             && so_far.in_doubt()
             && so_far.started_at.is_some_and(|at| self.driver.transport.now() < later(at, doubt))
         {
-            self.waiting(&format!("{saw}; an earlier call may still take effect"));
+            self.waiting(&format!("{saw}; an earlier attempt may still take effect"));
             return Ok(Turn::Again);
         }
         let next = self.action.call(&self.site(), seen);
         match next.filter(|next| self.last_call.as_ref() != Some(next)) {
             Some(call) if self.unanswered && is_change_on_host(&call) => {
-                let why = format!("{saw}; whether an earlier call still runs on {} is not known", self.place());
+                let why = format!("{saw}; an earlier attempt may still be running on {}", self.place());
                 Ok(self.unknown(why, so_far, seen))
             }
             Some(call) => self.start(call, so_far, seen, early_guards).await,
@@ -213,7 +213,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
     /// Repeats the probe without a call, until the step's timeout.
     fn wait_for_effect(&self, saw: &str) -> Turn {
         if !self.has_time() {
-            return Turn::End(CallEnd::Failed { why: format!("out of time; last seen: {saw}"), hint: None });
+            return Turn::End(CallEnd::Failed { why: format!("timed out (last state: {saw})"), hint: None });
         }
         self.waiting(saw);
         Turn::Again

@@ -153,7 +153,7 @@ impl<'a, 'r> Driver<'a, 'r> {
     async fn all_steps(&self) -> Result<RunOutcome, Halt> {
         loop {
             if self.interrupt.stop_after_this() && !self.recorder.with_state(|state| state.stopping) {
-                self.recorder.record(EventKind::Interrupted { how: "after this call".to_owned() })?;
+                self.recorder.record(EventKind::Interrupted { how: "after the current step".to_owned() })?;
             }
             match self.recorder.with_state(|state| next(self.plan, state)) {
                 Next::Step(place) => match self.step(&self.plan.steps[place]).await {

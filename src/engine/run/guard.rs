@@ -8,12 +8,12 @@ use crate::cluster::observed::Observed;
 /// `down`: hosts whose member may have been stopped by another call of the same step.
 pub fn differs(model: &Model, observed: &Observed, down: &[String]) -> Option<String> {
     if !observed.member_list_known {
-        return without(model, down).has_quorum().then(|| "no member gives the member list any more".to_owned());
+        return without(model, down).has_quorum().then(|| "no member returns the member list".to_owned());
     }
     if let (Some(planned), Some(found)) = (model.cluster_id, observed.cluster_id)
         && planned != found
     {
-        return Some(format!("the cluster ID is {found}, the plan is about {planned}"));
+        return Some(format!("the cluster ID is {found}, but the plan expects {planned}"));
     }
     let now = observed.model();
     for planned in &model.members {
@@ -25,7 +25,7 @@ pub fn differs(model: &Model, observed: &Observed, down: &[String]) -> Option<St
             None => return Some(format!("{} is no longer a member", planned.name)),
             Some(found) if found.learner != planned.learner => {
                 let is = if found.learner { "a learner" } else { "a voter" };
-                return Some(format!("{} is {is}, the plan expects otherwise", planned.name));
+                return Some(format!("{} is {is}, which the plan does not expect", planned.name));
             }
             Some(_) => {}
         }
@@ -53,8 +53,14 @@ pub fn differs(model: &Model, observed: &Observed, down: &[String]) -> Option<St
 pub fn costs_quorum(observed: &Observed, host: &str) -> Option<String> {
     let now = observed.model();
     let then = without(&now, &[host.to_owned()]);
-    (now.has_quorum() && !then.has_quorum())
-        .then(|| format!("quorum would be lost without {host} (now: {}; then: {})", now.strip(), then.strip()))
+    (now.has_quorum() && !then.has_quorum()).then(|| {
+        format!(
+            "quorum would be lost without {host} ({} of {} voters up, {} needed)",
+            now.healthy_voters(),
+            now.voter_count(),
+            now.needed()
+        )
+    })
 }
 
 /// How a start has changed the member list; `None`: it has not, or no member reports the list.
@@ -65,7 +71,7 @@ pub fn members_removed(model: &Model, observed: &Observed) -> Option<String> {
     if let (Some(planned), Some(found)) = (model.cluster_id, observed.cluster_id)
         && planned != found
     {
-        return Some(format!("the members are a cluster of their own, {found} instead of {planned}"));
+        return Some(format!("the members formed a separate cluster with ID {found} instead of {planned}"));
     }
     let listed = |member: &&ModelMember| member.id.is_none_or(|id| observed.by_id(id).is_some());
     let gone: Vec<&str> =

@@ -52,15 +52,15 @@ pub trait Journal: Send {
 
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    #[error("the journal cannot be written: {0}")]
+    #[error("failed to write the journal: {0}")]
     Write(#[from] FileError),
-    #[error("{path}: cannot be read: {source}")]
+    #[error("failed to read {path}: {source}")]
     Read { path: PathBuf, source: std::io::Error },
     #[error("{path}, line {line}: {why}")]
     Damaged { path: PathBuf, line: usize, why: String },
     #[error("{path}: {why}")]
     Newer { path: PathBuf, why: String },
-    #[error("{path} has {mebibytes} MiB: no run of etcdops writes more than {} MiB", LONGEST >> 20)]
+    #[error("{path} is too large for a journal: {mebibytes} MiB, the limit is {} MiB", LONGEST >> 20)]
     TooLong { path: PathBuf, mebibytes: u64 },
     #[error("{0}")]
     Other(String),

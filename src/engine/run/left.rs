@@ -107,10 +107,10 @@ pub fn unfinished(plan: &Plan, state: &State) -> Vec<String> {
     if !state.changes_began || state.abandoned || state.ended == Some(RunOutcome::Done) {
         return Vec::new();
     }
-    let mut found: Vec<String> = texts(plan, state).into_iter().map(|text| format!("not given back: {text}")).collect();
-    found.extend(in_doubt(plan, state).into_iter().map(|call| format!("{call}: begun, its end is not known")));
+    let mut found: Vec<String> = texts(plan, state).into_iter().map(|text| format!("not reverted: {text}")).collect();
+    found.extend(in_doubt(plan, state).into_iter().map(|call| format!("outcome unknown: {call}")));
     if found.is_empty() && has_replaced_cluster(plan, state) {
-        found.push("the cluster is only half recovered".to_owned());
+        found.push("the cluster is only partly recovered".to_owned());
     }
     found
 }

@@ -196,15 +196,18 @@ impl Locking<'_> {
     /// What to do about a host that cannot be locked.
     fn after_failure(&self, host: &str, needed: bool, error: &CallError) -> String {
         if !needed {
-            return format!("put that right, or switch {host} off");
+            return format!("fix the cause, or power off {host}");
         }
         if !matches!(error.fault, Fault::Connect | Fault::Timeout) {
-            return "put that right: the run works there".to_owned();
+            return "fix the cause, because the run has steps on that host".to_owned();
         }
-        let give_up = if self.adopt { format!("etcdops runs abandon {}; then ", self.plan.run) } else { String::new() };
+        let give_up = if self.adopt {
+            format!("if it is gone for good, abandon the run: etcdops runs abandon {}\n", self.plan.run)
+        } else {
+            String::new()
+        };
         format!(
-            "the run works there: switch {host} on (etcdops config check tries the way to it); if it is permanently lost: {give_up}etcdops \
-             health names the way to replace it"
+            "power on {host}, then test the connection: etcdops config check\n{give_up}to see how to replace it: etcdops health"
         )
     }
 }
@@ -229,12 +232,12 @@ impl LockLost {
     fn of(plan: &Plan, life: &Life, host: &str, marker: Option<&Marker>) -> Option<Self> {
         let run = &plan.run;
         match marker {
-            None => Some(Self::Gone(format!("the run's marker on {host} is gone; was it abandoned?"))),
+            None => Some(Self::Gone(format!("the lock on {host} is gone, so the run may have been abandoned"))),
             Some(marker) if marker.run != *run => {
                 Some(Self::Other(format!("{host} was taken over by run {} of {}", marker.run, marker.who)))
             }
             Some(marker) if marker.life() != *life => Some(Self::Adopted(format!(
-                "{} has taken this run over, from {host}, as process {} since {}",
+                "{} took over this run on {host} (process {}, since {})",
                 marker.who, marker.pid, marker.since
             ))),
             Some(_) => None,

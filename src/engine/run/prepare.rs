@@ -61,7 +61,7 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
                 break;
             }
         }
-        let why = "the plan asks for more and more; a fact depends on itself".to_owned();
+        let why = "planning does not finish because a fact depends on itself".to_owned();
         Err(vec![Refusal::at("", why)])
     })
 }

@@ -36,7 +36,7 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
             recorder.show(EventKind::Waiting {
                 step: step.path.clone(),
                 host: Some(host.to_owned()),
-                text: format!("{host} has not come back from its reboot yet: {error}"),
+                text: format!("{host} is still rebooting: {error}"),
             });
             transport.pause(PAUSE).await;
         }

@@ -33,13 +33,13 @@ pub enum StoreError {
     Journal(#[from] JournalError),
     #[error(transparent)]
     Id(#[from] RunIdError),
-    #[error("the folder of runs, {path}, cannot be read: {source}")]
+    #[error("failed to list the runs in {path}: {source}")]
     List { path: PathBuf, source: std::io::Error },
-    #[error("another process of this machine is at work on run {0}: wait for it, or interrupt it there with Ctrl-C")]
-    Busy(RunId),
     #[error(
-        "run {0} went on in the meantime: another process of this machine has worked on it; see how far it is: etcdops runs show {0}"
+        "run {0} is in use by another process on this machine. Wait for it, or interrupt it with Ctrl-C in its terminal."
     )]
+    Busy(RunId),
+    #[error("another process has continued run {0} in the meantime. Check its state: etcdops runs show {0}")]
     WentOn(RunId),
 }
 

@@ -3,7 +3,7 @@
 use minijinja::HtmlEscape;
 
 use super::rows::CallRow;
-use super::{ReportPart, RunSummary};
+use super::{ReportPart, RunSummary, code_spans};
 use crate::base::duration::in_seconds;
 use crate::base::printable::harmless;
 
@@ -12,6 +12,16 @@ const STYLE: &str = include_str!("style.css");
 /// Text between tags and in attributes.
 fn escaped(text: &str) -> String {
     HtmlEscape(&harmless(text)).to_string()
+}
+
+/// The same, with words in backticks marked as code.
+fn prose(text: &str) -> String {
+    let mut out = String::new();
+    for (part, is_code) in code_spans(text) {
+        let (open, close) = if is_code { ("<code>", "</code>") } else { ("", "") };
+        out.extend([open, &escaped(part), close]);
+    }
+    out
 }
 
 pub(super) fn page(title: &str, outcome: &RunSummary, parts: &[ReportPart]) -> String {
@@ -32,21 +42,23 @@ pub(super) fn page(title: &str, outcome: &RunSummary, parts: &[ReportPart]) -> S
 fn written(part: &ReportPart) -> String {
     match part {
         ReportPart::Heading(text) => format!("<h2>{}</h2>\n", escaped(text)),
-        ReportPart::Text(text) => format!("<p>{}</p>\n", escaped(text)),
+        ReportPart::Subheading(text) => format!("<h3>{}</h3>\n", prose(text)),
+        ReportPart::Text(text) => format!("<p>{}</p>\n", prose(text)),
         ReportPart::Facts(facts) => {
             let rows = facts.iter();
             let rows: String =
                 rows.map(|(name, value)| format!("<dt>{}</dt><dd>{}</dd>\n", escaped(name), escaped(value))).collect();
             format!("<dl>\n{rows}</dl>\n")
         }
-        ReportPart::List(items) => {
-            let items: String = items.iter().map(|item| format!("<li>{}</li>\n", escaped(item))).collect();
-            format!("<ul>\n{items}</ul>\n")
+        ReportPart::List(items) | ReportPart::Numbered(items) => {
+            let tag = if matches!(part, ReportPart::List(_)) { "ul" } else { "ol" };
+            let items: String = items.iter().map(|item| format!("<li>{}</li>\n", prose(item))).collect();
+            format!("<{tag}>\n{items}</{tag}>\n")
         }
         ReportPart::Table(head, rows) => {
             let head: String = head.iter().map(|name| format!("<th>{}</th>", escaped(name))).collect();
             let rows = rows.iter().map(|row| {
-                let cells: String = row.iter().map(|cell| format!("<td>{}</td>", escaped(cell))).collect();
+                let cells: String = row.iter().map(|cell| format!("<td>{}</td>", prose(cell))).collect();
                 format!("<tr>{cells}</tr>\n")
             });
             let rows: String = rows.collect();
@@ -55,8 +67,8 @@ fn written(part: &ReportPart) -> String {
         ReportPart::Steps(calls) => {
             let rows: String = calls.iter().map(step).collect();
             format!(
-                "<table class=\"steps\">\n<thead><tr><th>Step</th><th>What</th><th>Began</th><th>Took</th>\
-                 <th class=\"time\">When</th></tr></thead>\n<tbody>\n{rows}</tbody>\n</table>\n"
+                "<table class=\"steps\">\n<thead><tr><th>Step</th><th>Action</th><th>Started</th><th>Duration</th>\
+                 <th class=\"time\">Timeline</th></tr></thead>\n<tbody>\n{rows}</tbody>\n</table>\n"
             )
         }
         ReportPart::Verbatim(text) => format!("<pre>{}</pre>\n", escaped(text)),
@@ -67,14 +79,14 @@ fn step(call: &CallRow) -> String {
     let class = if call.is_good() { "good" } else { "bad" };
     let output = call.output();
     let output =
-        if output.is_empty() { String::new() } else { format!("<div class=\"output\">{}</div>", escaped(&output)) };
+        if output.is_empty() { String::new() } else { format!("<div class=\"output\">{}</div>", prose(&output)) };
     let attempts = if call.attempts > 1 { format!(", {} attempts", call.attempts) } else { String::new() };
     let host = call.unnamed_host().map_or_else(String::new, |host| format!(" <b>{}</b>", escaped(host)));
     format!(
         "<tr><td>{}</td><td>{}{host} <span class=\"{class}\">{}{attempts}</span>{output}</td><td>{}</td><td>{}</td>\
          <td class=\"time\"><i class=\"{class}\" style=\"margin-left:{:.1}%;width:{:.1}%\"></i></td></tr>\n",
         call.number,
-        escaped(&call.what),
+        prose(&call.what),
         call.outcome(),
         call.began.strftime("%H:%M:%S"),
         in_seconds(call.took),

@@ -1,12 +1,12 @@
 //! The report as Markdown, for a ticket or a repository.
 
 use super::rows::CallRow;
-use super::{ReportPart, RunSummary};
+use super::{ReportPart, RunSummary, code_spans};
 use crate::base::duration::in_seconds;
 use crate::base::printable::harmless;
 
 /// Text on one line in which nothing has a meaning for Markdown or HTML.
-fn escaped(text: &str) -> String {
+fn literal(text: &str) -> String {
     let mut out = String::new();
     for letter in harmless(text).replace('\n', " / ").chars() {
         match letter {
@@ -17,6 +17,15 @@ fn escaped(text: &str) -> String {
         }
     }
     out
+}
+
+/// The same, but words in backticks stay code unless they could end a table cell or start a tag.
+fn escaped(text: &str) -> String {
+    let is_safe = |code: &str| !code.is_empty() && !code.contains(['|', '<', '\\', '\n', '[']);
+    let parts = code_spans(text).into_iter();
+    parts
+        .map(|(part, is_code)| if is_code && is_safe(part) { format!("`{}`", harmless(part)) } else { literal(part) })
+        .collect()
 }
 
 pub(super) fn page(title: &str, outcome: &RunSummary, parts: &[ReportPart]) -> String {
@@ -31,15 +40,19 @@ pub(super) fn page(title: &str, outcome: &RunSummary, parts: &[ReportPart]) -> S
 fn write(out: &mut String, part: &ReportPart) {
     match part {
         ReportPart::Heading(text) => out.push_str(&format!("## {text}\n")),
+        ReportPart::Subheading(text) => out.push_str(&format!("### {}\n", escaped(text))),
         ReportPart::Text(text) => out.push_str(&format!("{}\n", escaped(text))),
         ReportPart::Facts(facts) => {
             out.extend(facts.iter().map(|(name, value)| format!("- {name}: {}\n", escaped(value))));
         }
         ReportPart::List(items) => out.extend(items.iter().map(|item| format!("- {}\n", escaped(item)))),
+        ReportPart::Numbered(items) => {
+            out.extend(items.iter().zip(1..).map(|(item, number)| format!("{number}. {}\n", escaped(item))));
+        }
         ReportPart::Table(head, rows) => table(out, head, rows),
         ReportPart::Steps(calls) => {
             let rows: Vec<Vec<String>> = calls.iter().map(row).collect();
-            table(out, &["Step", "What", "Result", "Output", "Began", "Took"], &rows);
+            table(out, &["Step", "Action", "Result", "Output", "Started", "Duration"], &rows);
         }
         // No line of the text can end the block.
         ReportPart::Verbatim(text) => out.extend(text.lines().map(|line| format!("    {}\n", harmless(line)))),

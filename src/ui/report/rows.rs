@@ -30,12 +30,16 @@ impl CallRow {
             Some(CallEnd::Done { .. }) => "done",
             Some(CallEnd::Failed { .. }) => "failed",
             Some(CallEnd::InDoubt { .. }) => "in doubt",
-            None => "no end known",
+            None => "outcome unknown",
         }
     }
 
     pub(super) fn is_good(&self) -> bool {
         matches!(self.end, Some(CallEnd::Done { .. }))
+    }
+
+    pub(super) fn was_done_before(&self) -> bool {
+        matches!(self.end, Some(CallEnd::Done { already: true, .. }))
     }
 
     /// The host, unless the description begins with it.

@@ -98,7 +98,7 @@ impl Restarts {
         };
         let hosts = join(hosts);
         if self.0.iter().any(|(_, restart)| *restart == Restart::First) {
-            return Err(failure.cause(format!("the run is given up, and etcd is still stopped on {hosts}")));
+            return Err(failure.cause(format!("The run was abandoned, and etcd is still stopped on {hosts}.")));
         }
         ui.warn(&format!("etcd is not running on {hosts}. Its start failed again: {}", failure.one_line()));
         ui.hint(&next_command(&hosts));
@@ -107,7 +107,7 @@ impl Restarts {
 }
 
 fn next_command(hosts: &str) -> String {
-    format!("`etcdops health` shows the cause; once it is fixed: etcdops start {hosts}")
+    format!("find the cause: etcdops health\nonce it is fixed: etcdops start {hosts}")
 }
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ impl Attempt<'_, '_, '_> {
                     return Ok(None);
                 }
             };
-            let why = format!("an earlier call still runs on {host} after {seconds} s");
+            let why = format!("an earlier attempt is still running on {host} after {seconds}s");
             if !self.has_time() {
                 return Ok(Some(CallEnd::InDoubt { why }));
             }

@@ -93,7 +93,7 @@ impl<'d> Attempt<'d, '_, '_> {
             if self.driver.transport.now() >= until {
                 return Ok(Some(refusal));
             }
-            self.waiting(&format!("guard: {}", refusal.saw));
+            self.waiting(&format!("waiting for a safety check: {}", refusal.saw));
             self.pause().await?;
         }
     }
@@ -150,8 +150,8 @@ impl<'d> Attempt<'d, '_, '_> {
             };
             if self.driver.transport.now() >= until {
                 return Ok(CallEnd::Failed {
-                    why: format!("etcd on {} was started, and now {why}", self.place()),
-                    hint: Some("etcdops health; start no other member before it is known why".to_owned()),
+                    why: format!("etcd on {} started, but {why}", self.place()),
+                    hint: Some("do not start another member until you know the cause: etcdops health".to_owned()),
                 });
             }
             self.waiting(&why);
@@ -175,15 +175,7 @@ impl<'d> Attempt<'d, '_, '_> {
         if accepted && trouble.outcome != StartOutcome::Forces {
             return None;
         }
-        Some(Objection {
-            saw: trouble.to_string(),
-            hint: Some(format!(
-                "on {}: {}; then: etcdops resume {}",
-                self.place(),
-                trouble.remedy,
-                self.driver.plan.run
-            )),
-        })
+        Some(Objection { saw: trouble.to_string(), hint: Some(format!("on {}: {}", self.place(), trouble.remedy)) })
     }
 
     /// Whether etcd had data: the plan has required it, or this run has stopped or started that etcd before.
@@ -310,7 +302,7 @@ impl<'d> Attempt<'d, '_, '_> {
 
 pub(super) fn not_begun(refusal: Objection) -> CallEnd {
     CallEnd::Failed {
-        why: format!("not begun: {}", refusal.saw),
+        why: format!("a safety check failed before this step: {}", refusal.saw),
         hint: refusal.hint.or_else(|| Some("etcdops health".to_owned())),
     }
 }

@@ -79,7 +79,7 @@ impl Attempt<'_, '_, '_> {
                         Ok(progress) => self.waiting(&format!("{why}{progress}")),
                         Err(given_up) => {
                             return Ok(CallEnd::Failed {
-                                why: format!("done, but {}: {why}", given_up.saw),
+                                why: format!("{}: {why}", given_up.saw),
                                 hint: given_up.hint,
                             });
                         }

@@ -74,7 +74,7 @@ impl Patience {
         } else if no_growth_for(silence.unwrap_or(SILENCE).min(within)) {
             format!("the expected state was not reached within {within}")
         } else if now >= later(self.began, within.0.saturating_mul(MOST)) {
-            format!("it kept making progress, but was not finished after {MOST} times {within}")
+            format!("still making progress, but not finished after {MOST} times the timeout of {within}")
         } else {
             return None;
         };

@@ -34,7 +34,7 @@ pub async fn undone_services<'p>(
             undone.extend(service.proved_stopped().then_some((step, call, saw)));
         } else if service.is_active() {
             // It may lead by now.
-            let again = format!("etcd runs again on {}", call.host.as_deref().unwrap_or_default());
+            let again = format!("etcd is running again on {}", call.host.as_deref().unwrap_or_default());
             undone.extend(hand_over(plan, state, (step, call)).map(|(step, call)| (step, call, again)));
             undone.push((step, call, saw));
         }
@@ -109,7 +109,7 @@ impl Driver<'_, '_> {
 
     fn done_again(&self, step: &PlannedStep, call: &PlannedCall, saw: &str) -> Result<(), Halt> {
         let place = call.host.as_deref().unwrap_or(&self.plan.cluster.name);
-        let text = format!("on {place} this no longer holds, and is done again: {} ({saw})", call.describe);
+        let text = format!("Repeating a step that was undone on {place}: {} ({saw})", call.describe);
         Ok(self.recorder.record(EventKind::HoldLost { step: step.path.clone(), host: call.host.clone(), text })?)
     }
 }

@@ -1,0 +1,96 @@
+//! `runs show`: the facts of a run, and all of its steps under their phases.
+
+use super::rows::{CallRow, calls};
+use super::{facts, messages};
+use crate::engine::event::{CallEnd, RunOutcome};
+use crate::engine::plan::types::Plan;
+use crate::engine::run::store::Stored;
+use crate::ui::step_words::{in_one_line, note};
+use crate::ui::text::{self, harmless};
+use crate::ui::{Ui, closing, runs_view, step_output};
+
+/// The whole screen.
+pub fn render(stored: &Stored, ui: &Ui) -> String {
+    let (plan, paint) = (&stored.plan, ui.paint());
+    let mut page = Page { ui, plan, lines: Vec::new() };
+    let (state, tone) = runs_view::standing(&stored.state).words();
+    page.lines.push(format!("{}: {}\n", paint.bold(&harmless(&plan.title)), paint.tone(tone, state)));
+    let facts = facts(stored);
+    let widest = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
+    for (name, value) in &facts {
+        page.add(&text::pad(name, widest + 2), value);
+    }
+    let calls = calls(stored);
+    if plan.summary.phases.is_empty() {
+        page.lines.push(String::new());
+        (0..plan.steps.len()).for_each(|index| page.step(index, &calls));
+    }
+    for (phase, number) in plan.summary.phases.iter().zip(1..) {
+        page.lines.push(String::new());
+        page.add(&format!("{number}. "), &phase.title);
+        phase.steps.clone().for_each(|index| page.step(index, &calls));
+    }
+    let messages = messages(stored);
+    if !messages.is_empty() {
+        page.lines.push(String::new());
+    }
+    for message in &messages {
+        page.add("", message);
+    }
+    if stored.state.ended == Some(RunOutcome::Done) {
+        page.lines.extend(closing::next_steps(plan, ui).map(|steps| format!("\n{steps}")));
+    }
+    page.lines.join("\n")
+}
+
+struct Page<'a> {
+    ui: &'a Ui,
+    plan: &'a Plan,
+    lines: Vec<String>,
+}
+
+impl Page<'_> {
+    fn add(&mut self, head: &str, body: &str) {
+        let body = self.ui.with_cluster_flags(&harmless(&self.plan.in_names(body)));
+        self.lines.push(text::wrap(head, &body, self.ui.screen.data_columns.unwrap_or(usize::MAX)));
+    }
+
+    /// One line for the step, followed by the outputs and errors of its calls.
+    fn step(&mut self, index: usize, all: &[CallRow]) {
+        let (plan, paint) = (self.plan, self.ui.paint());
+        let Some(step) = plan.steps.get(index) else { return };
+        if let Some(note) = step.calls.first().and_then(note) {
+            self.add("  Note: ", &note);
+            return;
+        }
+        let what = in_one_line(plan, step);
+        let calls: Vec<&CallRow> = all.iter().filter(|call| call.number == index + 1).collect();
+        let Some(first) = calls.first() else {
+            self.add("  -           ", &format!("{what} (not run)"));
+            return;
+        };
+        let (mark, result) = match calls.iter().find(|call| !call.is_good()) {
+            Some(call) if matches!(call.end, Some(CallEnd::Failed { .. })) => {
+                (paint.red("✗"), call.outcome().to_owned())
+            }
+            Some(call) => (paint.yellow("?"), call.outcome().to_owned()),
+            None if calls.len() < step.calls.len() => (paint.yellow("!"), "not run on all hosts".to_owned()),
+            None if calls.iter().all(|call| call.was_done_before()) => (paint.green("✓"), first.outcome().to_owned()),
+            None => (paint.green("✓"), closing::duration(calls.iter().map(|call| call.took).max().unwrap_or_default())),
+        };
+        self.add(&format!("  {mark} {}  ", first.began.strftime("%H:%M:%S")), &format!("{what} ({result})"));
+        for call in &calls {
+            let host = call.host.as_deref().filter(|_| step.calls.len() > 1);
+            let lines = match &call.end {
+                Some(CallEnd::Done { output, .. }) => step_output::lines(plan, output, host),
+                _ => {
+                    let prefix = host.map(|host| format!("{host}: ")).unwrap_or_default();
+                    call.output().lines().map(|line| format!("{prefix}{line}")).collect()
+                }
+            };
+            for line in &lines {
+                self.add("                ", line);
+            }
+        }
+    }
+}
