@@ -147,7 +147,7 @@ fn malformed_values_are_named() {
             (&["health", "--endpoints", "http://a:b:c"], 2, &["http://a:b:c"]),
             (&["health", "--endpoints", "ftp://etcd-1"], 2, &["ftp"]),
             (&["health", "--endpoints", "https://etcd-1:99999"], 2, &["99999"]),
-            (&["health", "--watch", "10ms"], 2, &["the shortest interval is 100ms"]),
+            (&["health", "--watch", "10ms"], 2, &["the minimum is 100ms"]),
             (&["health", "--timeout", "soon"], 2, &["`soon` is not a duration"]),
             (&["health", "-o", "xml"], 2, &["table, json, nagios"]),
             (&["run", "restart", "--cluster", "paws", "--set", "hosts"], 2, &["NAME=VALUE"]),

@@ -8,6 +8,7 @@ use expectrl::{Expect, Session};
 use serde_json::Value;
 
 use crate::support::cli::{Cli, program_path};
+use crate::support::terminal::Terminal;
 
 /// Nothing listens there: each look ends at once.
 const NOBODY: [&str; 4] = ["health", "--endpoints", "http://127.0.0.1:1", "--watch=100ms"];
@@ -58,4 +59,39 @@ fn on_a_terminal_each_look_takes_the_place_of_the_one_before() {
     }
     session.send("\u{3}").unwrap();
     session.expect(expectrl::Eof).unwrap();
+}
+
+/// Watches `endpoint` on a terminal, and then reports whether the terminal's modes are as before.
+fn watching(cli: &Cli, endpoint: &str) -> Terminal {
+    let script = r#"before=$(stty -g); trap : INT QUIT; "$@"; code=$?
+        [ "$before" = "$(stty -g)" ] && echo restored; echo "code=$code.""#;
+    #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
+    let mut command = std::process::Command::new("sh");
+    command.args(["-c", &format!("stty echo; {script}"), "sh"]).arg(program_path());
+    command.args(["health", "--endpoints", endpoint, "--watch=100ms", "--timeout", "60s"]);
+    command.env_clear().envs(cli.environment()).env("TERM", "xterm").current_dir(cli.work());
+    Terminal::of(command)
+}
+
+#[test]
+fn q_and_signals_quit_and_restore_the_terminal() {
+    let cli = Cli::new();
+    for key in ["q", "\u{3}", "\u{1c}"] {
+        let mut terminal = watching(&cli, "http://127.0.0.1:1");
+        terminal.sees("unknown");
+        terminal.types("zzz");
+        terminal.types(key);
+        let shown = terminal.ends(12);
+        assert!(shown.contains("restored") && !shown.contains("zzz"), "{key:?}: {shown}");
+    }
+}
+
+#[test]
+fn a_late_check_is_shown_long_before_its_timeout() {
+    let (cli, silent) = (Cli::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let mut terminal = watching(&cli, &format!("http://{}", silent.local_addr().unwrap()));
+    let before = terminal.sees("Checking ");
+    assert!(!before.contains("unknown"), "{before}");
+    terminal.types("q");
+    terminal.ends(12);
 }

@@ -135,7 +135,7 @@ fn an_etcd_that_ends_at_its_start_is_told_at_once_and_started_at_resume() {
     let shown = failed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     // Noticed at once, or only during the wait: both messages contain the cause.
     let (at_once, later) = ("etcd started and ended again", "etcd on etcd-3 is inactive");
-    let told = "one of its ports is used by another process; etcd said: discovery failed: listen tcp";
+    let told = "another process is using an etcd port. Log: discovery failed: listen tcp";
     assert!([at_once, later].iter().any(|seen| shown.contains(&format!("{seen}: {told}"))), "{shown}");
     let _ = failed.says(&["etcdops resume"]);
     drop(guest);

@@ -138,7 +138,8 @@ fn health_warns_of_an_old_backup_wherever_it_is_kept() {
             let seen = cli.run(["health"]).code(0);
             format!("{}{}", seen.stdout, seen.stderr)
         };
-        assert_eq!(health().contains("backup"), store != "{}", "{store}: {}", health());
+        assert_eq!(health().contains("warning:"), store != "{}", "{store}: {}", health());
+        assert_eq!(health().contains("note: This machine has no backup"), store == "{}", "{store}: {}", health());
         let _ = cli.run(["backup", "--yes"]).code(0);
         assert!(!health().contains("backup"), "{}", health());
         let listed = cli.run(["backups", "list", "-o", "json"]).stdout;

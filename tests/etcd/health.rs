@@ -259,17 +259,17 @@ async fn the_commands_print_documents_and_their_exit_codes() {
     assert_eq!((&document["verdict"], &document["quorum"]["tolerates"]), (&"healthy".into(), &1.into()));
     assert_eq!(document["members"].as_array().unwrap().len(), 3);
     assert!(document["members"][0]["id"].is_string());
-    run(&["health"]).code(0).shows(&["healthy: 3 of 3 voters", "e1", "leader"]);
+    run(&["health"]).code(0).shows(&["is healthy: 3 of 3 members up, can lose 1", "e1", "leader"]);
     run(&["health", "-o", "nagios"]).code(0).shows(&["ETCD OK - ", " | voters=3"]);
     run(&["members", "-o", "json"]).code(0).shows(&["etcdops/members/v1", "peer_urls"]);
 
     etcds.kill(2);
     until(&cluster, "two go on", |seen| seen.quorum_proved && seen.leader.is_some()).await;
-    run(&["health"]).code(10).shows(&["degraded: 2 of 3", "e3: ", "connection refused"]);
+    run(&["health"]).code(10).shows(&["degraded: 2 of 3", "e3 is unreachable", "connection refused"]);
     run(&["health", "-o", "nagios"]).code(1).shows(&["ETCD WARNING - "]);
     etcds.kill(1);
     until(&cluster, "no leader", |seen| seen.leader.is_none()).await;
-    run(&["health"]).code(11).shows(&["no-quorum: 0 of 3", "quorum is lost"]);
+    run(&["health"]).code(11).shows(&["has no quorum: 1 of 3 members up, 2 needed", "Quorum is lost", " recover"]);
     run(&["health", "-o", "nagios"]).code(2).shows(&["ETCD CRITICAL - "]);
     run(&["members"]).code(0).shows(&["e1", "e2", "e3"]);
     etcds.kill(0);

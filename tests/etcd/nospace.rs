@@ -116,7 +116,7 @@ fn a_full_cluster_takes_writes_again_after_a_defragmentation() {
     let value = "x".repeat(50_000);
     while world.puts(&value) {}
     let said = cli.run(["health"]).code(10).stdout;
-    for part in ["refuses all writes: database full", "etcdops defrag --compact"] {
+    for part in ["refuses all writes (database full)", "etcdops defrag --compact"] {
         assert!(said.contains(part), "no `{part}` in {said}");
     }
 

@@ -178,7 +178,7 @@ fn a_command_without_its_host_asks_for_one() {
     menu.types("n\r");
     menu.ends(4);
     let home = world.terminal("").ends(0);
-    assert!(home.contains("3 of 3 voters healthy") && home.contains("etcdops backup"), "{home}");
+    assert!(home.contains("3 of 3 members up") && home.contains("etcdops backup"), "{home}");
     let quiet = world.0.run(["stop", "etcd-3", "--yes", "-q"]).code(0);
     assert!(!quiet.stderr.contains("stop etcd"), "no plan: {}", quiet.stderr);
     a_digit_selects_the_member_whose_name_ends_with_it(&world);
@@ -337,7 +337,7 @@ fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_
     let world = World::new();
     for (words, said) in [
         ("restart etcd-22 --yes", "there is no host `etcd-22` in the inventory; did you mean `etcd-2`?"),
-        ("debug-log status ETCD-3", "there is no host `ETCD-3` in the inventory; did you mean `etcd-3`?"),
+        ("debug-log status ETCD-3", "did you mean `etcd-3`?"),
         ("add-member etcd_1 --yes", "there is no host `etcd_1` in the inventory; did you mean `etcd-1`?"),
         ("logs etcd-33", "did you mean `etcd-3`?"),
         ("restart etcd-1 --dead etcd-44 --yes", "did you mean `--dead etcd-"),

@@ -96,7 +96,7 @@ fn a_hangup_ends_a_run_with_5() {
     assert_eq!(child.wait().unwrap().code(), Some(5));
     assert!(!slow.file("second").exists(), "nothing more was begun");
     let run = slow.0.runs()[0]["id"].as_str().unwrap().to_owned();
-    let resume = format!("-> etcdops resume {run}");
+    let resume = format!("etcdops resume {run}");
     let _ = slow.0.0.run(["health"]).code(0).shows(&[&resume]);
     slow.ends_well(&run);
     let health = slow.0.0.run(["health"]).code(0);
@@ -187,7 +187,7 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
         .code(0)
         .says(&["playground is degraded: 2 of 3 voters", "etcdops --cluster playground health"]);
     let health = run(&["health", "--cluster", "playground"]).code(10);
-    let _ = health.shows(&["-> etcdops --cluster playground start etcd-3"]);
+    let _ = health.shows(&["Run: etcdops --cluster playground start etcd-3"]);
     let _ = run(&["apply", "two.plan", "--yes"]).code(3).says(&[
         "has changed since",
         "etcd-3 was healthy",

@@ -92,7 +92,7 @@ fn three_clusters_of_one_become_one_cluster() {
         put(&lab, host, "elsewhere");
     }
     let text = cured(&lab);
-    assert!(text.contains("3 clusters of one"), "{text}");
+    assert!(text.contains("split into 3 single-member clusters"), "{text}");
     all_have(&lab, &["first", "second"]);
 }
 
@@ -109,7 +109,7 @@ fn a_member_that_was_restored_alone_joins_the_others_again() {
     );
     put(&lab, "etcd-1", "second");
     let text = cured(&lab);
-    assert!(text.contains("etcd-3 is a cluster of its own"), "{text}");
+    assert!(text.contains("etcd-3 has become a separate cluster"), "{text}");
     all_have(&lab, &["first", "second"]);
 }
 
@@ -130,7 +130,7 @@ fn members_whose_hosts_have_new_addresses_find_each_other_again() {
         lab.exec(host, "systemctl start --no-block etcd");
     }
     wait_until("each waits for the others", || {
-        first_problem(&lab).is_some_and(|(text, _)| text.contains("look for each other at"))
+        first_problem(&lab).is_some_and(|(text, _)| text.contains("still use the peer URLs"))
     });
     cured(&lab);
     all_have(&lab, &["first"]);
@@ -159,7 +159,7 @@ fn three_full_disks_are_one_problem_and_lose_nothing() {
     let seen: Value = serde_json::from_str(&seen.stdout).unwrap();
     assert_eq!(seen["problems"].as_array().unwrap().len(), 1, "{seen:#}");
     let hint = seen["problems"][0]["hint"].as_str().unwrap();
-    let then = hint.strip_prefix("free space on etcd-1, etcd-2, etcd-3, then: ").expect(hint);
+    let then = hint.strip_prefix("Free disk space on etcd-1, etcd-2, etcd-3, then run: ").expect(hint);
     for host in HOSTS {
         lab.unfill(host);
     }

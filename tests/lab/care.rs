@@ -24,7 +24,7 @@ fn a_full_database_gets_room_as_hinted_without_ssh() {
     let seen = through_etcd_alone(&lab, &["health"]);
     assert_eq!(seen.code, Some(10), "{seen:#?}");
     let flat = seen.stdout.split_whitespace().collect::<Vec<_>>().join(" ").replace("\\ ", "");
-    let hint = format!("-> etcdops --endpoints {ENDPOINTS} defrag --compact");
+    let hint = format!("Run: etcdops --endpoints {ENDPOINTS} defrag --compact");
     assert!(flat.contains(&hint), "no `{hint}` in {flat}");
 
     let done = through_etcd_alone(&lab, &["defrag", "--compact", "--yes"]);

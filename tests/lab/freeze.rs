@@ -85,7 +85,7 @@ fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
     assert_eq!(is_off(), "off\nours\n", "never thawed by itself");
     let runs = lab.etcdops(&["--config", &config, "runs", "list"]).good();
     let health = lab.etcdops(&["--config", &config, "health"]);
-    assert!(health.stdout.contains("etcd-3: configuration management is frozen"), "{health:#?}");
+    assert!(health.stdout.contains("Configuration management is frozen on etcd-3."), "{health:#?}");
     assert!(runs.contains(&run_id), "{runs}");
     let gone = lab.etcdops(&["--config", &config, "runs", "abandon", &run_id, "--yes"]);
     assert_eq!(gone.code, Some(0), "{gone:#?}");

@@ -29,10 +29,10 @@ fn a_cluster_that_began_again_without_its_data_is_missed_until_it_is_back() {
         assert_eq!(seen.code, Some(10), "{}", seen.stdout);
         let text = flat(&seen.stdout);
         for part in [
-            "lab: data lost; 2 of 3",
-            "the cluster was at revision 101",
-            "etcd-1 did not answer then and may still have the old data",
-            "keep etcd-1 switched off",
+            "lab has lost data: 2 of 3",
+            "was at revision 101",
+            "etcd-1 was unreachable at that time and may still have the old data",
+            "Keep etcd-1 powered off",
             "etcdops stop etcd-2 etcd-3 --accept quorum",
         ] {
             assert!(text.contains(part), "no `{part}` in {text}");

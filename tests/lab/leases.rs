@@ -50,21 +50,21 @@ fn a_host_sets_the_level_back_while_etcd_runs() {
     let began = start(&lab, "etcd-1");
     let status = |words: &str| {
         let shown = lab.etcdops(&["debug-log", "status"]).good();
-        let of_host = |line: &str| line.contains("etcd-1") && line.contains(words);
+        let of_host = |line: &str| line.split_whitespace().take(2).eq(["etcd-1", words]);
         assert!(shown.lines().any(of_host), "{words}: {shown}");
     };
-    status("log level info");
+    status("info");
     // With curl, and with openssl alone.
     for hidden in [&[] as &[&str], &["curl"]] {
         hide(&lab, "etcd-1", hidden);
         lab.etcdops(&ON).good();
         assert_eq!(last_set(&lab, "etcd-1"), "DEBUG");
         assert_ne!(left(&lab, "etcd-1"), "", "the timer is armed");
-        status("log level debug");
+        status("debug");
         wait_until("the host has set the level back", || {
             last_set(&lab, "etcd-1") == "INFO" && left(&lab, "etcd-1").is_empty()
         });
-        status("log level info");
+        status("info");
     }
     assert_eq!(start(&lab, "etcd-1"), began, "nothing was restarted");
 

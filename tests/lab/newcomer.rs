@@ -69,7 +69,7 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
 
     let began = Instant::now();
     let shown = newcomer.types(&way, &[(name, "etcd"), (spare, "etcd-4"), (write, "y")], 0);
-    assert!(shown.contains("3 of 3 voters healthy"), "{shown}");
+    assert!(shown.contains("3 of 3 members up"), "{shown}");
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains("  etcd:\n") && text.contains("etcd-4: {peer_url:"), "{text}");
     lab.kill("etcd-3");
@@ -103,7 +103,7 @@ fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
     let answers = [("[y/N] ", "y"), ("Cluster name [main]: ", ""), ("Enter: none): ", ""), ("[y/N] ", "y")];
     let shown = newcomer.types(&way, &answers, 0);
     assert!(shown.contains("etcd-1:/etc/etcd/pki/healthcheck-client.key"), "{shown}");
-    assert!(shown.contains("1 of 1 voters healthy"), "{shown}");
+    assert!(shown.contains("1 of 1 member up"), "{shown}");
     assert_eq!(std::fs::read_to_string(pki.join("etcd-1/ca.crt")).unwrap(), "other\n");
     assert!(pki.join("etcd-1-2/client.key").exists());
 }

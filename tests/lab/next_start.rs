@@ -63,7 +63,7 @@ fn an_upgrade_to_3_6_waits_for_a_raft_snapshot_and_a_downgrade_is_allowed() {
         let seen = lab.etcdops(&["health", "--timeout", "30s"]);
         seen.stdout.split_whitespace().collect::<Vec<_>>().join(" ")
     };
-    let warning = "etcd-1: the log holds requests of the v2 API (";
+    let warning = "etcd 3.6 would not start on etcd-1. The WAL has v2 API requests (";
     let told = health();
     assert!(told.contains(warning), "{told}");
     // As `etcdops upgrade` does it.
@@ -71,7 +71,7 @@ fn an_upgrade_to_3_6_waits_for_a_raft_snapshot_and_a_downgrade_is_allowed() {
     lab.etcdops(&["restart", "etcd-1", "--yes", "--timeout", "30s"]).good();
     lab.exec("etcd-1", "for i in $(seq 20); do ETCDCTL_API=3 etcdctl put k$i v; done");
     let told = health();
-    assert!(!told.contains("requests of the v2 API"), "{told}");
+    assert!(!told.contains("v2 API requests"), "{told}");
     lab.use_version("etcd-1", "3.6");
     lab.etcdops(&["restart", "etcd-1", "--yes", "--timeout", "30s"]).good();
 

@@ -118,7 +118,7 @@ fn a_cluster_that_began_again_in_another_folder_gets_its_old_data_back() {
         );
     }
     wait_until("the empty cluster serves", || {
-        lab.etcdops(&["health", "--timeout", "30s"]).stdout.contains("data lost; 3 of 3 voters healthy")
+        lab.etcdops(&["health", "--timeout", "30s"]).stdout.contains("has lost data: 3 of 3 members up")
     });
     // Starting what is there would hide the loss.
     for host in HOSTS {

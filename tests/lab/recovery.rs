@@ -331,7 +331,7 @@ fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
     assert!(told["header"]["revision"].as_u64() > Some(1_000_000_000), "{told}");
     let health = lab.etcdops(&["health"]);
     let said = format!("{}{}", health.stdout, health.stderr);
-    assert!(said.contains("etcd-2: etcd is fenced") && said.contains("etcd-3: etcd is fenced"), "{said}");
+    assert!(said.contains("etcd is fenced on etcd-2 and etcd-3"), "{said}");
     for host in ["etcd-2", "etcd-3"] {
         let done = lab.etcdops(&["add-member", host, "--yes"]);
         assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);

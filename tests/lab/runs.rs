@@ -91,7 +91,8 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
     killed_at(lab.bastion(), &restart, 10);
     let resume = format!("etcdops resume {}", run_id(lab.bastion()));
     let health = lab.etcdops(&["health"]).stdout;
-    assert_eq!(health.split_once("-> ").and_then(|(_, hint)| hint.lines().next()), Some(resume.as_str()), "{health}");
+    let first = health.lines().find_map(|line| line.find("etcdops ").map(|at| &line[at..]));
+    assert_eq!(first, Some(resume.as_str()), "{health}");
     let blocked = lab.etcdops(&["restart", "etcd-1", "--yes"]);
     let words = blocked.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(blocked.code == Some(3) && words.contains(&format!("first: {resume};")), "{words}");

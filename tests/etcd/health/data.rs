@@ -60,9 +60,9 @@ async fn the_majority_says_who_is_wrong_and_not_the_alarm() {
     etcds.start_again(2);
     until(&cluster, "all are back", all_healthy).await;
     let _ = health(&etcds, &["--deep"]).code(10).shows(&[
-        "members hold different data",
+        "has inconsistent data",
         "127.0.0.1",
-        "which agree",
+        "differs from the majority",
         "replace-member",
     ]);
 

@@ -25,7 +25,7 @@ fn every_cluster_has_its_line_and_the_worst_comes_first() {
     let names: Vec<&str> = lines[3..6].iter().map(|line| &line[..1]).collect();
     assert_eq!(names, ["b", "c", "a"], "{shown}");
     assert!(lines.iter().all(|line| line.chars().count() <= 100), "{shown}");
-    assert!(shown.contains("-> etcdops --cluster b health"), "{shown}");
+    assert!(shown.contains("For details: etcdops --cluster b health"), "{shown}");
     assert!(shown.contains("missing.crt"), "{shown}");
 
     let document: Value = serde_json::from_str(&cli.run(["health", "--all", "-o", "json"]).stdout).unwrap();
@@ -44,7 +44,7 @@ fn every_cluster_has_its_line_and_the_worst_comes_first() {
     ] {
         assert!(metrics.contains(metric), "{metric}: {metrics}");
     }
-    let _ = cli.run(["health", "--all", "--cluster", "a"]).code(2).says(&["another flag names one"]);
+    let _ = cli.run(["health", "--all", "--cluster", "a"]).code(2).says(&["cannot combine --all"]);
     let _ = cli.run(["members", "-o", "prometheus"]).code(2).says(&["only `health`"]);
     // With several clusters, etcdops alone shows them all.
     cli.set("COLUMNS", "60");

@@ -74,9 +74,7 @@ async fn a_member_that_the_inventory_does_not_know_is_told_and_counts() {
     let named = |member: &&Value| member["name"] == "e2";
     let stranger = health["members"].as_array().unwrap().iter().find(named).unwrap();
     assert_eq!((&stranger["status"], &stranger["endpoint"]), (&"healthy".into(), &etcds.url(1).into()));
-    let strange = |problem: &&Value| {
-        problem["text"].as_str().is_some_and(|text| text.contains("runs on a host that the inventory does not know"))
-    };
+    let strange = |problem: &&Value| problem["code"] == "member-not-in-inventory";
     let problems: Vec<&Value> = health["problems"].as_array().unwrap().iter().filter(strange).collect();
     let [problem] = problems.as_slice() else { panic!("{health:#}") };
     assert!(problem["text"].as_str().unwrap().starts_with("e2"), "{problem:#}");

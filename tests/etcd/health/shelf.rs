@@ -30,5 +30,5 @@ fn etcd_is_told_also_where_the_library_never_answers() {
     let mut told = String::new();
     health.stdout.take().unwrap().read_to_string(&mut told).unwrap();
     assert!(told.contains("connection refused"), "{told}");
-    assert!(told.contains("store/here does not answer"), "{told}");
+    assert!(told.contains("store/here does not respond"), "{told}");
 }

@@ -33,7 +33,7 @@ async fn two_of_three() -> Etcds {
 fn facts(etcds: &Etcds) -> Vec<String> {
     let mut facts: Vec<String> = NAMES.map(str::to_owned).to_vec();
     let words = [
-        "degraded: 2 of 3 voters healthy",
+        "degraded: 2 of 3 members up",
         "leader",
         "follower",
         "healthy",

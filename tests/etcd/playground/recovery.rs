@@ -62,7 +62,7 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
     }
     let seen = play.run(&["health", "--timeout", "5s"]).code(11);
     let said = seen.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("holds no data") && said.contains("-> etcdops recover"), "{said}");
+    assert!(said.contains("holds no data") && said.contains("Run: etcdops recover"), "{said}");
     assert!(!said.contains("etcdops start"), "{said}");
     let _ = play.run(&["start", "etcd-1", "etcd-2", "etcd-3", "--yes"]).code(3).says(&[
         "nothing was changed",
@@ -76,7 +76,7 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
     assert_in_order(&play.steps(), &around);
     assert_eq!(fs::read_to_string(saw).unwrap().lines().count(), 3);
     let health = play.run(&["health"]).code(0).stdout;
-    assert!(health.contains("3 of 3 voters healthy"), "{health}");
+    assert!(health.contains("3 of 3 members up"), "{health}");
     assert_ne!(before, play.run(&["members"]).code(0).stdout, "it is a new cluster");
 }
 
@@ -91,7 +91,7 @@ fn a_cluster_that_never_had_a_key_is_started_again() {
     let menu: Value = serde_json::from_str(&play.run(&["recover", "-o", "json"]).stdout).unwrap();
     assert_eq!((&menu["recommended"], &menu["choices"][0]["loses"]), (&"start".into(), &"nothing".into()), "{menu:#}");
     let _ = play.run(&["recover", "--start", "--yes"]).code(0);
-    wait_for("all members are healthy", || play.run(&["health"]).stdout.contains("3 of 3 voters healthy"));
+    wait_for("all members are healthy", || play.run(&["health"]).stdout.contains("3 of 3 members up"));
 }
 
 /// etcd writes what is committed to its log with the next entry only: after a SIGKILL the database has more than the log says, and a start
@@ -134,7 +134,7 @@ fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
         let around = ["clients/hold", "clients/old/stop", "alone/prove", "clients/give-back", "grow[etcd-2]/fetch"];
         assert_in_order(&play.steps(), &around);
         assert_eq!(fs::read_to_string(saw).unwrap().lines().count(), 1, "it is alone");
-        let _ = play.run(&["health"]).code(0).shows(&["3 of 3 voters healthy"]);
+        let _ = play.run(&["health"]).code(0).shows(&["3 of 3 members up"]);
         for url in urls {
             let own = ["get", "key", "--prefix", "--keys-only", "--consistency=s"];
             let keys = etcdctl(&folder, url, &own);
