@@ -1,10 +1,11 @@
-title: Stop ${{ host.name }} and back up its database alone
+title: Stop ${{ host.name }} and back up its database
 description: |
-  For a recovery: the database of one copy, whatever its log is like and whether or not the members find each other. All of its pages are read
-  before it counts as a backup. etcd is started again afterwards, by the host itself if this machine is gone by then. It is left stopped if it
-  was stopped before, keeps crashing, or has damaged data.
+  Backs up the database file of one member for a recovery. It works without quorum and with a corrupt WAL. Every page is verified.
+  etcd is started again afterwards, by a timer on the host if the connection is lost. It stays stopped if it was stopped before, keeps crashing
+  or has corrupt data.
 parameters:
   host: {type: host, help: The host whose database is copied.}
+  notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   copies: {hosts: "${{ host }}", do: {etcd.survey: {}}}
@@ -12,7 +13,13 @@ requires:
   - service: {on: "${{ host }}", exists: true, data_dir_empty: false}
   - disk: {of: ["${{ host }}"], own: 1048576, library: "${{ facts.copies.size }}"}
 steps:
+  - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
+  - {id: result, do: {plan.result: {text: "Backed up the database of ${{ host.name }}"}}}
   - id: host_work
+    phase:
+      title: Stop ${{ host.name }} and copy its database to the backup store
+      running: Copying the database of ${{ host.name }}
+      done: Copied the database of ${{ host.name }}
     hosts: ${{ host }}
     hold: {config.freeze: {at_most: 6h}}
     steps:

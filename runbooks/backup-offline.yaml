@@ -1,10 +1,12 @@
 title: Stop ${{ host.name }} and back up its data directory
 description: |
-  A cold copy of a stopped member's data directory with its log, for what a snapshot does not hold (v2 data). etcd is started again also
-  when the copy fails, by the host itself when this machine is gone by then. It is left stopped if it was stopped before or keeps crashing.
+  Stops one member and archives its data directory with the WAL. Unlike a snapshot, this includes v2 data and needs no quorum.
+  etcd is started again even if the copy fails, by a timer on the host if the connection is lost. It stays stopped if it was stopped before or
+  keeps crashing.
 parameters:
   host: {type: host, help: The host that is stopped for the copy.}
-  boot: {type: bool, default: false, help: Prove it also by starting a throw-away etcd from it.}
+  boot: {type: bool, default: false, help: Also verify the backup by starting a temporary etcd from it.}
+  notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   data: {do: {members.compare: {member: "${{ host }}"}}}
@@ -15,7 +17,8 @@ requires:
   # The copy, there and here, found out before etcd stops.
   - disk: {of: ["${{ host }}"], own: "${{ copy_size }}", library: "${{ copy_size }}"}
 steps:
-  - {id: alarm, when: facts.data.alarm, do: {note: {text: "${{ facts.data.says }}."}}}
+  - {id: alarm, when: facts.data.alarm, do: {plan.warn: {text: "${{ facts.data.says }}."}}}
+  - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
   - id: host_work
     hosts: ${{ host }}
     hold: {config.freeze: {at_most: 4h}}
@@ -24,6 +27,10 @@ steps:
         when: host.voter and host.up
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
+        phase:
+          title: Stop ${{ host.name }} and archive its data directory
+          running: Archiving the data directory of ${{ host.name }}
+          done: Archived the data directory of ${{ host.name }}
         hold:
           service.stop:
             start_again_after: 3m
@@ -32,12 +39,26 @@ steps:
         steps:
           - {id: take, do: {backup.copy: {}}, timeout: 1h}
       - id: back
+        phase:
+          title: Wait until ${{ host.name }} has restarted and caught up
+          running: Waiting for ${{ host.name }} to catch up
+          done: Restarted ${{ host.name }}
         # Without a quorum no member can catch up, and the copy is all the more important.
         when: host.up and cluster.has_quorum
         do: {wait: {}}
         expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
         within: 15m
-      - {id: fetch, do: {backup.fetch: {path: "${{ steps.take.path }}", agreement: "${{ facts.data.agreement }}"}}, timeout: 4h}
-  - {id: verify, do: {backup.verify: {backup: "${{ steps.fetch.name }}", boot: "${{ boot }}"}}, timeout: 1h}
+      - id: fetch
+        phase:
+          title: Copy the archive to the backup store
+          running: Copying the archive to the backup store
+          done: Copied the archive to the backup store
+        do: {backup.fetch: {path: "${{ steps.take.path }}", agreement: "${{ facts.data.agreement }}"}}
+        timeout: 4h
+  - id: verify
+    phase: {title: Verify the backup, running: Verifying the backup, done: Verified the backup}
+    do: {backup.verify: {backup: "${{ steps.fetch.name }}", boot: "${{ boot }}"}}
+    timeout: 1h
   # It would fill the disk that etcd lives on.
   - {id: clear, hosts: "${{ host }}", do: {file.discard: {path: "${{ steps.take.path }}"}}}
+  - {id: result, do: {plan.result: {text: "Backed up the data directory of ${{ host.name }}"}}}

@@ -1,13 +1,26 @@
 title: Back up ${{ cluster.name }}
 description: |
-  Streams a snapshot from a healthy member into the library, at least as new as a read that all agree on just before, and verifies it.
-  Afterwards the inventory's rules say which older backups go, and the copies away from this machine are brought up to date.
+  Saves a snapshot of a healthy member in the backup store and verifies it. The snapshot includes every write that was acknowledged before it
+  began. Afterwards the retention rules are applied, and backups are synced to off-site storage.
 parameters:
-  boot: {type: bool, default: false, help: Prove it also by starting a throw-away etcd from it.}
-  copies: {type: bool, default: inventory.has_copies, help: Also bring the copies away from this machine up to date.}
+  boot: {type: bool, default: false, help: Also verify the backup by starting a temporary etcd from it.}
+  copies: {type: bool, default: inventory.has_copies, help: Also sync backups to off-site storage.}
   purpose: {type: text, default: "''", help: "The end of the backup's name, such as before-upgrade (default: snapshot)."}
 steps:
-  - {id: take, do: {backup.take: {purpose: "${{ purpose }}"}}}
-  - {id: verify, do: {backup.verify: {backup: "${{ steps.take.name }}", boot: "${{ boot }}"}}, timeout: 1h}
-  - {id: prune, when: inventory.has_retention, do: {backup.prune: {}}}
-  - {id: copies, when: copies, do: {backup.send: {}}, timeout: 12h}
+  - id: take
+    phase: {title: Take a snapshot, running: Taking a snapshot, done: Took a snapshot}
+    do: {backup.take: {purpose: "${{ purpose }}"}}
+  - id: verify
+    phase: {title: Verify the backup, running: Verifying the backup, done: Verified the backup}
+    do: {backup.verify: {backup: "${{ steps.take.name }}", boot: "${{ boot }}"}}
+    timeout: 1h
+  - id: prune
+    phase: {title: Apply the retention rules, running: Applying the retention rules, done: Applied the retention rules}
+    when: inventory.has_retention
+    do: {backup.prune: {}}
+  - id: copies
+    phase: {title: Sync backups to off-site storage, running: Syncing backups to off-site storage, done: Synced backups to off-site storage}
+    when: copies
+    do: {backup.send: {}}
+    timeout: 12h
+  - {id: result, do: {plan.result: {text: "Backed up ${{ cluster.name }}"}}}

@@ -1,15 +1,14 @@
-title: Make data directories from ${{ backup.name }}
+title: Build data directories from backup ${{ backup.name }}
 description: |
-  What `recover-from-backup` does before it stops anything, or, where old data leaves its hosts first, after that: the backup goes to the
-  hosts with the tool that restores, which make new data directories next to the old ones; for hosts that lack the tool one of them
-  does it, and what it made is carried over. Nothing is stopped for it, and nothing takes a new directory in use.
+  The first part of `recover-from-backup`. Uploads the backup and restores it into a new data directory next to the old one on each host.
+  If a host has neither etcdutl nor etcdctl, another host builds its data directory. etcd is not stopped, and does not use the new directories.
 parameters:
-  backup: {type: backup, help: The backup.}
-  members: {type: host, many: true, help: The hosts that make up the new cluster.}
-  able: {type: host, many: true, help: Those of them that have the tool.}
-  helper: {type: host, default: none, help: "The host that restores for the others, which may be none of them."}
-  lent: {type: bool, default: false, help: This machine lends etcdutl to the hosts.}
-  bump: {type: number, default: 0, help: Raise the revision by this much.}
+  backup: {type: backup, help: The backup to restore.}
+  members: {type: host, many: true, help: The hosts of the restored cluster.}
+  able: {type: host, many: true, help: The members that have etcdutl or etcdctl.}
+  helper: {type: host, default: none, help: The host that restores for the other members. It need not be a member.}
+  lent: {type: bool, default: false, help: Upload etcdutl from this machine to the hosts.}
+  bump: {type: number, default: 0, help: Bump the revision by this amount.}
   initial_cluster: {type: text, help: "The members of the new cluster, as name=peer-url,…."}
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {}}}
@@ -38,7 +37,7 @@ steps:
     timeout: 1h
   - {id: clear_tool, when: lent, hosts: "${{ names }}", do: {file.discard: {path: "${{ steps.tool.path }}"}}}
   - id: helped
-    title: For a host that lacks the tool another one restores
+    title: Build the data directory on a host that has the restore tool
     for_each: lacking if helper else []
     as: without
     steps:

@@ -1,26 +1,27 @@
-title: Bring ${{ cluster.name }} back from ${{ backup.name }}
+title: Restore ${{ cluster.name }} from backup ${{ backup.name }}
 description: |
-  All members at once from one verified backup, with a fresh cluster token, so that no old member can join. The new data directories are
-  made next to the old ones before anything stops; then stop and fence, swap, start. Old data directories are kept; if disks cannot hold
-  old and new data, the old data is copied to another host first, and only then deleted. Everything written after the backup is lost; users
-  and passwords are again those of the backup. If a host lacks the tool that restores, another host restores for it.
+  Restores all members from one verified backup. Writes made after the backup are lost, and users and passwords revert to those in the backup.
+  The new data directories are built next to the old ones before etcd is stopped. A new cluster token keeps old members from joining.
+  The old data directories are kept. If a disk cannot hold both, the old data can be moved to another host first. If a host has neither etcdutl
+  nor etcdctl, another host builds its data directory.
 parameters:
-  backup: {type: backup, default: backups.newest_verified, help: The backup.}
+  backup: {type: backup, default: backups.newest_verified, help: The backup to restore.}
   members:
     type: host
     many: true
     default: (inventory.alive | selectattr('name', 'in', backup.member_hosts) | list) or inventory.alive_members or inventory.alive
-    help: The hosts that make up the new cluster (default those of the last known members, or of the backup's if they are more, without the dead).
+    help: "The hosts of the restored cluster (default: the last known members, or those in the backup if it has more, except dead hosts)."
   bump:
     type: number
     default: 0
-    help: Raise the revision by this much, so that watching clients (Kubernetes) start over automatically.
+    help: Bump the revision by this amount, so that watchers such as Kubernetes resynchronize.
   old_data_on:
     type: host
     default: none
-    help: If the disks cannot hold both, the old data is copied to this host before anything is restored.
-  old_data_path: {type: text, default: none, help: "The folder there: it exists, and is absolute."}
-  raise: {type: bool, default: false, help: "Raise it by 1000000000, or by twice the highest revision that is known if that is more."}
+    help: Move the old data to this host before the restore, if the disks cannot hold both old and new data.
+  old_data_path: {type: text, default: none, help: The absolute path of an existing directory on that host.}
+  raise: {type: bool, default: false, help: "Bump the revision by 1000000000, or by twice the highest known revision if that is more."}
+  copy_of: {type: text, default: none, help: The host from whose data directory the backup was just made. `recover --from-copy` sets this.}
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
   restore:
@@ -32,10 +33,12 @@ facts:
         raise: ${{ raise }}
         old_data_on: ${{ old_data_on }}
         old_data_path: ${{ old_data_path }}
+        copy_of: ${{ copy_of }}
         known: ${{ cluster.known }}
 let:
   leaving: ${{ facts.restore.leaving }}
   new_cluster: ${{ facts.restore.initial_cluster }}
+  stopped: ${{ facts.restore.stopped | sort | join(', ') }}
   named: ${{ members | map(attribute='name') | list }}
 requires:
   - backup: {is: "${{ backup }}", verified: true, restorable: true}
@@ -54,7 +57,7 @@ requires:
       leaving: ${{ leaving }}
       kept_on: ${{ old_data_on }}
       kept_in: ${{ old_data_path }}
-      hint: "${{ 'or name another host or folder' if old_data_on else 'or move the old data first, to an existing folder' }}: --old-data-to HOST:PATH"
+      hint: "${{ 'or use another host or directory' if old_data_on else 'or move the old data to another host first' }}: --old-data-to HOST:PATH"
   - old_data: {of: "${{ leaving }}", found: "${{ facts.etcd.all }}", on: "${{ old_data_on or '' }}", folder: "${{ old_data_path }}"}
   # What is noted of this run on each host that it stops.
   - disk: {of: "${{ facts.restore.stopped }}", own: 1048576}
@@ -70,9 +73,13 @@ requires:
   - configurable: {of: "${{ facts.restore.newcomers }}", begins: "${{ new_cluster }}"}
   - quota: {of: "${{ members }}", above: "${{ backup.size }}"}
 steps:
-  - {id: loss, do: {confirm: {question: "${{ facts.restore.loss }} Continue?"}}}
+  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.restore.data_loss }}"}}}
+  - {id: warnings, do: {plan.warn: {text: "${{ facts.restore.warnings }}"}}}
   - id: prepared
-    title: Nothing has been stopped yet
+    phase:
+      title: Build new data directories from the backup
+      running: Building new data directories from the backup
+      done: Built new data directories from the backup
     when: leaving | length == 0
     include: prepare-restore
     with:
@@ -91,14 +98,21 @@ steps:
         hold: {clients.stop: {}}
         steps:
           - id: old
+            phase:
+              title: Stop and fence etcd on ${{ stopped }}
+              running: Stopping etcd on ${{ stopped }}
+              done: Stopped and fenced etcd on ${{ stopped }}
             include: parts/stop-and-fence
             with: {hosts: "${{ facts.restore.stopped }}", last: "${{ cluster.leader.host if cluster.leader else none }}"}
           - id: moved_off
-            title: Copy old data away from hosts that cannot hold both, and delete it only once all of it is copied
+            phase:
+              title: Move the old data to ${{ old_data_on }}
+              running: Moving the old data to ${{ old_data_on }}
+              done: Moved the old data to ${{ old_data_on }}
             when: leaving | length > 0
             if_stuck: >-
-              nothing is deleted before ${{ old_data_on }} has a complete copy; once ${{ old_data_on }} answers and has room:
-              etcdops resume ${{ run.id }}; if it never will: etcdops runs abandon ${{ run.id }}, then start again with another host
+              nothing is deleted before ${{ old_data_on }} has a complete copy; once ${{ old_data_on }} is reachable and has disk space:
+              etcdops resume ${{ run.id }}; to use another host instead: etcdops runs abandon ${{ run.id }}, then repeat the recovery
             steps:
               - id: send
                 hosts: ${{ leaving }}
@@ -122,7 +136,10 @@ steps:
                     size: ${{ steps.send.size }}
                 timeout: 4h
           - id: restored
-            title: Restore after the old data has left the hosts
+            phase:
+              title: Build new data directories from the backup
+              running: Building new data directories from the backup
+              done: Built new data directories from the backup
             when: leaving | length > 0
             include: prepare-restore
             with:
@@ -135,9 +152,15 @@ steps:
               initial_cluster: ${{ new_cluster }}
           - {id: aside, hosts: "${{ facts.restore.other_data }}", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
           - {id: wal_aside, hosts: "${{ facts.restore.other_logs }}", do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}}
-          - {id: new, include: parts/use-restored-data, with: {hosts: "${{ members }}", initial_cluster: "${{ new_cluster }}"}}
+          - id: new
+            phase:
+              title: Start etcd with the restored data
+              running: Starting etcd with the restored data
+              done: Started etcd with the restored data
+            include: parts/use-restored-data
+            with: {hosts: "${{ members }}", initial_cluster: "${{ new_cluster }}"}
           - id: configure
-            title: Hosts that the backup does not know, and those that are not configured
+            title: Configure the hosts that are new to the cluster
             hosts: ${{ facts.restore.newcomers }}
             do:
               etcd.configure:
@@ -158,7 +181,7 @@ steps:
             do: {service.start: {enable: true, unfence: true}}
             within: 2m
           - id: agreed
-            title: Before clients come back
+            title: Wait until all members have the restored data
             do: {wait: {}}
             expect:
               - cluster: {quorum: true}
@@ -172,6 +195,13 @@ steps:
           - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
           # The alarm was about the old members. All new ones start from the same database.
           - {id: disarm_corrupt, when: "'CORRUPT' in backup.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}
-      - {id: members, include: parts/prove-members, with: {hosts: "${{ members }}"}}
+      - id: members
+        phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
+        include: parts/prove-members
+        with: {hosts: "${{ members }}"}
   - {id: report, do: {cluster.report: {}}}
-  - {id: afterwards, do: {note: {text: "${{ facts.restore.afterwards }}"}}}
+  - id: result
+    do: {plan.result: {text: "Restored ${{ cluster.name }} at revision ${{ facts.restore.revision }}"}}
+  - id: next_steps
+    for_each: facts.restore.next_steps
+    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}

@@ -1,12 +1,12 @@
-title: Bring ${{ cluster.name }} back from the copy on ${{ chosen }}${{ ' (first part, before ' ~ then ~ ')' if then else '' }}
+title: Rebuild ${{ cluster.name }} from the surviving member ${{ chosen }} (force-new-cluster)
 description: |
-  When no quorum can come back and no backup is good enough: the newest surviving copy becomes a cluster of one, and the others join it
-  one by one. Refused while an unreachable host could hold a newer copy, unless it is named with --dead. Every other member is stopped and
-  fenced first; a cold copy of the survivor is taken before it is forced.
+  Recovers from permanent quorum loss. The member with the newest data becomes a single-member cluster, and the other reachable members rejoin
+  it one at a time. All members are stopped and fenced first, and the survivor's data directory is saved as a backup.
+  The plan is refused while an unreachable host could have newer data, unless that host is declared dead with --dead.
 parameters:
-  survivor: {type: host, default: none, help: The host whose copy is taken (default the newest one found).}
-  grow: {type: bool, default: true, help: Let the other members join again.}
-  then: {type: text, default: "''", help: The command that continues afterwards.}
+  survivor: {type: host, default: none, help: "The host to rebuild from (default: the one with the newest data)."}
+  grow: {type: bool, default: true, help: Add the other reachable members back.}
+  then: {type: text, default: "''", help: The command that finishes the recovery if this run is only its first part.}
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {}}}
   dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
@@ -29,6 +29,8 @@ let:
   # The copy is fetched in the time that etcd makes the third member wait anyway. A large one would keep it waiting.
   early: ${{ joiners | length > 1 and facts.rebuild.size < 134217728 }}
   others: ${{ joiners | reject('eq', joiner) | join(', etcdops add-member ') }}
+  stopped: ${{ facts.rebuild.stopped | sort | join(', ') }}
+  saved: ${{ 'its data directory' if stopped == chosen else 'the data directory of ' ~ chosen }}
 requires:
   # The cold copy of the survivor, there and here, and on each host what is noted of this run: found out before anything stops.
   - disk: {of: ["${{ chosen }}"], own: "${{ facts.rebuild.copy_size }}", library: "${{ facts.rebuild.copy_size }}"}
@@ -45,11 +47,12 @@ requires:
   - certificates: {of: "${{ members }}"}
   - quota: {of: "${{ members }}", above: "${{ facts.rebuild.size }}"}
 steps:
-  - {id: loss, when: facts.rebuild.missing > 0, do: {confirm: {question: "${{ facts.rebuild.loss }} Continue?"}}}
+  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.rebuild.data_loss }}"}}}
+  - {id: warnings, do: {plan.warn: {text: "${{ facts.rebuild.warnings }}"}}}
   - id: suspect
     hosts: ${{ chosen }}
     when: "'CORRUPT' in facts.copies.alarms"
-    do: {note: {text: "Warning: the data on ${{ chosen }} is suspect. It has a CORRUPT alarm, and no majority is left to verify it."}}
+    do: {plan.warn: {text: "The data on ${{ chosen }} is suspect. It has a CORRUPT alarm, and no majority is left to verify it."}}
   - id: frozen
     hosts: ${{ facts.rebuild.stopped }}
     hold: {config.freeze: {at_most: 12h}}
@@ -57,12 +60,22 @@ steps:
       - id: clients
         hold: {clients.stop: {}}
         steps:
-          - {id: old, include: parts/stop-and-fence, with: {hosts: "${{ facts.rebuild.stopped }}"}}
+          - id: old
+            phase:
+              title: Stop ${{ stopped }} and save a copy of ${{ saved }}
+              running: Stopping ${{ stopped }} and saving ${{ saved }}
+              done: Stopped ${{ stopped }} and saved ${{ saved }}
+            include: parts/stop-and-fence
+            with: {hosts: "${{ facts.rebuild.stopped }}"}
           - id: alone
             hosts: ${{ chosen }}
             steps:
               - {id: copy, do: {backup.copy: {}}, timeout: 1h}
               - id: forced
+                phase:
+                  title: Start ${{ chosen }} as a single-member cluster
+                  running: Starting ${{ chosen }} as a single-member cluster
+                  done: Started ${{ chosen }} as a single-member cluster
                 hold: {service.override: {name: force-new-cluster, settings: "${{ forced }}"}}
                 steps:
                   - id: start
@@ -108,6 +121,10 @@ steps:
                 within: 1m
               - {id: prove, do: {etcd.prove: {}}, within: 1m}
       - id: grow
+        phase:
+          title: Add ${{ joiners | join(', ') }} back to the cluster
+          running: Adding ${{ joiners | join(', ') }} back to the cluster
+          done: Added ${{ joiners | join(', ') }} back to the cluster
         for_each: joiners
         as: joiner
         steps:
@@ -115,15 +132,14 @@ steps:
             include: join-member
             with: {host: "${{ joiner }}", recovering: true, dialled: true, size: "${{ facts.rebuild.size }}"}
             if_stuck: >-
-              if ${{ joiner }} does not come back, the others need not wait for it: etcdops runs abandon ${{ run.id }}, then etcdops remove-member
-              ${{ joiner }}${{ ', then for each that has not joined yet: etcdops add-member ' ~ others if others else '' }}
+              to continue without ${{ joiner }}: etcdops runs abandon ${{ run.id }}, then etcdops remove-member
+              ${{ joiner }}${{ ', then for each host that has not joined yet: etcdops add-member ' ~ others if others else '' }}
           # etcd takes the next member only when this one has been connected for 5 s: time to prepare it, and, as a second host has the data by
           # now, to fetch the copy.
           - id: next
             when: joiner != joiners | last
             if_stuck: >-
-              if a host does not come back, the others need not wait for it: etcdops runs abandon ${{ run.id }}, then etcdops add-member for each
-              that has not joined yet
+              to continue without this host: etcdops runs abandon ${{ run.id }}, then etcdops add-member for each host that has not joined yet
             hosts: ${{ facts.rebuild.next[joiner] }}
             steps:
               - {id: next_aside, do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
@@ -133,9 +149,23 @@ steps:
             hosts: ${{ chosen }}
             do: {backup.fetch: {path: "${{ steps.copy.path }}", purpose: before-force-new-cluster}}
             timeout: 4h
-      - {id: members, include: parts/prove-members, with: {hosts: "${{ members }}"}}
-  - {id: fetch_late, when: not early, hosts: "${{ chosen }}", do: {backup.fetch: {path: "${{ steps.copy.path }}", purpose: before-force-new-cluster}}, timeout: 4h}
+      - id: members
+        phase:
+          title: Verify reads and writes${{ '' if early else ', and store the copy as a backup' }}
+          running: Verifying reads and writes${{ '' if early else ', and storing the copy' }}
+          done: Verified reads and writes${{ '' if early else ', and stored the copy as a backup' }}
+        include: parts/prove-members
+        with: {hosts: "${{ members }}"}
+  - id: fetch_late
+    when: not early
+    hosts: ${{ chosen }}
+    do: {backup.fetch: {path: "${{ steps.copy.path }}", purpose: before-force-new-cluster}}
+    timeout: 4h
   # The library has it, and it would fill etcd's disk.
   - {id: clear, hosts: "${{ chosen }}", do: {file.discard: {path: "${{ steps.copy.path }}"}}}
   - {id: report, do: {cluster.report: {}}}
-  - {id: afterwards, do: {note: {text: "${{ facts.rebuild.afterwards }}"}}}
+  - id: result
+    do: {plan.result: {text: "Recovered ${{ cluster.name }} from ${{ chosen }}"}}
+  - id: next_steps
+    for_each: facts.rebuild.next_steps
+    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}

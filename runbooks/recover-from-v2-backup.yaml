@@ -1,14 +1,14 @@
-title: Bring ${{ cluster.name }} back from ${{ backup.name }}, with its v2 data
+title: Restore ${{ cluster.name }} and its v2 data from backup ${{ backup.name }}
 description: |
-  For data of etcd's v2 API (up to 3.5), which a snapshot does not contain: the output of `etcdctl backup`, or the copy of a data directory,
-  is unpacked on one host, next to the old data and before anything stops. A start with force-new-cluster makes that host a cluster of one; its
-  peer URL is corrected, and the other hosts join it one by one. Old data directories are kept. What was written after the backup is lost.
+  Restores data of the v2 API (etcd 3.5 and older), which snapshots do not contain. The backup is unpacked on one host before etcd is stopped.
+  That host is started with force-new-cluster, its peer URL is corrected, and the other hosts rejoin it one at a time.
+  Writes made after the backup are lost. The old data directories are kept.
 parameters:
-  backup: {type: backup, default: backups.newest_v2, help: A backup of `backup --offline` or `backups add --v2-backup`.}
+  backup: {type: backup, default: backups.newest_v2, help: A backup made by `backup --offline` or `backups add --v2-backup`.}
   host:
     type: host
     default: ((inventory.alive | selectattr('peer_url', 'in', backup.peer_urls) | list) or inventory.alive_members or inventory.alive) | first
-    help: The host on which it is unpacked (default the first that carried one of the backup's members).
+    help: "The host that starts the new cluster (default: the first host of a member in the backup)."
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
   restore:
@@ -36,9 +36,13 @@ requires:
   - clock: {of: "${{ stopped }}", within: 60s}
   - certificates: {of: "${{ members }}"}
 steps:
-  - {id: loss, do: {confirm: {question: "${{ facts.restore.loss }} Continue?"}}}
+  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.restore.data_loss }}"}}}
+  - {id: warnings, do: {plan.warn: {text: "${{ facts.restore.warnings }}"}}}
   - id: prepared
-    title: Nothing has been stopped yet
+    phase:
+      title: Unpack the backup on ${{ chosen }}
+      running: Unpacking the backup on ${{ chosen }}
+      done: Unpacked the backup on ${{ chosen }}
     hosts: ${{ chosen }}
     steps:
       - {id: upload, do: {file.put: {backup: "${{ backup }}", mode: "600"}}, timeout: 4h}
@@ -62,8 +66,18 @@ steps:
       - id: clients
         hold: {clients.stop: {}}
         steps:
-          - {id: old, include: parts/stop-and-fence, with: {hosts: "${{ stopped }}"}}
+          - id: old
+            phase:
+              title: Stop and fence etcd on ${{ stopped | sort | join(', ') }}
+              running: Stopping etcd on ${{ stopped | sort | join(', ') }}
+              done: Stopped and fenced etcd on ${{ stopped | sort | join(', ') }}
+            include: parts/stop-and-fence
+            with: {hosts: "${{ stopped }}"}
           - id: alone
+            phase:
+              title: Start ${{ chosen }} as a single-member cluster (force-new-cluster)
+              running: Starting ${{ chosen }} as a single-member cluster (force-new-cluster)
+              done: Started ${{ chosen }} as a single-member cluster (force-new-cluster)
             hosts: ${{ chosen }}
             steps:
               - id: new
@@ -94,13 +108,24 @@ steps:
               - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
               - {id: prove, do: {etcd.prove: {}}, within: 1m}
       - id: grow
+        phase:
+          title: Add ${{ others | join(', ') }} back to the cluster
+          running: Adding ${{ others | join(', ') }} back to the cluster
+          done: Added ${{ others | join(', ') }} back to the cluster
         for_each: others
         as: joiner
         if_stuck: >-
-          if ${{ joiner }} does not come back, the others need not wait for it: etcdops runs abandon ${{ run.id }}, then etcdops remove-member
-          ${{ joiner }}, then etcdops add-member for each that has not joined yet (${{ others | reject('eq', joiner) | join(', ') or 'none' }})
+          to continue without ${{ joiner }}: etcdops runs abandon ${{ run.id }}, then etcdops remove-member
+          ${{ joiner }}, then etcdops add-member for each host that has not joined yet (${{ others | reject('eq', joiner) | join(', ') or 'none' }})
         steps:
           - {id: join, include: join-member, with: {host: "${{ joiner }}", recovering: true, dialled: true, size: "${{ backup.size }}"}}
-      - {id: members, include: parts/prove-members, with: {hosts: "${{ members }}"}}
+      - id: members
+        phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
+        include: parts/prove-members
+        with: {hosts: "${{ members }}"}
   - {id: report, do: {cluster.report: {}}}
-  - {id: afterwards, do: {note: {text: "${{ facts.restore.afterwards }}"}}}
+  - id: result
+    do: {plan.result: {text: "Restored ${{ cluster.name }} with its v2 data"}}
+  - id: next_steps
+    for_each: facts.restore.next_steps
+    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}

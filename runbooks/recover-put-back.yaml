@@ -1,21 +1,22 @@
 title: Put the old data of ${{ cluster.name }} back
 description: |
-  A data directory that was moved aside goes back to its place, on every given host, and etcd is started from it. For hosts on which a restore
-  or a person left something that etcd cannot start from, while the old data is whole, and for a cluster that began again without its data,
-  because `data-dir` led to another folder. What is there now is renamed, never deleted. If another
-  cluster may have newer data, for example one that was restored since, old data returns only if its own cluster is named.
+  Moves data directories that were set aside back into place, and starts etcd from them. Use it after a failed restore, or if the cluster
+  restarted empty because `data-dir` changed. The current data directories are renamed, never deleted.
+  If another cluster may have newer data, such as one that was restored since, the cluster of the old data must be named.
 parameters:
   hosts:
     type: host
     many: true
     default: inventory.alive
-    help: The hosts whose old data returns, if it is whole (default all).
+    help: "The hosts whose old data is put back if it is intact (default: all)."
   of_cluster:
     type: text
     default: none
-    help: The cluster whose old data returns, by its ID (default the newest one, if that is certain).
+    help: "The ID of the cluster that the old data belongs to (default: the newest cluster, if that is certain)."
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {old_data_of: "${{ of_cluster }}"}}}
+  old:
+    do: {recovery.put_back: {on: "${{ hosts }}", among: "${{ inventory.alive }}", of_cluster: "${{ of_cluster }}", known: "${{ cluster.known }}"}}
 let:
   named: ${{ hosts | map(attribute='name') | list }}
   found: ${{ facts.copies.all | selectattr('beside') | selectattr('host', 'in', named) | list }}
@@ -32,17 +33,32 @@ requires:
       last_cluster: ${{ cluster.known_id }}
   - disk: {of: "${{ back }}", own: 1048576}
 steps:
+  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.old.data_loss }}"}}}
   - id: frozen
     hosts: ${{ back }}
     hold: {config.freeze: {at_most: 4h}}
     steps:
-      - {id: stop, risk: destroy, allow: [quorum_loss], do: {service.stop: {fence: true}}, within: 2m}
-      - {id: back, do: {file.swap: {path: "${{ facts.copies.beside_place }}", new: "${{ facts.copies.beside }}"}}}
+      - id: stop
+        phase:
+          title: Stop and fence etcd on ${{ back | join(', ') }}
+          running: Stopping etcd on ${{ back | join(', ') }}
+          done: Stopped and fenced etcd on ${{ back | join(', ') }}
+        risk: destroy
+        allow: [quorum_loss]
+        do: {service.stop: {fence: true}}
+        within: 2m
+      - id: back
+        phase:
+          title: Move the old data directories back into place
+          running: Moving the old data directories back into place
+          done: Moved the old data directories back into place
+        do: {file.swap: {path: "${{ facts.copies.beside_place }}", new: "${{ facts.copies.beside }}"}}
       - id: log
         when: with_log | length > 0
         hosts: "${{ with_log }}"
         do: {file.swap: {path: "${{ facts.copies.wal_dir }}", new: "${{ facts.copies.beside_log }}"}}
       - id: start
+        phase: {title: Start etcd and wait for a leader, running: Starting etcd and waiting for a leader, done: Started etcd}
         hosts: "${{ back + ready }}"
         at_once: 1
         do: {service.start: {unfence: true}}
@@ -50,9 +66,11 @@ steps:
         within: 2m
       - {id: verify, do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
   - {id: report, do: {cluster.report: {}}}
+  - {id: result, do: {plan.result: {text: "Put the old data back on ${{ back | join(', ') }}"}}}
+  - {id: take_backup, do: {plan.next_step: {text: Take a backup, command: etcdops backup}}}
   - id: replaced
     when: replaced | length > 0
     do:
-      note: {text: "The data from before this run is next to the old data on ${{ replaced | join(', ') }}, as *.etcdops-${{ run.id }}.old."}
-  - id: afterwards
-    do: {note: {text: "The old data is back on ${{ back | join(', ') }}. Take a backup now (etcdops backup)."}}
+      plan.next_step:
+        text: Later, delete the replaced data on ${{ replaced | join(', ') }} (*.etcdops-${{ run.id }}.old)
+        command: etcdops clean

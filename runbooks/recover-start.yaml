@@ -1,15 +1,14 @@
-title: Start what is stopped in ${{ cluster.name }}
+title: Start the stopped members of ${{ cluster.name }}
 description: |
-  The first way back to a quorum, and the only one that loses nothing: etcd is started wherever it is stopped and its data is intact. A member
-  whose data is gone or damaged is left out: started with an empty directory it would vote and know nothing. What a recovery has fenced that
-  was given up is started too, if it votes in the newest copy and every copy could be read; other fences stay. Hosts that do not answer are
-  left out.
+  Restores quorum by starting etcd on every reachable host whose data is intact. A member with missing or corrupt data is skipped, because it
+  would vote without any data. A fence from an abandoned recovery is lifted if the member is still a voter and every host could be read.
+  Other fences stay.
 parameters:
   hosts:
     type: host
     many: true
     default: inventory.alive
-    help: The hosts to look at.
+    help: The hosts to check.
 facts:
   dead: {do: {recovery.dead: {copies_on: "${{ hosts }}", known: "${{ cluster.known }}"}}}
   hosts: {do: {recovery.start: {among: "${{ hosts }}", known: "${{ cluster.known }}"}}}
@@ -17,7 +16,12 @@ requires:
   - startable: {hosts: "${{ hosts }}", seen: "${{ facts.hosts.seen }}", of_cluster: "${{ cluster.known_id }}"}
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
 steps:
+  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.hosts.data_loss }}"}}}
   - id: start
+    phase:
+      title: Start etcd on ${{ facts.hosts.started | sort | join(', ') }}
+      running: Starting etcd on ${{ facts.hosts.started | sort | join(', ') }}
+      done: Started etcd on ${{ facts.hosts.started | sort | join(', ') }}
     hosts: ${{ facts.hosts.started }}
     at_once: 1
     unreachable: skip
@@ -25,8 +29,10 @@ steps:
     expect: [{service: {running: true}}]
     within: 2m
   - id: verify
+    phase: {title: Wait for a leader, running: Waiting for a leader, done: Elected a leader}
     do: {wait: {}}
     expect: [{cluster: {quorum: true, leader: true}}]
     within: 10m
     if_stuck: >-
-      if enough of them run and find no leader, they do not reach each other's peer ports, or their disks are stuck: etcdops logs shows
+      if a majority runs but elects no leader, check the peer ports and the disks: etcdops logs
+  - {id: result, do: {plan.result: {text: "Restored the quorum of ${{ cluster.name }}"}}}

@@ -1,17 +1,19 @@
-title: Put keys of backup ${{ backup.name }} back into ${{ cluster.name }}
+title: Restore keys from backup ${{ backup.name }} into ${{ cluster.name }}
 description: |
-  Compares the keys of a backup with those of the running cluster, and writes what differs. Each transaction is carried out only if none of its keys
-  has changed since the comparison; a key that another client has changed is left as it is, and reported. Keys that the backup lacks stay, unless
-  they are to be deleted. Keys that belong to a lease, such as events, locks and elections, are temporary, and are left out.
+  Compares the keys in a backup with those in the live cluster, and writes the differences. A key that another client changes after the
+  comparison is skipped and reported. Keys that are not in the backup are kept, unless `delete_extra` is set.
+  Keys with a lease, such as events, locks and elections, are skipped by default.
 parameters:
-  backup: {type: backup, help: The backup.}
-  prefix: {type: text, default: "''", help: Only keys that begin with this.}
-  namespace: {type: text, default: "''", help: Only what this namespace of Kubernetes consists of.}
-  key: {type: text, default: "''", help: Only this key.}
-  delete_extra: {type: bool, default: false, help: Also delete the keys that the backup lacks.}
-  leased: {type: bool, default: false, help: Also write keys that belong to a lease; they then stay until they are deleted.}
-  take_backup: {type: bool, default: true, help: "Take and verify a backup first, if values are overwritten or deleted."}
+  backup: {type: backup, help: The backup to restore keys from.}
+  prefix: {type: text, default: "''", help: Restore only keys with this prefix.}
+  namespace: {type: text, default: "''", help: Restore only this Kubernetes namespace and its objects.}
+  key: {type: text, default: "''", help: Restore only this key.}
+  delete_extra: {type: bool, default: false, help: Also delete keys that are not in the backup.}
+  leased: {type: bool, default: false, help: Also restore keys that had a lease. They are written without one and do not expire.}
+  take_backup: {type: bool, default: true, help: Take a backup first if keys are overwritten or deleted.}
 let:
+  replaced: ${{ facts.keys.changed + facts.keys.removed }}
+  counts: add ${{ facts.keys.added }}, change ${{ facts.keys.changed }}, delete ${{ facts.keys.removed }}
   voters: ${{ cluster.voters | selectattr('up') | map(attribute='endpoint') | list }}
 facts:
   keys:
@@ -29,29 +31,35 @@ requires:
   - backup: {is: "${{ backup }}", verified: true}
   - room: {for: "${{ facts.keys.bytes }}"}
 steps:
-  - {id: suspect, when: "backup.suspect != ''", do: {note: {text: "Warning: ${{ backup.suspect }}."}}}
+  - {id: suspect, when: "backup.suspect != ''", do: {plan.warn: {text: "Check the backup: ${{ backup.suspect }}."}}}
   - id: same
     when: facts.keys.total == 0
     do: {note: {text: "Nothing differs. Keys compared: ${{ facts.keys.same }}."}}
+  - id: impact
+    when: replaced > 0
+    do: {plan.impact: {data_loss: "the current values of ${{ replaced }} ${{ 'key' if replaced == 1 else 'keys' }}"}}
   - id: leased
     when: facts.keys.leased > 0
-    do: {note: {text: "Left out because they belong to a lease, and are temporary: ${{ facts.keys.leased }} keys."}}
+    do: {plan.warn: {text: "Keys that belong to a lease are skipped (${{ facts.keys.leased }})."}}
   - id: kubernetes
     when: facts.keys.kubernetes
+    do: {plan.warn: {text: Kubernetes deletes an object whose owner is gone or was recreated. Restore the owners too.}}
+  - id: namespaces
+    when: facts.keys.kubernetes and facts.keys.without_namespace | length > 0
     do:
-      note:
-        text: >-
-          Kubernetes acts on these objects as on new ones. It deletes an object whose owner does not exist any more or was created
-          again: put the owner back as well.
-        more:
-          - if: ${{ facts.keys.without_namespace }}
-            say: "These namespaces do not exist: ${{ facts.keys.without_namespace | join(', ') }}; put them back whole, with --namespace."
+      plan.warn:
+        text: "These namespaces do not exist: ${{ facts.keys.without_namespace | join(', ') }}. Restore each of them with --namespace."
+  - {id: result, when: facts.keys.total > 0, do: {plan.result: {text: "Restored keys from backup ${{ backup.name }}"}}}
   # No older backup is removed after this one: it may be the one that is read.
   - id: backup
-    title: Keep the present values
-    when: take_backup and facts.keys.changed + facts.keys.removed > 0
+    phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+    when: take_backup and replaced > 0
     do: {backup.take: {purpose: before-restore-keys}}
   - id: write
+    phase:
+      title: Write the keys (${{ counts }})
+      running: Writing the keys
+      done: Wrote the keys
     when: facts.keys.total > 0
     do:
       keys.restore:

@@ -1,10 +1,11 @@
-title: Read what is left of the damaged data on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Salvage the corrupt data on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  For a recovery if no copy and no backup is whole. The data is copied as far as its disks can be read, and every valid page goes into a new
-  backup, which lists the missing parts. Another host or the log may have what one host has lost. Nothing is written to the damaged data.
-  etcd is left stopped where its data is damaged or it keeps crashing. On other hosts it is started again if it was running.
+  The last resort if no data directory and no backup is intact. Copies all readable data and builds a new backup from the valid pages. Gaps are
+  filled from other hosts and from the WAL, and the backup lists what is still missing. The corrupt data is not modified.
+  etcd stays stopped where its data is corrupt or it keeps crashing. On other hosts it is started again if it was running.
 parameters:
   hosts: {type: host, many: true, help: The hosts whose data is read.}
+  notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
 facts:
   etcd: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
   copies: {hosts: "${{ hosts }}", do: {etcd.survey: {}}}
@@ -21,19 +22,19 @@ requires:
   # The copies with their logs, and what is made of them.
   - disk: {of: ["${{ hosts | first }}"], own: 1048576, library: "${{ size * 2 + 536870912 }}"}
 steps:
+  - id: impact
+    do: {plan.impact: {data_loss: "once the salvaged backup is restored, keys on unreadable pages and the latest changes of other keys"}}
   - id: needless
     when: whole | length > 0
-    do:
-      confirm:
-        question: "The data on ${{ whole | join(', ') }} is whole: etcdops recover shows how to use it without a loss. Salvage it anyway?"
-  - id: consent
-    do:
-      confirm:
-        question: >-
-          This reads damaged data: keys on unreadable pages are lost, and other keys may lack their latest changes. Continue only if there is no
-          whole copy on any host, and no backup. Type the cluster's name to agree
-        typed: ${{ cluster.name }}
+    do: {plan.warn: {text: "The data on ${{ whole | join(', ') }} is intact. To recover without salvaging, run: etcdops recover"}}
+  - {id: last_resort, do: {plan.warn: {text: Continue only if no host has intact data and there is no usable backup.}}}
+  - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
+  - {id: result, do: {plan.result: {text: Saved the readable data as a backup}}}
   - id: host_work
+    phase:
+      title: Stop etcd and build a backup from the readable data
+      running: Building a backup from the readable data
+      done: Built a backup from the readable data
     hosts: ${{ hosts }}
     hold: {config.freeze: {at_most: 12h}}
     steps:

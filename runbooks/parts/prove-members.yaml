@@ -1,6 +1,6 @@
-title: Prove the members on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Verify the members on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  The cluster is healthy, these members have the same data, and each of them can write and read.
+  Checks that the cluster is healthy, that these members have the same data, and that each of them serves reads and writes.
 parameters:
   hosts: {type: host, many: true, help: The hosts of all members.}
 steps:

@@ -1,7 +1,7 @@
 title: Check that ${{ backup.name }} may replace the data of ${{ cluster.name }}
 description: |
-  The backup is of this cluster, and the old cluster cannot go on serving next to the new one: its voters can be stopped and fenced, or they are
-  declared dead and do not answer.
+  The backup must belong to this cluster, and the old cluster must not keep serving next to the restored one. Each old voter is either stopped
+  and fenced, or declared dead and unreachable.
 parameters:
   backup: {type: backup, help: The backup.}
 facts:

@@ -1,11 +1,11 @@
 title: Restart etcd on ${{ host.name }} without force-new-cluster
 description: |
-  A member that keeps that setting would throw out all others at its next start.
+  A member that keeps this setting would remove all other members at its next start.
 parameters:
   host: {type: host, help: The host of the only member.}
 steps:
   - id: restart
-    title: Without the override
+    title: Restart etcd without force-new-cluster
     hosts: ${{ host }}
     allow: [quorum_loss]
     do: {service.restart: {}}

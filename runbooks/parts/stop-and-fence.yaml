@@ -1,6 +1,6 @@
 title: Stop and fence etcd on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  All at once, although that costs the quorum. It is proved that none of them runs or can start again.
+  Stops all hosts at once, even if that loses quorum, and verifies that etcd neither runs nor can start on any of them.
 parameters:
   hosts: {type: host, many: true, help: The hosts.}
   last: {type: text, default: none, help: The host that is stopped after the others.}

@@ -1,6 +1,6 @@
 title: Put the restored data in place on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
-  The old data directory and its log are renamed, and those that this run has restored get their names.
+  Renames the old data and WAL directories, and moves the restored ones into their place.
 parameters:
   hosts: {type: host, many: true, help: The hosts.}
   initial_cluster: {type: text, help: "The members of the new cluster, as name=peer-url,…."}

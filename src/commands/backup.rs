@@ -4,6 +4,9 @@ use serde_json::json;
 
 use super::backups;
 use crate::base::duration::Span;
+use crate::base::id::RunId;
+use crate::base::quote::quote;
+use crate::cluster::observed::Standing;
 use crate::connect::RealTransport;
 use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
@@ -12,7 +15,8 @@ use crate::session::act_options::ActOptions;
 use crate::session::remembered::remember;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, choose};
+use crate::ui::can_ask;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct BackupArgs {
@@ -20,7 +24,7 @@ pub struct BackupArgs {
     #[arg(long)]
     pub boot: bool,
     /// Stop etcd on HOST and copy its whole data directory
-    #[arg(long, value_name = "HOST")]
+    #[arg(long, value_name = "HOST", num_args = 0..=1, default_missing_value = "")]
     pub offline: Option<String>,
     /// Install a systemd timer on this machine that takes a backup every INTERVAL (6h, 1d)
     #[arg(long, value_name = "INTERVAL", conflicts_with = "offline")]
@@ -42,17 +46,66 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
         return timer::remove(context, TimerTask::Backup, &args.act).await;
     }
     let runbook = if args.offline.is_some() { "backup-offline" } else { "backup" };
-    let parameters = given([("host", json!(args.offline)), ("boot", json!(args.boot.then_some(true)))]);
     let (settings, transport) = context.connected().await?;
-    act_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?;
+    let host = match args.offline.as_deref() {
+        Some("") => Some(choose_host(context, &args.act, &settings, &transport).await?),
+        named => named.map(str::to_owned),
+    };
+    let parameters = given([("host", json!(host)), ("boot", json!(args.boot.then_some(true)))]);
+    let plan = act_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?;
     if args.act.only_shows() {
         return Ok(Exit::Done);
     }
+    print_backup(context, &settings, &plan.run);
     warn_without_key(context, &settings, &transport);
     // The losses of a recovery are computed from it.
     let evidence = observe_with_evidence(&settings.cluster, &transport, settings.look_timeout(), Depth::Brief).await;
     remember(context, &settings, &evidence.observed);
     Ok(Exit::Done)
+}
+
+/// Asks for the host that `--offline` stops. Followers come first, because stopping one causes no election.
+async fn choose_host(
+    context: &Context,
+    options: &ActOptions,
+    settings: &Settings,
+    transport: &RealTransport,
+) -> Result<String, Failure> {
+    let names: Vec<&str> = settings.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
+    let example = names.first().map_or_else(|| "HOST".to_owned(), |name| quote(name));
+    let missing = Failure::usage("--offline needs the host to stop and back up")
+        .hint(format!("etcdops backup --offline {example}"));
+    if names.is_empty() || options.yes || options.only_shows() || !can_ask() {
+        return Err(missing);
+    }
+    let observed = choose::members(settings, transport).await;
+    let state = |name: &str| match observed.on_host(name) {
+        None => (4, "not a member"),
+        Some(seen) => match seen.standing {
+            Standing::Healthy if seen.member.as_ref().map(|member| member.id) == observed.leader => {
+                (1, "healthy, leader")
+            }
+            Standing::Healthy => (0, "healthy"),
+            Standing::Unhealthy => (2, "unhealthy"),
+            Standing::Unreachable => (3, "unreachable"),
+        },
+    };
+    let mut rows: Vec<(String, String)> =
+        names.iter().map(|name| ((*name).to_owned(), state(name).1.to_owned())).collect();
+    rows.sort_by_key(|(name, _)| state(name).0);
+    let chosen = choose::one(context, options, "Host to stop and back up", &rows, missing).await?;
+    Ok(rows.swap_remove(chosen).0)
+}
+
+/// Prints the path of the backup that a run took. With `--quiet` its name is the only output.
+fn print_backup(context: &Context, settings: &Settings, run: &RunId) {
+    let ui = &context.ui;
+    let store = backups::shelf_of(&settings.cluster).unwrap_or_default();
+    match store.backups.iter().find(|kept| kept.manifest.run.as_ref() == Some(run)) {
+        Some(kept) if !ui.is_json() && ui.manner.quiet => ui.data(&kept.manifest.name),
+        Some(kept) if !ui.is_json() => ui.say(&format!("Backup file: {}", kept.path)),
+        _ => {}
+    }
 }
 
 /// Only after the first backup to these keys: a machine that takes backups need not have the private key.
@@ -69,6 +122,6 @@ fn warn_without_key(context: &Context, settings: &Settings, transport: &RealTran
     if let Err(error) = library.can_decrypt(newest) {
         let ui = &context.ui;
         ui.warn(&format!("this machine cannot decrypt the backup: {}", error.message));
-        ui.hint("try the private key now, before a recovery needs it: etcdops backups verify --identity FILE");
+        ui.hint("test the private key before a recovery needs it: etcdops backups verify --identity FILE");
     }
 }

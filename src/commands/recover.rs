@@ -188,7 +188,7 @@ async fn make_backup(context: &Context, transport: &dyn Transport, op: LibraryOp
     let ended = library(transport, op, ADDING).await;
     context.ui.status(None);
     ended.map(drop).map_err(|error| {
-        Failure::of(Exit::Refused, &error).hint("no host was changed; `etcdops backups list` shows what there is")
+        Failure::of(Exit::Refused, &error).hint("no host was changed; list the backups with: etcdops backups list")
     })
 }
 
@@ -197,7 +197,7 @@ fn snapshot_parameters(cluster: &ClusterConfig, args: &RecoverArgs) -> Result<Pa
     let mut parameters = bump_parameters(args);
     let dead = &args.act.dead;
     if let Some(host) = args.members.iter().find(|host| dead.contains(host)) {
-        return Err(Failure::usage(format!("--members names {host}, and --dead says that it is gone")));
+        return Err(Failure::usage(format!("{host} cannot be in both --members and --dead")));
     }
     let members = match args.host_map.as_slice() {
         [] => args.members.clone(),
@@ -214,7 +214,7 @@ fn snapshot_parameters(cluster: &ClusterConfig, args: &RecoverArgs) -> Result<Pa
         let place = text.split_once(':').filter(|(host, path)| !host.is_empty() && path.starts_with('/'));
         let (host, path) = place.ok_or_else(|| {
             Failure::usage(format!(
-                "--old-data-to {text}: it is given as HOST:PATH, a host of the inventory and an absolute folder there"
+                "invalid --old-data-to {text}: expected HOST:PATH, with an inventory host and an absolute path"
             ))
         })?;
         parameters.insert("old_data_on".to_owned(), json!(host));
@@ -233,7 +233,7 @@ fn needs_v2_restore(cluster: &str, shelf: &Shelf, named: Option<&str>, now: Time
         return Ok(false);
     };
     let snapshot = shelf.newest_verified(own, now).map_or_else(|| "NAME".to_owned(), |kept| kept.manifest.name.clone());
-    Err(Failure::usage("the cluster had data of the v2 API, of which a snapshot holds nothing: which backup?")
+    Err(Failure::usage("cannot choose a backup: the cluster had data of the v2 API, which snapshots do not contain")
         .cause(format!("with v2 data: etcdops recover --from-backup {}", v2.manifest.name))
         .cause(format!("without: etcdops recover --from-backup {snapshot}"))
         .cause("nothing was changed"))
@@ -244,11 +244,9 @@ fn v2_parameters(args: &RecoverArgs) -> Result<Parameters, Failure> {
     if args.bump_revision.is_some() || !args.host_map.is_empty() || args.members.len() > 1 || args.old_data_to.is_some()
     {
         return Err(Failure::usage(
-            "this backup brings data of the v2 API back: it comes back on one host, which the others join",
+            "unsupported flag: a backup with v2 data is restored on one host, and the others join it",
         )
-        .hint(
-            "of --members, --host-map, --bump-revision and --old-data-to only `--members HOST`, with that one host",
-        ));
+        .hint("omit --host-map, --bump-revision and --old-data-to, and name at most one host with --members"));
     }
     Ok(given([("host", json!(args.members.first()))]))
 }
@@ -258,7 +256,7 @@ fn mapped_hosts(cluster: &ClusterConfig, moves: &[String]) -> Result<Vec<String>
     let mut pairs = Vec::new();
     for text in moves {
         let pair = text.split_once('=').filter(|(old, new)| !old.is_empty() && !new.is_empty());
-        let (old, new) = pair.ok_or_else(|| Failure::usage(format!("--host-map {text}: it is given as OLD=NEW")))?;
+        let (old, new) = pair.ok_or_else(|| Failure::usage(format!("invalid --host-map {text}: expected OLD=NEW")))?;
         for host in [old, new] {
             if cluster.host(host).is_none() {
                 return Err(Failure::usage(format!("--host-map {text}: the inventory has no host {host}"))

@@ -83,7 +83,7 @@ fn words(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
 fn headline(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
     let manifest = &chosen.kept.manifest;
     format!(
-        "A recovery of {} from backup {} (taken {} ago), on this machine: {}, etcd {}. {} itself is not touched.",
+        "Rehearse the recovery of {} from backup {} (taken {} ago) on this machine, with {} on etcd {}. {} itself is not touched.",
         settings.cluster.name,
         manifest.name,
         manifest.age(context.now()),
@@ -98,18 +98,18 @@ fn plan(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
     let mut lines = vec![wrap("", &headline(context, settings, chosen), width), String::new()];
     let steps = [
         format!(
-            "makes a cluster in {}, up to {}: it listens on 127.0.0.1, and only to certificates in that folder",
+            "Create a temporary cluster in {} (up to {}). It listens on 127.0.0.1 and requires client certificates.",
             chosen.parent.display(),
             bytes(chosen.needed)
         ),
-        "cuts its power".to_owned(),
-        format!("recovers it: etcdops recover --from-backup {}", chosen.kept.manifest.name),
-        "deletes it, also if this command is killed".to_owned(),
+        "Kill all its members".to_owned(),
+        format!("Recover it: etcdops recover --from-backup {}", chosen.kept.manifest.name),
+        "Delete it, even if this command is killed".to_owned(),
     ];
     for (place, step) in steps.iter().enumerate() {
         lines.push(wrap(&format!("  {}. ", place + 1), step, width));
     }
-    lines.extend([String::new(), "Different in a real recovery:".to_owned()]);
+    lines.extend([String::new(), "Differences in a real recovery:".to_owned()]);
     let differs = differences::all(&settings.cluster, &chosen.kept.manifest, chosen.programs.version);
     lines.extend(differs.iter().map(|text| wrap("  - ", text, width)));
     lines.join("\n")
@@ -128,7 +128,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
     let cleared = place.remove().await;
     let Some(ended) = ended else {
         cleared?;
-        return Err(Failure::new(Exit::Declined, "interrupted; nothing of the rehearsal is left"));
+        return Err(Failure::new(Exit::Declined, "interrupted; the temporary cluster was deleted"));
     };
     let manifest = &chosen.kept.manifest;
     let rehearsal = Rehearsal {
@@ -145,7 +145,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
         differs: differences::all(&settings.cluster, manifest, chosen.programs.version),
     };
     if let Err(error) = rehearsal.write(&folders::rehearsals()) {
-        ui.warn(&format!("`health` will not know of this rehearsal: {error}"));
+        ui.warn(&format!("failed to record the rehearsal for `health`: {error}"));
     }
     tell(context, &rehearsal);
     cleared?;
@@ -154,7 +154,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
         Some(why) => {
             Err(Failure::new(Exit::Failed, format!("the rehearsal failed; {} was not touched", rehearsal.cluster))
                 .cause(why)
-                .hint("a real recovery may fail in the same way: remove the cause, and rehearse again"))
+                .hint("a real recovery may fail the same way; fix the cause, then run: etcdops rehearse"))
         }
     }
 }
@@ -170,7 +170,7 @@ fn tell(context: &Context, rehearsal: &Rehearsal) {
     }
     let width = ui.screen.prose_width();
     let mut lines = vec![format!("The recovery took {}.", rehearsal.times())];
-    lines.push("Different in a real one:".to_owned());
+    lines.push("Differences in a real recovery:".to_owned());
     lines.extend(rehearsal.differs.iter().map(|text| wrap("  - ", text, width)));
     ui.data(&lines.join("\n"));
 }

@@ -45,20 +45,20 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     let ui = &context.ui;
     let settings = context.settings().await?;
     let Some(library) = Library::of(&settings.cluster) else {
-        return Err(Failure::usage(format!("{} has no backup library", settings.cluster.name))
-            .hint("name one in the inventory: backups: {store: FOLDER}"));
+        return Err(Failure::usage(format!("{} has no backup store", settings.cluster.name))
+            .hint("set one in the inventory: backups: {store: DIR}"));
     };
     let shelf = backups::shelf_of(&settings.cluster)?;
     if args.key.is_none() && args.keys.prefix.is_none() && args.keys.namespace.is_none() {
         let hint = match shelf.find(&args.from) {
-            Some(_) => format!("`etcdops backups keys {}` lists them", args.from),
-            None => format!("there is no backup {}: `etcdops backups list`", args.from),
+            Some(_) => format!("list the keys in the backup: etcdops backups keys {}", args.from),
+            None => format!("backup {} was not found: etcdops backups list", args.from),
         };
-        return Err(Failure::usage("which keys? Give a KEY, --prefix or --namespace").hint(hint));
+        return Err(Failure::usage("no keys selected: give a KEY, --prefix or --namespace").hint(hint));
     }
     let transport = context.connect(&settings).await?;
     context.ensure_key(&settings, &transport, shelf.find(&args.from)).await?;
-    ui.status(Some("compares the cluster with the backup and makes the plan"));
+    ui.status(Some("Comparing the cluster with the backup"));
     let what = ("restore-keys", &parameters(args));
     let plan = make_plan(context, &args.act, &settings, &transport, what).await?;
     ui.status(None);

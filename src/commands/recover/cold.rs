@@ -30,7 +30,7 @@ pub(super) async fn extract_if_needed(
     }
     let name = safe_name(&format!("{from}-db"));
     let op = LibraryOp::Extract { from: from.clone(), name: name.clone() };
-    make_backup(context, transport, op, &format!("takes the database out of {from}")).await?;
-    context.ui.say(&format!("Backup {from} is a data directory: its database is in the library as {name}."));
+    make_backup(context, transport, op, &format!("Extracting the database from {from}")).await?;
+    context.ui.say(&format!("Backup {from} is a data directory. Extracted its database as {name}."));
     Ok(Some(name))
 }

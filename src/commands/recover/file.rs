@@ -20,7 +20,7 @@ fn add(file: &Path) -> Add {
 }
 
 fn refused(file: &Path, error: &CallError) -> Failure {
-    let hint = "nothing was changed; `etcdops backups list` shows what there is";
+    let hint = "nothing was changed; list the backups with: etcdops backups list";
     let way = way_in(file, error, "etcdops recover --from-backup");
     Failure::of(Exit::Refused, error).hint(way.unwrap_or(hint.to_owned()))
 }
@@ -38,7 +38,7 @@ pub(super) async fn add_to_library(
         LibraryAnswer::Found(Some(kept)) => kept.manifest.name,
         _ => asked,
     };
-    context.ui.say(&format!("{} is in the library as {name}.", file.display()));
+    context.ui.say(&format!("{} is in the backup store as {name}.", file.display()));
     Ok(name)
 }
 
@@ -51,23 +51,23 @@ pub(super) fn preview(
 ) -> Result<Result<String, StoredBackup>, Failure> {
     let shown = file.display().to_string();
     let Some(library) = Library::of(cluster) else {
-        return Err(Failure::usage(format!("{} has no backup library", cluster.name))
-            .hint("name one in the inventory: backups: {store: FOLDER}"));
+        return Err(Failure::usage(format!("{} has no backup store", cluster.name))
+            .hint("set one in the inventory: backups: {store: DIR}"));
     };
     let (kept, is_there) = library.preview(&add(file)).map_err(|error| refused(file, &error))?;
     let name = &kept.manifest.name;
     if is_there {
-        context.ui.say(&format!("{shown} is in the library as {name}."));
+        context.ui.say(&format!("{shown} is in the backup store as {name}."));
         return Ok(Ok(name.clone()));
     }
     if options.plan_out.is_some() {
-        return Err(Failure::refused(format!("{shown} is not in the library, and a plan that is kept needs it there"))
+        return Err(Failure::refused(format!("cannot save the plan: {shown} is not in the backup store"))
             .cause("nothing was changed")
             .hint(format!(
-                "etcdops backups add {} --name {name}, then the same with --from-backup {name}",
+                "etcdops backups add {} --name {name}, then repeat this command with --from-backup {name}",
                 quote(&shown)
             )));
     }
-    context.ui.say(&format!("{shown} is not in the library yet: without --plan it is added first, as {name}."));
+    context.ui.say(&format!("{shown} is not in the backup store yet. Without --plan it is added first, as {name}."));
     Ok(Err(kept))
 }

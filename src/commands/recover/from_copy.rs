@@ -7,20 +7,22 @@ use serde_json::json;
 
 use super::super::logs::select_hosts;
 use super::cold::extract_if_needed;
-use super::survivor_then_restore::{restore_hosts, take_backup};
+use super::survivor_then_restore::{Restore, announce_restore, restore_hosts, take_backup};
 use super::{RecoverArgs, assess, shelf_of};
 use crate::cluster::host::ClusterConfig;
 use crate::op::copy::CopySeen;
-use crate::procedures::recovery::assess::Copies;
+use crate::procedures::recovery::assess::text::MENU_HINT;
+use crate::procedures::recovery::assess::{Copies, Loss};
 use crate::procedures::recovery::menu;
 use crate::session::act::given;
 use crate::session::{Context, Exit, Failure};
 
 /// Two runs, each with a plan of its own. If it is interrupted in between, the operator has the command for the rest.
 pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Result<Exit, Failure> {
-    let ChosenCopy { host, with_log, members: hosts, raise } = begin(context, args, host).await?;
+    let ChosenCopy { host, with_log, members: hosts, raise, loss } = begin(context, args, host).await?;
     let args = &RecoverArgs { bump_revision: args.bump_revision.or(raise.then_some(0)), ..args.clone() };
-    let copied = given([("host", json!(host))]);
+    let lost = if loss.is_nothing() { String::new() } else { format!(" It loses {}.", loss.summary()) };
+    let copied = given([("host", json!(host)), ("notice", json!(announce_restore(args) + &lost))]);
     let runbook = if with_log { "backup-offline" } else { "backup-database" };
     let Some(taken) = take_backup(context, args, (runbook, &copied), &hosts).await? else {
         return Ok(Exit::Done);
@@ -31,14 +33,14 @@ pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Re
     let library = shelf_of(&settings.cluster)?;
     let made = library.find(&name).and_then(|kept| kept.manifest.extracted.as_ref());
     if args.act.yes && made.is_some_and(|made| made.missing_entries + made.uncertain_entries > 0) {
-        return Err(Failure::new(
-            Exit::Stopped,
-            format!("backup {name} lacks entries whose result the log does not show"),
-        )
-        .cause("--yes does not accept a loss that was not announced; the backup is taken, and no data was replaced")
-        .hint(format!("etcdops recover --from-backup {name}")));
+        return Err(Failure::new(Exit::Stopped, format!("backup {name} lacks WAL entries that could not be replayed"))
+            .cause(
+                "--yes does not cover a loss that was not in the plan. The backup was taken, and no data was replaced.",
+            )
+            .hint(format!("etcdops recover --from-backup {name}")));
     }
-    restore_hosts(context, args, (&name, &hosts), &format!("backup {name} is taken")).await
+    let restore = Restore { backup: &name, hosts: &hosts, copy_of: Some(&host) };
+    restore_hosts(context, args, restore, &format!("backup {name} was taken")).await
 }
 
 struct ChosenCopy {
@@ -50,6 +52,7 @@ struct ChosenCopy {
     members: Vec<String>,
     /// Clients that watch would miss something.
     raise: bool,
+    loss: Loss,
 }
 
 async fn begin(context: &Context, args: &RecoverArgs, host: &str) -> Result<ChosenCopy, Failure> {
@@ -69,13 +72,13 @@ async fn begin(context: &Context, args: &RecoverArgs, host: &str) -> Result<Chos
             None => "no host has".to_owned(),
             Some(host) => format!("{} does not have", host.name),
         };
-        return Err(Failure::refused(format!("{place} a sound database that could be restored; nothing was changed"))
-            .hint("`etcdops recover` shows every copy and what can be done"));
+        return Err(Failure::refused(format!("{place} an intact database; nothing was changed")).hint(MENU_HINT));
     };
     let highest = assessment.highest_revision_for(copy.cluster);
     let raise = copy.kubernetes && (highest > copy.revision || copy.unapplied > 0);
+    let loss = assessment.restore_loss(copy);
     let members = members(&copies, copy, &settings.cluster, &args.act.dead);
-    Ok(ChosenCopy { host: host.to_owned(), with_log: copy.is_restored_with_log(), members, raise })
+    Ok(ChosenCopy { host: host.to_owned(), with_log: copy.is_restored_with_log(), members, raise, loss })
 }
 
 /// The hosts of the voters: from their copies, or from the inventory.

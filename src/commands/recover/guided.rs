@@ -9,6 +9,7 @@ use crate::cluster::host::Host;
 use crate::etcd_files::Shelf;
 use crate::observe::problem::Severity;
 use crate::procedures::health::leftovers;
+use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use crate::procedures::recovery::menu::{self, BackupFound, Choice, Choices, Findings, Way};
 use crate::session::act::{act, act_on, given};
@@ -19,7 +20,8 @@ use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, marked_runs};
 use crate::transport::Transport;
 use crate::ui::prompt::Prompt;
-use crate::ui::{Format, recover_view};
+use crate::ui::recover_view::{self, Listing};
+use crate::ui::{Format, can_ask};
 
 pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Exit, Failure> {
     if context.ui.manner.format == Format::Nagios {
@@ -27,6 +29,9 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     }
     let (settings, transport) = context.connected().await?;
     let cluster = &settings.cluster;
+    if !context.ui.is_json() {
+        context.ui.say(&recover_view::checking(&cluster.name));
+    }
     let hosts: Vec<&Host> = cluster.hosts.iter().collect();
     let (mut found, left) = join(
         menu::find(cluster, &transport, settings.look_timeout()),
@@ -56,20 +61,35 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     }
     if let Some(fallen) = fallen {
         context.ui.warn(&format!(
-            "{} serves, but it was at revision {} and is at {} now: it was founded once more without its data, or restored",
+            "{} is serving, but its revision fell from {} to {}. It was wiped or restored from a backup.",
             settings.cluster.name, fallen.highest, fallen.now
         ));
     } else if !needs_recovery(&health) {
         health.with_library(&found.evidence, &shelf_of(cluster).unwrap_or_default(), context.now());
-        return Ok(report_no_recovery(context, &health));
+        return Ok(report_no_recovery(context, &cluster.name, &health));
+    } else if !context.ui.is_json() {
+        context.ui.say(&format!("{} {}.", cluster.name, predicate(health.verdict)));
     }
     if context.ui.is_json() {
         return Ok(Exit::Refused);
     }
-    context.ui.data(&recover_view::render(&context.ui, &found, &choices));
+    // `--plan-out` and `--manual` need a choice, and `--yes` takes the one without loss.
+    let only_lists = options.plan
+        && options.plan_out.is_none()
+        && !options.manual
+        && !(options.yes && choices.without_loss().is_some());
+    let listing = if can_ask() && !options.yes && !only_lists { Listing::Menu } else { Listing::Commands };
+    context.ui.say("");
+    context.ui.data(&recover_view::render(&context.ui, &found, &choices, listing));
     // A run that has not ended blocks every other one: it is reported before any question.
     marked_runs::refuse_if_unfinished(&marked_runs::find(context, &left, &transport).await)?;
     drop(transport);
+    if only_lists {
+        if choices.possible().next().is_some() {
+            context.ui.say("Add --plan to one of these commands to see its plan.");
+        }
+        return Ok(Exit::Done);
+    }
     match choose(context, options, &choices).await? {
         Some(choice) => carry_out(context, options, choice).await,
         None => Ok(Exit::Refused),
@@ -97,7 +117,7 @@ fn needs_recovery(health: &Health) -> bool {
     matches!(health.verdict, ClusterVerdict::NoQuorum | ClusterVerdict::Unknown)
 }
 
-fn report_no_recovery(context: &Context, health: &Health) -> Exit {
+fn report_no_recovery(context: &Context, cluster: &str, health: &Health) -> Exit {
     let ui = &context.ui;
     let mut grave = health.problems.iter().filter(|problem| problem.severity == Severity::Critical);
     if let Some(problem) = grave.next() {
@@ -105,11 +125,10 @@ fn report_no_recovery(context: &Context, health: &Health) -> Exit {
         ui.hint(&problem.hint);
         return Exit::Degraded;
     }
+    ui.say(&recover_view::nothing_to_recover(cluster, health.verdict));
     if health.verdict == ClusterVerdict::Healthy {
-        ui.say("The cluster is healthy: there is nothing to recover.");
         return Exit::Done;
     }
-    ui.say("The cluster has its quorum: there is nothing to recover.");
     ui.hint("etcdops health");
     Exit::Degraded
 }
@@ -120,29 +139,28 @@ async fn choose<'a>(
     options: &ActOptions,
     choices: &'a Choices,
 ) -> Result<Option<&'a Choice>, Failure> {
-    let open: Vec<&Choice> = choices.all.iter().filter(|choice| choice.refused.is_none()).collect();
+    let open: Vec<&Choice> = choices.possible().collect();
     if open.is_empty() {
         return Ok(None);
     }
     // If a recovery without loss is possible, no other one is proposed.
     let recommended = choices.recommended.map(|at| choices.all[at].command.clone());
     let first = recommended
-        .or_else(|| choices.better.clone())
+        .or_else(|| {
+            choices.better.as_ref().map(|_| "follow the advice above, or run one of the listed commands".to_owned())
+        })
         .or_else(|| open.iter().find(|choice| choice.way == Way::Salvage).map(|choice| choice.command.clone()))
-        .unwrap_or_else(|| "etcdops health".to_owned());
+        .unwrap_or_else(|| "run one of the listed commands".to_owned());
     if options.yes {
         if let Some(choice) = choices.without_loss() {
             return Ok(Some(choice));
         }
-        return Err(Failure::refused("every way loses something, and --yes does not choose one; nothing was changed")
-            .hint(first));
+        return Err(
+            Failure::refused("--yes does not choose an option that may lose data; nothing was changed").hint(first)
+        );
     }
-    // The numbers are those of the list above the question.
-    let row =
-        |(number, choice): (usize, &&Choice)| (format!("{number}. {}", choice.what), format!("loses: {}", choice.loss));
-    let listed: Vec<(String, String)> = (1..).zip(&open).map(row).collect();
-    match Prompt::new(&context.ui).choose("Which way?", &listed).await {
-        Err(_) => Err(Failure::refused("there is no terminal to ask on; nothing was changed").hint(first)),
+    match Prompt::new(&context.ui).choose(recover_view::question(choices), &recover_view::menu_rows(choices)).await {
+        Err(_) => Err(Failure::refused("cannot prompt: stdin is not a terminal; nothing was changed").hint(first)),
         Ok(None) => Err(Failure::new(Exit::Declined, "declined; nothing was changed")),
         Ok(Some(at)) => Ok(Some(open[at])),
     }

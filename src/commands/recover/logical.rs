@@ -24,7 +24,7 @@ pub(super) async fn rewrite(
     let Some(kept) = kept else {
         let name = named.map_or_else(String::new, |name| format!(" `{name}`"));
         return Err(Failure::usage(format!("there is no backup{name} of {}", settings.cluster.name))
-            .hint("`etcdops backups list` shows what there is"));
+            .hint("etcdops backups list"));
     };
     let from = &kept.manifest;
     if from.is_logical() {
@@ -36,20 +36,20 @@ pub(super) async fn rewrite(
     if from.content.keys == 0 {
         return Err(Failure::usage(format!("backup {} has no keys of the v3 API", from.name))
             .cause("nothing was changed")
-            .hint("the same without --logical"));
+            .hint("repeat this command without --logical"));
     }
     if Library::of(&settings.cluster).is_none_or(|library| !library.holds(&from.name)) {
-        return Err(Failure::refused("a new database is written only from a backup in the library")
+        return Err(Failure::refused("--logical needs a backup that is in the backup store")
             .cause("nothing was changed")
-            .hint("etcdops backups add FILE, then the same with --from-backup NAME"));
+            .hint("etcdops backups add FILE, then repeat this command with --from-backup NAME"));
     }
     context.ensure_key(settings, transport, Some(kept)).await?;
     let name = safe_name(&format!("{}-logical", from.name));
     let op = LibraryOp::Rewrite { from: from.name.clone(), name: name.clone() };
-    let doing = format!("writes the keys of {} into a new database", from.name);
+    let doing = format!("Writing the keys of {} into a new database", from.name);
     make_backup(context, transport, op, &doing).await?;
     context.ui.say(&format!(
-        "The keys of backup {} are in the library as {name}, which every version of etcd restores.",
+        "Wrote the keys of backup {} to the new backup {name}, which any etcd version can restore.",
         from.name
     ));
     Ok(name)

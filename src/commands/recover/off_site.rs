@@ -39,15 +39,12 @@ pub(super) async fn fetch(
         return Ok(is_url(wanted).then_some(Ok(name)));
     }
     if options.manual || options.plan_out.is_some() {
-        return Err(Failure::refused(format!(
-            "backup {name} is only in {}, and this needs it in the library",
-            kept.path
-        ))
-        .cause("nothing was changed")
-        .hint(format!("etcdops backups fetch {name}, then the same again")));
+        return Err(Failure::refused(format!("backup {name} is only in {}, and must be fetched first", kept.path))
+            .cause("nothing was changed")
+            .hint(format!("etcdops backups fetch {name}, then repeat this command")));
     }
     if options.plan {
-        ui.say(&format!("Backup {name} is only in {}: without --plan it is fetched first.", kept.path));
+        ui.say(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", kept.path));
         return Ok(Some(Err(kept.clone())));
     }
     let op = LibraryOp::Bring { name: name.clone() };
@@ -56,9 +53,9 @@ pub(super) async fn fetch(
     brought.map_err(|error| {
         Failure::of(Exit::Refused, &error)
             .cause("no host was changed")
-            .hint("`etcdops backups list` shows what else there is")
+            .hint("choose another backup: etcdops backups list")
     })?;
-    ui.say(&format!("Backup {name} is back in the library from {}.", kept.path));
+    ui.say(&format!("Fetched backup {name} from {}.", kept.path));
     Ok(Some(Ok(name)))
 }
 
@@ -88,7 +85,7 @@ pub(super) async fn with_copies(
                     }
                 }
             }
-            Err(why) => context.ui.warn(&format!("the copies of backups in {} are not known: {why}", place.to)),
+            Err(why) => context.ui.warn(&format!("failed to list the off-site backups in {}: {why}", place.to)),
         }
     }
     newest_first(&mut all.backups);
@@ -104,9 +101,9 @@ fn by_url<'s>(shelf: &'s Shelf, url: &str) -> Result<&'s StoredBackup, Failure> 
     // The cluster, whose folder has the backups, may be called like one of them.
     let mut parts = url.trim_end_matches('/').rsplit('/').take(2);
     parts.find_map(|part| shelf.find(part)).ok_or_else(|| {
-        Failure::usage(format!("the inventory knows no copy {url}"))
+        Failure::usage(format!("off-site backup {url} was not found"))
             .cause("nothing was changed")
-            .hint("`etcdops backups list` shows them; if theirs is missing: add its place to `backups.copies`")
+            .hint("check that its location is in `backups.copies` in the inventory, then run: etcdops backups list")
     })
 }
 

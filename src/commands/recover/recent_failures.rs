@@ -41,7 +41,7 @@ fn of(way: Way, stored: &Stored) -> Tried {
         way,
         hosts: stored.plan.hosts().into_iter().map(str::to_owned).collect(),
         words: format!(
-            "this was tried at {} and failed; `etcdops runs show {}` shows why",
+            "this failed at {}. For details, run: etcdops runs show {}",
             at.strftime("%H:%M UTC"),
             stored.id
         ),

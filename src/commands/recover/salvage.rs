@@ -6,11 +6,12 @@ use serde_json::json;
 
 use super::super::logs::select_hosts;
 use super::from_copy::members;
-use super::survivor_then_restore::{restore_hosts, take_backup};
+use super::survivor_then_restore::{Restore, announce_restore, restore_hosts, take_backup};
 use super::{RecoverArgs, assess, shelf_of};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
 use crate::etcd_files::kubernetes::has_kubernetes;
+use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::procedures::recovery::menu;
 use crate::session::act::given;
 use crate::session::{Context, Exit, Failure};
@@ -23,24 +24,23 @@ pub(super) async fn run(context: &Context, args: &RecoverArgs, from: &[String]) 
     let is_path =
         |name: &&String| settings.cluster.host(name).is_none() && (name.contains('/') || Path::new(name).exists());
     if let Some(path) = from.iter().find(is_path) {
-        return Err(Failure::usage(format!("{path} is on this machine, and --salvage takes hosts"))
-            .hint(format!("etcdops backups salvage {}, then recover from the backup that it makes", quote(path))));
+        return Err(Failure::usage(format!("--salvage takes hosts, but {path} is a local path"))
+            .hint(format!("etcdops backups salvage {}, then restore the new backup", quote(path))));
     }
     let named = if from.is_empty() { Vec::new() } else { select_hosts(&settings, from)? };
     let chosen = begin(context, args, &named).await?;
-    let from = given([("hosts", json!(chosen.hosts))]);
+    let from = given([("hosts", json!(chosen.hosts)), ("notice", json!(announce_restore(args)))]);
     let Some(name) = take_backup(context, args, ("salvage", &from), &chosen.members).await? else {
         return Ok(Exit::Done);
     };
     let mut raise = false;
     if let Some(kept) = shelf_of(&settings.cluster)?.find(&name) {
         context.ui.say(&backups_view::proved(kept));
-        context.ui.warn(&kept.manifest.lacks().unwrap_or_default());
         raise = chosen.can_raise && has_kubernetes(Path::new(&kept.path));
     }
     let args = &RecoverArgs { bump_revision: args.bump_revision.or(raise.then_some(0)), ..args.clone() };
-    let done = format!("backup {name} holds what could be read");
-    restore_hosts(context, args, (&name, &chosen.members), &done).await
+    let done = format!("backup {name} has the salvaged data");
+    restore_hosts(context, args, Restore { backup: &name, hosts: &chosen.members, copy_of: None }, &done).await
 }
 
 struct ChosenHosts {
@@ -57,9 +57,9 @@ async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<C
     let assessment = assess(context, &settings.cluster, &found);
     let copies = assessment.copies();
     if let Some(host) = assessment.host_with_intact_data().filter(|_| from.is_empty()) {
-        return Err(Failure::refused(format!("the data on {host} is whole: nothing has to be salvaged"))
+        return Err(Failure::refused(format!("the data on {host} is intact, so there is nothing to salvage"))
             .cause("nothing was changed")
-            .hint("`etcdops recover` shows every copy and what can be done"));
+            .hint(MENU_HINT));
     }
     let there = copies.read.iter().filter(|(_, copy)| copy.there);
     let there = there.filter(|(host, _)| from.is_empty() || from.iter().any(|named| named.name == *host));
@@ -67,8 +67,7 @@ async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<C
     // The most recent copy knows the members.
     there.sort_by_key(|(_, copy)| std::cmp::Reverse(copy.rank()));
     let Some((_, first)) = there.first() else {
-        return Err(Failure::refused("no host that can be read has any data; nothing was changed")
-            .hint("`etcdops recover` shows what was found on each host"));
+        return Err(Failure::refused("no reachable host has data; nothing was changed").hint(MENU_HINT));
     };
     // Data of another cluster does not help.
     let ours = there.iter().filter(|(_, copy)| copy.cluster.is_none() || copy.cluster == first.cluster);

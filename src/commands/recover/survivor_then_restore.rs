@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{Parameters, RecoverArgs, assess, bump_parameters, parameter, shelf_of};
 use crate::base::quote::join;
-use crate::cluster::host::Host;
+use crate::cluster::host::{Host, Keep};
 use crate::engine::plan::types::CALL_BOUND;
 use crate::host::service::ServiceSeen;
 use crate::op::library::LocalTool;
@@ -16,7 +16,7 @@ use crate::session::act::{act, act_on};
 use crate::session::{Context, Exit, Failure};
 
 /// What the first run has done.
-const SURVIVES: &str = "the survivor is the only member, and serves";
+const SURVIVES: &str = "the survivor is the only member, and is serving";
 
 /// The survivor alone, a backup of it, and all members from that backup.
 pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Result<Exit, Failure> {
@@ -24,18 +24,24 @@ pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Re
     let hosts = surviving_hosts(context, args, host).await?;
     let args = &RecoverArgs { bump_revision: revision_bump(context, args, &hosts).await?, ..args.clone() };
     let restore = restore_command(args, &hosts, None);
-    let then = format!("etcdops backup, then {restore}");
+    let then = format!("etcdops backup && {restore}");
     let mut alone = parameter("survivor", host);
     alone.insert("grow".to_owned(), json!(false));
     alone.insert("then".to_owned(), json!(then));
     let exit = act(context, &args.act, "recover-from-survivor", alone).await?;
-    show_rest(context, args, &then);
     if args.act.only_shows() {
+        show_rest(context, args, &then);
         return Ok(exit);
     }
-    let taken = take_backup(context, args, ("backup", &Parameters::new()), &hosts).await;
+    // The first plan announced this backup. It needs its own confirmation only if it can delete older backups.
+    let backups = context.settings().await?.cluster.backups;
+    let mut confirmed = args.clone();
+    confirmed.act.yes |= backups.keep == Keep::default() && backups.copies.is_empty();
+    let taken = take_backup(context, &confirmed, ("backup", &Parameters::new()), &hosts).await;
     match taken.map_err(|failure| stopped_between_runs(failure, SURVIVES, (&then, Some(&restore))))? {
-        Some(name) => restore_hosts(context, args, (&name, &hosts), SURVIVES).await,
+        Some(name) => {
+            restore_hosts(context, args, Restore { backup: &name, hosts: &hosts, copy_of: None }, SURVIVES).await
+        }
         None => Ok(exit),
     }
 }
@@ -43,23 +49,39 @@ pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Re
 /// Shows the command for the runs that follow. Each of them has a plan of its own.
 fn show_rest(context: &Context, args: &RecoverArgs, then: &str) {
     let text = if args.act.only_shows() {
-        format!("What follows has a plan of its own: {then}")
+        format!("The next part has its own plan: {then}")
     } else {
-        format!("The rest follows now. If it is interrupted, continue with: {then}")
+        format!("\nThe restore follows. If it is interrupted, continue with: {then}\n")
     };
     context.ui.say(&context.ui.with_cluster_flags(&text));
+}
+
+/// The warning in the plan of a run that a restore follows.
+pub(super) fn announce_restore(args: &RecoverArgs) -> String {
+    let then = if args.act.yes { "plan" } else { "plan and confirmation" };
+    format!("This run only takes a backup. The restore of all members follows, with a second {then}.")
+}
+
+/// The restore that ends a recovery of several runs.
+#[derive(Clone, Copy)]
+pub(super) struct Restore<'a> {
+    pub(super) backup: &'a str,
+    pub(super) hosts: &'a [String],
+    /// The host from whose data directory the backup was made.
+    pub(super) copy_of: Option<&'a str>,
 }
 
 /// The last run of a recovery that has taken a backup. `done`: what the runs before it have done.
 pub(super) async fn restore_hosts(
     context: &Context,
     args: &RecoverArgs,
-    (backup, hosts): (&str, &[String]),
+    Restore { backup, hosts, copy_of }: Restore<'_>,
     done: &str,
 ) -> Result<Exit, Failure> {
     let then = restore_command(args, hosts, Some(backup));
     show_rest(context, args, &then);
-    let parameters = restore_parameters(args, backup, hosts);
+    let mut parameters = restore_parameters(args, backup, hosts);
+    parameters.extend(parameter("copy_of", copy_of.unwrap_or_default()));
     let restored = act(context, &args.act, "recover-from-backup", parameters).await;
     restored.map_err(|failure| stopped_between_runs(failure, done, (&then, None)))
 }
@@ -81,13 +103,13 @@ async fn revision_bump(context: &Context, args: &RecoverArgs, hosts: &[String]) 
     let lent = menu::lent(&settings.cluster, &transport).await;
     let (by, why_not) = choose_bump(args.bump_revision, &seen, lent.as_ref()).map_err(|why| {
         Failure::refused("refused; nothing was changed")
-            .cause(format!("the restore in the end could not be made: {why}"))
-            .hint("fix this first; without --then-restore nothing is restored: etcdops recover --from-survivor")
+            .cause(format!("the final restore would fail: {why}"))
+            .hint("fix this first, or recover without a restore: etcdops recover --from-survivor")
     })?;
     if let Some(why) = why_not {
-        context.ui.warn(&format!(
-            "the revision will not be raised, and clients that watch, such as Kubernetes, must be restarted in the end: {why}"
-        ));
+        context
+            .ui
+            .warn(&format!("the revision cannot be bumped, so watchers such as Kubernetes will need a restart: {why}"));
     }
     Ok(by)
 }
@@ -123,7 +145,7 @@ pub(super) async fn take_backup(
     let found = shelf_of(&settings.cluster)?;
     let own = found.backups.iter().find(|kept| kept.manifest.run.as_ref() == Some(&plan.run));
     own.map(|kept| Some(kept.manifest.name.clone()))
-        .ok_or_else(|| Failure::new(Exit::Failed, "the backup that was just taken is not in the library"))
+        .ok_or_else(|| Failure::new(Exit::Failed, "the backup that was just taken is not in the backup store"))
 }
 
 /// The command that does the last run alone.
@@ -158,7 +180,7 @@ fn stopped_between_runs(failure: Failure, done: &str, (then, after): (&str, Opti
         None => then.to_owned(),
     };
     let failure = Failure { exit: Exit::Stopped, ..failure };
-    failure.cause(format!("the run before it is done: {done}")).hint(hint)
+    failure.cause(format!("the previous run is done: {done}")).hint(hint)
 }
 
 /// The hosts of the members in the copy, without the dead. Refused if this way would lose data of the v2 API.
@@ -171,8 +193,8 @@ async fn surviving_hosts(context: &Context, args: &RecoverArgs, host: &str) -> R
         return Err(Failure::refused(
             "refused; nothing was changed",
         )
-        .cause("the copy holds data of the v2 API, of which a snapshot of the survivor holds nothing: all of it would be lost to clients (--accept v2_data asks for your typed consent instead)")
-        .hint("without --then-restore it stays: etcdops recover --from-survivor"));
+        .cause("the survivor has data of the v2 API, which a snapshot does not contain. To discard that data, add --accept v2_data")
+        .hint("to keep it, omit --then-restore: etcdops recover --from-survivor"));
     }
     let members = copy.map(|copy| copy.members.as_slice()).unwrap_or_default();
     let hosts = members.iter().filter_map(|member| settings.cluster.host_of_member(member));
@@ -222,7 +244,7 @@ mod tests {
         let at_the_end = ("etcdops recover", None);
         let told = stopped_between_runs(refused(), "backup b is taken", at_the_end);
         assert_eq!(told.hint.as_deref(), Some("etcdops recover"));
-        assert_eq!(told.causes[1], "the run before it is done: backup b is taken");
+        assert_eq!(told.causes[1], "the previous run is done: backup b is taken");
         let failed = || Failure::new(Exit::Failed, "a step failed").hint("etcdops resume R");
         let told = stopped_between_runs(failed(), SURVIVES, halfway);
         assert_eq!((told.exit, &told.hint), (Exit::Failed, &failed().hint));

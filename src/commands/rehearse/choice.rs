@@ -33,15 +33,14 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     let nothing = |what: String| Failure::refused(what).cause("there is nothing to rehearse with");
     let library = cluster
         .library()
-        .ok_or_else(|| nothing(format!("{} has no backup library", cluster.name)).hint("etcdops backup"))?;
+        .ok_or_else(|| nothing(format!("{} has no backup store", cluster.name)).hint("etcdops backup"))?;
     let shelf = list(&library).map_err(|error| Failure::of(Exit::Refused, &error))?;
     let kept = match &args.backup {
         Some(name) => shelf
             .find(name)
             .ok_or_else(|| nothing(format!("there is no backup {name}")).hint("etcdops backups list"))?,
-        None => default_backup(context, &cluster.name, &shelf).ok_or_else(|| {
-            nothing(format!("the library has no verified backup of {}", cluster.name)).hint("etcdops backup")
-        })?,
+        None => default_backup(context, &cluster.name, &shelf)
+            .ok_or_else(|| nothing(format!("{} has no verified backup", cluster.name)).hint("etcdops backup"))?,
     };
     check_readable(context, settings, kept)?;
     let manifest = &kept.manifest;
@@ -78,7 +77,7 @@ fn check_readable(context: &Context, settings: &Settings, kept: &StoredBackup) -
         let failure = Failure::refused(format!("backup {} cannot be decrypted here", kept.manifest.name));
         let failure = failure.cause(error.message);
         if error.fault == Fault::Auth {
-            failure.hint("the same command with --identity FILE")
+            failure.hint("repeat this command with --identity FILE")
         } else {
             failure.hint(format!("etcdops backups verify {}", kept.manifest.name))
         }
@@ -91,14 +90,14 @@ fn check_free_space(parent: &Path, needed: u64, backup: u64) -> Result<(), Failu
     if free >= needed + backup {
         return Ok(());
     }
-    Err(Failure::refused(format!("the disk of {} has too little room", parent.display()))
+    Err(Failure::refused(format!("the disk of {} has too little free space", parent.display()))
         .cause(format!(
             "the temporary cluster needs up to {}, and the next backup {}; {} are free",
             bytes(needed),
             bytes(backup),
             bytes(free)
         ))
-        .hint("name a folder on another disk: etcdops rehearse --folder FOLDER"))
+        .hint("use a directory on another disk: etcdops rehearse --folder DIR"))
 }
 
 #[cfg(test)]

@@ -35,10 +35,10 @@ pub(super) async fn run(context: &Context, settings: &Settings, chosen: &Rehears
         failure: Some(why),
     };
     if let Err(error) = lost_cluster(context, chosen, &place.root()).await {
-        return failed(format!("the temporary cluster was not made: {error}"));
+        return failed(format!("failed to create the temporary cluster: {error}"));
     }
     if let Err(error) = link_backup(chosen, place) {
-        return failed(format!("the backup cannot be lent to the temporary cluster: {error}"));
+        return failed(format!("failed to link the backup into the temporary cluster: {error}"));
     }
     let recovery = Instant::now();
     let ended = recover(context, settings, chosen, place).await;
@@ -64,7 +64,7 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
         tls: true,
         patience: PATIENCE,
     };
-    context.ui.status(Some("makes a temporary cluster"));
+    context.ui.status(Some("Creating a temporary cluster"));
     let made = playground::up(root, &options, &|_: &str| ()).await;
     context.ui.status(None);
     playground::cut_power(root, &made?.state).await

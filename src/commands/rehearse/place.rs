@@ -78,9 +78,9 @@ impl Workspace {
             Err(error) => error.to_string(),
         };
         let folder = self.draft.folder().display();
-        Err(Failure::new(Exit::Failed, format!("the temporary cluster in {folder} is not gone"))
+        Err(Failure::new(Exit::Failed, format!("failed to delete the temporary cluster in {folder}"))
             .cause(why)
-            .cause("it has the secrets of the backup")
+            .cause("it contains all data of the backup, including secrets")
             .hint("the next `etcdops rehearse` removes it"))
     }
 }

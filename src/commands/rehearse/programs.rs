@@ -64,8 +64,8 @@ fn how_to_get(cluster: &ClusterConfig, wanted: Option<Version>) -> String {
     });
     match destination {
         Some(host) => format!(
-            "copy the cluster's own programs from a host (here from /usr/bin) and name them:\nmkdir -p ~/{folder} && scp '{host}:/usr/bin/etcd*' ~/{folder}/\netcdops rehearse --etcd ~/{folder}"
+            "copy the etcd binaries from a host (adjust /usr/bin if needed):\nmkdir -p ~/{folder} && scp '{host}:/usr/bin/etcd*' ~/{folder}/\netcdops rehearse --etcd ~/{folder}"
         ),
-        None => format!("unpack a release of etcd into ~/{folder}, and name it: etcdops rehearse --etcd ~/{folder}"),
+        None => format!("unpack an etcd release into ~/{folder}, then run: etcdops rehearse --etcd ~/{folder}"),
     }
 }

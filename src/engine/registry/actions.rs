@@ -82,6 +82,7 @@ pub static ACTIONS: &[ActionKind] = &[
     etcd_survey::KIND,
     steps::recovery_dead::KIND,
     steps::recovery_start::KIND,
+    steps::recovery_put_back::KIND,
     steps::recovery_from_backup::KIND,
     steps::recovery_from_survivor::KIND,
     steps::recovery_from_v2_backup::KIND,

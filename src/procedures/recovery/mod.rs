@@ -6,7 +6,7 @@
 //!   `recover-from-survivor`, `prepare-restore`
 //! - Actions: `cluster.report`, `etcd.delete_data`, `etcd.force_new_cluster`, `etcd.prove`, `etcd.restore`,
 //!   `etcd.restore_for`, `etcd.send_data`, `etcd.survey`, `recovery.dead`, `recovery.from_backup`,
-//!   `recovery.from_survivor`, `recovery.from_v2_backup`, `recovery.start`
+//!   `recovery.from_survivor`, `recovery.from_v2_backup`, `recovery.put_back`, `recovery.start`
 //! - Conditions: `content`, `dead`, `disk`, `fenced`, `newest`, `old_copies`, `old_data`, `quota`, `restorable`,
 //!   `startable`, `strangers`, `v2_data`
 

@@ -9,7 +9,7 @@ use crate::op::{self, Call, Observations};
 use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 
-/// Copies the data directory of a stopped member, with its log, into an archive on its host; `backup.fetch` brings it into the library.
+/// Copies the data directory of a stopped member, with its log, into an archive on its host; `backup.fetch` brings it into the backup store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupCopy {
@@ -38,7 +38,7 @@ impl BackupCopy {
 
 impl Action for BackupCopy {
     fn describe(&self, site: &Site<'_>) -> String {
-        format!("copy the data directory, with its log, to {}", self.archive(site))
+        format!("copy the data directory, with its WAL, to {}", self.archive(site))
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

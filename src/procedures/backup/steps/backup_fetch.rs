@@ -11,7 +11,7 @@ use crate::op::{Call, CallError, LibraryOp, Observations, To};
 use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 
-/// Fetches a cold copy from the host into the library, checks its digest and reads its database.
+/// Fetches a cold copy from the host into the backup store, checks its digest and reads its database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupFetch {
@@ -31,7 +31,7 @@ pub struct BackupFetch {
 pub const KIND: ActionKind = ActionKind::on_hosts::<BackupFetch>("backup.fetch").gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
-    Output::text("name", "The backup's name in the library."),
+    Output::text("name", "The backup's name in the backup store."),
     Output::text("path", "Its file on the bastion."),
     Output::number("size", "Its size in bytes."),
     Output::text("sha256", "Its digest."),
@@ -40,8 +40,8 @@ const OUTPUT: &[Output] = &[
 impl Action for BackupFetch {
     fn describe(&self, _site: &Site<'_>) -> String {
         match self.path.known() {
-            Some(path) => format!("fetch {path} into the library"),
-            None => format!("fetch {} into the library", self.path.named("copy")),
+            Some(path) => format!("fetch {path} into the backup store"),
+            None => format!("fetch {} into the backup store", self.path.named("copy")),
         }
     }
 

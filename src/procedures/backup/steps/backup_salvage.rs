@@ -29,7 +29,7 @@ pub struct BackupSalvage {
 pub const KIND: ActionKind = ActionKind::of::<BackupSalvage>("backup.salvage").gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
-    Output::text("name", "The backup's name in the library."),
+    Output::text("name", "The backup's name in the backup store."),
     Output::text("path", "Its file on the bastion."),
     Output::number("revision", "Its revision."),
     Output::number("keys", "Its number of keys."),
@@ -43,7 +43,7 @@ fn services<'s>(hosts: &'s [String], seen: &'s Observations) -> Result<Vec<(&'s 
 
 impl Action for BackupSalvage {
     fn describe(&self, _site: &Site<'_>) -> String {
-        format!("copy the damaged data of {} and make a backup of all that can be read", self.from.join(", "))
+        format!("copy the corrupt data of {} and build a backup from its readable pages", self.from.join(", "))
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

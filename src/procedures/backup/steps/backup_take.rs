@@ -27,7 +27,7 @@ pub struct BackupTake {
 pub const KIND: ActionKind = ActionKind::of::<BackupTake>("backup.take").in_library().gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
-    Output::text("name", "The backup's name in the library."),
+    Output::text("name", "The backup's name in the backup store."),
     Output::text("path", "Its file on the bastion."),
     Output::number("size", "Its size in bytes."),
     Output::text("sha256", "Its digest."),
@@ -68,7 +68,7 @@ pub(super) fn alarm_note(manifest: &Manifest) -> String {
 
 impl Action for BackupTake {
     fn describe(&self, _site: &Site<'_>) -> String {
-        "take a snapshot from a healthy member into the library".to_owned()
+        "save a snapshot of a healthy member in the backup store".to_owned()
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -79,7 +79,7 @@ impl Action for BackupTake {
         let observed = observed?;
         if candidates(observed).is_empty() {
             let each: Vec<String> = observed.members.iter().map(observation::name).collect();
-            return unknown(format!("no healthy member can be asked for a snapshot: {}", each.join(", ")));
+            return unknown(format!("no member is healthy enough for a snapshot: {}", each.join(", ")));
         }
         not_yet(format!("backup {} is not there", name(site, self.purpose.as_deref())))
     }
@@ -120,7 +120,7 @@ impl Action for BackupTake {
         let members = &seen.cluster().ok()?.members;
         let mut there = members.iter().filter(|seen| seen.standing != Standing::Unreachable);
         let host = there.find_map(|seen| seen.host.as_deref()).unwrap_or("HOST");
-        Some(format!("copy the data of one member: etcdops backup --offline {host}"))
+        Some(format!("copy the data directory of one member: etcdops backup --offline {host}"))
     }
 
     /// The time for retries after one attempt with each member: long enough for an election, but too short for many more attempts.

@@ -9,13 +9,13 @@ use crate::etcd_files::Proof;
 use crate::op::{Call, LibraryOp, Observations, To};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
 
-/// Reads every page of a backup in the library again, starts a temporary etcd from it if requested, and records the result.
+/// Reads every page of a backup in the backup store again, starts a temporary etcd from it if requested, and records the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupVerify {
-    /// The backup's name in the library.
+    /// The backup's name in the backup store.
     pub backup: Deferred<String>,
-    /// Also start a temporary etcd from it, as a proof.
+    /// Also start a temporary etcd from it.
     #[serde(default)]
     pub boot: bool,
 }
@@ -23,7 +23,7 @@ pub struct BackupVerify {
 pub const KIND: ActionKind = ActionKind::of::<BackupVerify>("backup.verify").in_library().gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
-    Output::text("name", "The backup's name in the library."),
+    Output::text("name", "The backup's name in the backup store."),
     Output::text("sha256", "Its digest."),
     Output::number("revision", "Its revision."),
     Output::number("keys", "Its number of keys."),
@@ -48,10 +48,9 @@ impl Action for BackupVerify {
             Some(verified) if verified.run.as_ref() == Some(site.run) && (!self.boot || verified.boot.is_some()) => {
                 let boot = verified.boot.as_ref().filter(|_| self.boot);
                 let mut output = output(kept);
-                let digest =
-                    verified.digest.map_or_else(String::new, |digest| format!(", its {} is right", digest.name()));
+                let digest = verified.digest.map_or_else(String::new, |digest| format!(", {} matches", digest.name()));
                 let boot = boot.map_or_else(String::new, Proof::words);
-                output[SAYS] = json!(format!("every page is whole{digest}{boot}{}", alarm_note(manifest)));
+                output[SAYS] = json!(format!("all pages intact{digest}{boot}{}", alarm_note(manifest)));
                 Ok(output)
             }
             _ => not_yet(format!("backup {} is not verified by this run", manifest.name)),

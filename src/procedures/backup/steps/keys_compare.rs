@@ -12,7 +12,7 @@ use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, majority, unkno
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeysCompare {
-    /// The backup's name in the library.
+    /// The backup's name in the backup store.
     pub backup: String,
     /// Only keys that begin with this.
     #[serde(default)]
@@ -67,7 +67,7 @@ impl Action for KeysCompare {
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Some(endpoint) = &self.endpoint else {
-            return unknown("no voter of the cluster answers: without a quorum nothing can be written");
+            return unknown("cannot restore keys: no voter responds, and writes need quorum");
         };
         // The member that is compared may have diverged.
         if majority::has_alarm(seen.cluster()?) {

@@ -54,7 +54,7 @@ impl Action for KeysRestore {
 
     fn loses(&self, _site: &Site<'_>) -> Option<String> {
         let lost = self.changed + self.removed;
-        (lost > 0).then(|| format!("the present values of {}", keys(lost)))
+        (lost > 0).then(|| format!("the current values of {}", keys(lost)))
     }
 
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

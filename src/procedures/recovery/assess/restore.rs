@@ -24,15 +24,31 @@ pub struct RevisionsLost {
     pub gap: BackupGap,
 }
 
-impl RevisionsLost {
-    /// The loss of a backup of this age.
-    pub fn loss(self, age: &str) -> Loss {
-        let since = OtherLoss::SinceBackup { age: age.to_owned(), gap: self.gap };
-        Loss { revisions: self.count, entries: 0, other: vec![since] }
-    }
+/// The facts about a backup that determine what its restore loses.
+#[derive(Clone, Debug)]
+pub struct RestoredBackup {
+    pub revision: BackupRevision,
+    /// Its age, in words.
+    pub age: String,
+    /// The hosts of voters on which no data was found.
+    pub empty_hosts: Vec<String>,
+    /// The cluster has data of the v2 API, and the backup does not.
+    pub drops_v2_data: bool,
+    /// How it falls short of a complete backup.
+    pub gaps: Vec<String>,
 }
 
 impl Assessment<'_> {
+    /// What is lost if all members are restored from this backup.
+    pub fn backup_loss(&self, backup: RestoredBackup) -> Loss {
+        let lost = self.revisions_lost_by(backup.revision);
+        let mut other = vec![OtherLoss::SinceBackup { age: backup.age, gap: lost.gap }];
+        other.extend((!backup.empty_hosts.is_empty()).then_some(OtherLoss::OnEmptyHosts(backup.empty_hosts)));
+        other.extend(backup.drops_v2_data.then_some(OtherLoss::V2Data));
+        other.extend(backup.gaps.into_iter().map(OtherLoss::IncompleteBackup));
+        Loss { revisions: lost.count, entries: 0, other }
+    }
+
     /// The revisions that are lost if this backup is restored.
     pub fn revisions_lost_by(&self, backup: BackupRevision) -> RevisionsLost {
         let highest = self.highest_revision_for(backup.cluster);

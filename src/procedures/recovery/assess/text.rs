@@ -1,22 +1,20 @@
-//! The sentences for losses and obstacles that the menu and the guards share. No code reads them.
+//! The sentences for obstacles that the menu and the guards share. No code reads them.
 
 use std::fmt;
 
 use super::copies::{ClusterCopies, Unfit, Unread};
-use super::loss::{BackupGap, Loss, OtherLoss};
 use super::start::{Shortfall, StartObstacle};
-use crate::base::counted::counted;
 use crate::base::quote::{join, quote};
 use crate::cluster::model;
 
 /// The advice for a unit with another name than in the inventory.
-pub const UNIT_HINT: &str = "let the inventory name the unit in which etcd runs there (`service: {unit: …}`)";
+pub const UNIT_HINT: &str = "set the name of the etcd unit in the inventory (`service: {unit: …}`)";
 
 /// The advice for a host without etcd.
-pub const GONE_HINT: &str = "if etcd is no longer installed there, name its `data_dir:`, and move its contents away";
+pub const GONE_HINT: &str = "if etcd was uninstalled there, set its `data_dir:` and move the contents away";
 
 /// The advice if the menu knows more.
-pub const MENU_HINT: &str = "`etcdops recover` shows every copy and what can be done";
+pub const MENU_HINT: &str = "list the recovery options: etcdops recover";
 
 /// An obstacle in words.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +33,7 @@ impl Explanation {
 
 impl fmt::Display for Explanation {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}: {}", self.saw, self.hint)
+        write!(out, "{}; {}", self.saw, self.hint)
     }
 }
 
@@ -49,60 +47,6 @@ pub fn list(hosts: &[impl AsRef<str>]) -> String {
     }
 }
 
-impl fmt::Display for Loss {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut parts = Vec::new();
-        let is_backup = self.other.iter().any(|other| matches!(other, OtherLoss::SinceBackup { .. }));
-        if self.revisions > 0 && !is_backup {
-            parts.push(format!("at least {} that were seen before", counted(self.revisions, "revision", "revisions")));
-        }
-        if self.entries > 0 {
-            parts.push(format!("{}, possibly acknowledged", counted(self.entries, "entry", "entries")));
-        }
-        parts.extend(self.other.iter().filter_map(|other| other_loss(other, self.revisions)));
-        if parts.is_empty() {
-            return out.write_str(if self.is_nothing() { "nothing" } else { "unknown" });
-        }
-        out.write_str(&parts.join("; "))
-    }
-}
-
-/// `revisions`: how many the whole loss counts.
-fn other_loss(loss: &OtherLoss, revisions: u64) -> Option<String> {
-    Some(match loss {
-        // The table of copies has a note about these.
-        OtherLoss::UnverifiedPages => return None,
-        OtherLoss::InDamagedCopy { host, entries } => {
-            format!("{} that the damaged copy on {host} has", counted(*entries, "entry", "entries"))
-        }
-        OtherLoss::OnlyOnVoters(voters) => format!("whatever only {} had", list(voters)),
-        OtherLoss::OnEmptyHosts(hosts) => {
-            format!("whatever was on {}: no data was found there (are the disks mounted?)", list(hosts))
-        }
-        OtherLoss::UnreadablePages => {
-            "whatever is on pages that no host can read any more: how much that is shows before anything is restored"
-                .to_owned()
-        }
-        OtherLoss::OnUnreachableHosts(hosts) => format!("{} cannot be reached, and may have whole data", list(hosts)),
-        OtherLoss::SinceBootstrap { revisions } => format!(
-            "{} written since the cluster began again without this data",
-            counted(*revisions, "revision", "revisions")
-        ),
-        OtherLoss::OnlyInCluster(id) => format!("whatever only cluster {id} has, which may be newer"),
-        OtherLoss::NotLastCluster { found, last } => format!(
-            "nothing of that data, which belongs to cluster {found}: the last one seen was cluster {last}, so it may come from a backup"
-        ),
-        OtherLoss::SinceBackup { age, gap } => match gap {
-            BackupGap::AllData => format!("all that was written since the cluster began again without its data, {age}"),
-            BackupGap::Unknown => format!("what was written since, {age}"),
-            BackupGap::Counted if revisions == 0 => format!("{age}; no later revision is known"),
-            BackupGap::Counted => format!("at least {}, {age}", counted(revisions, "revision", "revisions")),
-        },
-        OtherLoss::V2Data => "all data of the v2 API".to_owned(),
-        OtherLoss::IncompleteBackup(what) => format!("beware: {what}"),
-    })
-}
-
 impl StartObstacle {
     /// What was found, and what to do instead of a start.
     pub fn explain(&self) -> Explanation {
@@ -110,33 +54,33 @@ impl StartObstacle {
         match self {
             Self::SeveralClusters(clusters) => Explanation::new(
                 several_clusters(clusters),
-                "start those that you want back: etcdops run recover-start --set hosts=HOST,…",
+                "start the hosts of one cluster: etcdops run recover-start --set hosts=HOST,…",
             ),
             Self::PeerUrlsGone(urls) => peer_urls_gone(urls),
             Self::StaleMajority(hosts) => Explanation::new(
                 format!(
-                    "{} lack entries that were committed: they began again without data, or were rolled back, and could elect each other",
+                    "{} lack entries that were committed (they were wiped or rolled back) and could elect a stale leader",
                     hosts.join(" and ")
                 ),
-                "`etcdops recover` shows the copy that has all of it",
+                MENU_HINT,
             ),
             Self::RolledBack { seen, reached, voters } => Explanation::new(
                 format!(
-                    "the cluster was seen at revision {seen}, and its data comes to {reached} on all hosts: it began again without its data, \
-                     or older data took its place"
+                    "the data on disk is at revision {reached}, but the cluster was last seen at revision {seen}, so it may have been wiped \
+                     or rolled back"
                 ),
-                format!("`etcdops recover` shows what has more\n{}", start_as_it_is(voters)),
+                format!("{MENU_HINT}\n{}", start_as_it_is(voters)),
             ),
             Self::RevisionsUnread { seen, reached, unread } => Explanation::new(
                 format!(
-                    "the cluster was seen at revision {seen}, and the copies that can be read come to {reached}: {} may have the rest",
+                    "the cluster was last seen at revision {seen}, but the reachable hosts are at revision {reached}; {} may have the rest",
                     hosts_of(unread).join(", ")
                 ),
                 advice(unread),
             ),
             Self::Fenced { fenced, unread } => Explanation::new(
                 format!(
-                    "a recovery has fenced etcd on {}, and what came after that may lie on {}, which cannot be read",
+                    "an earlier recovery has fenced etcd on {}, and newer data may be on {}, which cannot be read",
                     fenced.join(", "),
                     hosts_of(unread).join(", ")
                 ),
@@ -151,9 +95,9 @@ impl StartObstacle {
 fn too_few(shortfall: &Shortfall, unfit: &[(String, Unfit)], unread: &[Unread]) -> Explanation {
     let mut found = vec![match shortfall {
         Shortfall::Minority { intact, voters, .. } => {
-            format!("{intact} of {voters} voters, {} are needed", model::needed(*voters))
+            format!("{intact} of {voters} voters intact, {} needed", model::needed(*voters))
         }
-        _ => "no copy is intact and votes".to_owned(),
+        _ => "no voter has intact data".to_owned(),
     }];
     found.extend(unfit.iter().map(|(host, unfit)| unfit.describe(host)));
     found.extend(unread.iter().map(|Unread { host, error }| format!("{host} cannot be read: {}", error.message)));
@@ -169,31 +113,31 @@ impl Unfit {
     pub fn describe(&self, host: &str) -> String {
         match self {
             Self::Blank => {
-                format!("etcd on {host} began again without its data, and has no key (is its disk mounted?)")
+                format!("etcd on {host} restarted with an empty data directory (is its disk mounted?)")
             }
             Self::NoData { data_dir } => {
                 let place = data_dir.as_deref().unwrap_or("its data directory");
                 format!("{host} has no data in {place} (is its disk mounted?)")
             }
-            Self::Damaged(damage) => format!("the copy on {host} is damaged: {}", damage.join("; ")),
-            Self::Learner => format!("the member on {host} is a learner and may lack what was acknowledged"),
+            Self::Damaged(damage) => format!("the data on {host} is corrupt: {}", damage.join("; ")),
+            Self::Learner => format!("the member on {host} is a learner and may lack acknowledged writes"),
             Self::Removed => format!("the member on {host} was removed from the cluster"),
-            Self::RoleUnknown => format!("the copy on {host} does not show that its member votes"),
+            Self::RoleUnknown => format!("the data on {host} does not show whether its member is a voter"),
         }
     }
 }
 
-/// `there are copies of several clusters: etcd-1 and etcd-2 of cluster 1a, etcd-3 of cluster 2b`.
+/// `the hosts have data of several clusters: etcd-1 and etcd-2 of cluster 1a, etcd-3 of cluster 2b`.
 pub fn several_clusters(clusters: &[ClusterCopies]) -> String {
     let each = clusters.iter().map(|cluster| format!("{} of cluster {}", cluster.hosts.join(" and "), cluster.id));
-    format!("there are copies of several clusters: {}", each.collect::<Vec<_>>().join(", "))
+    format!("the hosts have data of several clusters: {}", each.collect::<Vec<_>>().join(", "))
 }
 
 /// The members dial peer URLs that no host has any more.
 pub fn peer_urls_gone(urls: &[String]) -> Explanation {
     Explanation::new(
         format!("the members look for each other at {}, which no host has any more", urls.join(", ")),
-        "`etcdops recover --from-copy` keeps all data, with the new addresses",
+        "keep all data and use the new addresses: etcdops recover --from-copy",
     )
 }
 
@@ -201,7 +145,7 @@ pub fn peer_urls_gone(urls: &[String]) -> Explanation {
 pub fn unit_missing(hosts: &[String]) -> Explanation {
     Explanation::new(
         format!(
-            "the etcd unit that the inventory names does not exist on {}, and its data may bring the quorum back without loss",
+            "the etcd unit that the inventory names does not exist on {}, whose data may restore quorum without loss",
             hosts.join(" and ")
         ),
         format!("{UNIT_HINT}; {GONE_HINT}"),
@@ -220,7 +164,7 @@ pub fn how_to_read(unread: &[Unread], command: &str) -> String {
         answering.iter().map(|Unread { host, error }| format!("{host}: {}", error.message)).collect();
     if !silent.is_empty() {
         let dead: Vec<String> = silent.iter().map(|unread| format!("--dead {}", quote(&unread.host))).collect();
-        ways.push(format!("make it reachable again, or, if it is permanently lost: {command}{}", dead.join(" ")));
+        ways.push(format!("make the host reachable or, if it is gone for good: {command}{}", dead.join(" ")));
     }
     ways.join("; ")
 }

@@ -42,7 +42,7 @@ impl Condition for Dead {
     fn text(&self, _site: &Site<'_>) -> String {
         match self.hosts.as_slice() {
             [] => "no host is declared dead".to_owned(),
-            hosts => format!("nothing answers on {}", hosts.join(", ")),
+            hosts => format!("nothing responds on {}", hosts.join(", ")),
         }
     }
 
@@ -54,13 +54,14 @@ impl Condition for Dead {
         let names: Vec<&str> = self.hosts.iter().map(String::as_str).collect();
         Ok(match names.as_slice() {
             [] => "none".to_owned(),
-            names => format!("no answer; {}", given_up(names, self.quorum)),
+            names => format!("no response; {}", given_up(names, self.quorum)),
         })
     }
 }
 
 /// The advice if a host declared dead is alive.
-pub(super) const LEAVE_OUT: &str = "leave it out of --dead: its copy must be read, or its etcd stopped and fenced";
+pub(super) const LEAVE_OUT: &str =
+    "leave it out of --dead, so that its data is checked and its etcd is stopped and fenced";
 
 impl Dead {
     /// What answers on a host that was declared dead, asked from the bastion and from each of the other hosts: `its peer port, asked from etcd-1,`.
@@ -88,7 +89,7 @@ impl Dead {
         let hosts = self.hosts.iter().filter_map(|name| site.cluster.host(name));
         let first_sign = |host: &Host| {
             let what = self.signs_of_life(site, seen, host).into_iter().next()?;
-            Some(format!("{} is not dead: {what} answers", host.name))
+            Some(format!("{} is not dead: {what} responds", host.name))
         };
         hosts.filter_map(first_sign).collect()
     }
@@ -151,10 +152,10 @@ fn comes_from_host(error: &CallError) -> bool {
 
 /// The text about voters that were given up and may return; `quorum`: they are enough to serve on their own.
 pub(super) fn given_up(names: &[&str], quorum: bool) -> String {
-    let mut text = format!("given up and NOT fenced: {}", names.join(", "));
+    let mut text = format!("declared dead and NOT fenced: {}", names.join(", "));
     if quorum {
         text.push_str(
-            ". If they return together they form the old quorum and serve their own clients: keep their power off, or block them at the firewall, until they are wiped",
+            ". If they come back together, they form a second cluster with stale data. Keep them off the network until they are wiped",
         );
     }
     text

@@ -18,7 +18,7 @@ use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 use super::dead::{Dead, given_up};
 
-/// No other copy of the data is newer than a survivor's, no quorum can come back without it, and nothing answers on the hosts that were
+/// No other copy of the data is newer than a survivor's, no quorum can come back without it, and nothing responds on the hosts that were
 /// declared dead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -76,16 +76,16 @@ impl Newest {
         };
         let Explanation { saw, hint } = match obstacle {
             SurvivorObstacle::NotRead(Some(error)) => return Err(Unmet::from(&error)),
-            SurvivorObstacle::NotRead(None) => return Err(format!("the copy on {} was not read", self.is).into()),
+            SurvivorObstacle::NotRead(None) => return Err(format!("the data on {} was not read", self.is).into()),
             SurvivorObstacle::Unfit(unfit) => Explanation::new(unfit.describe(&self.is), MENU_HINT),
             SurvivorObstacle::SeveralClusters(clusters) => Explanation::new(
                 text::several_clusters(&clusters),
-                "name a host that carries the one that you want back: etcdops recover --from-survivor HOST",
+                "name a host of the cluster that you want back: etcdops recover --from-survivor HOST",
             ),
             SurvivorObstacle::PeerUrlsGone(urls) => text::peer_urls_gone(&urls),
             SurvivorObstacle::QuorumIntact { hosts, voters } => Explanation::new(
                 format!(
-                    "the copies on {} are intact and make a quorum ({} of {voters} voters): starting them loses nothing",
+                    "{} are intact and make a quorum ({} of {voters} voters), so starting them loses nothing",
                     hosts.join(", "),
                     hosts.len()
                 ),
@@ -94,7 +94,7 @@ impl Newest {
             SurvivorObstacle::UnitMissing(hosts) => text::unit_missing(&hosts),
             SurvivorObstacle::NewerCopy(host) => Explanation::new(
                 format!(
-                    "the copy on {host} is newer: {}; {}: {}",
+                    "the data on {host} is newer: {}; {}: {}",
                     log_end(&copies, &host),
                     self.is,
                     log_end(&copies, &self.is)
@@ -103,7 +103,7 @@ impl Newest {
             ),
             SurvivorObstacle::VotersUnread { voters, unread } => unread_voters(&voters, &unread),
             SurvivorObstacle::VotersUnknown(unread) => Explanation::new(
-                format!("{} does not show who votes, and {} cannot be read: {}", self.is, unread.host, unread.error),
+                format!("{} does not list the voters, and {} cannot be read: {}", self.is, unread.host, unread.error),
                 text::how_to_read(&[unread], ""),
             ),
         };
@@ -161,16 +161,16 @@ fn unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
         advice.push(MENU_HINT.to_owned());
     }
     Explanation::new(
-        format!("the copy on {} cannot be read and may be newer{causes}", names.join(", ")),
+        format!("the data on {} cannot be read and may be newer{causes}", names.join(", ")),
         advice.join("; "),
     )
 }
 
 impl Condition for Newest {
     fn text(&self, _site: &Site<'_>) -> String {
-        let mut text = format!("no copy is newer than that on {}, and no quorum can come back", self.is);
+        let mut text = format!("{} has the newest data, and quorum cannot be restored", self.is);
         if !self.dead.is_empty() {
-            text.push_str(&format!("; nothing answers on {}", self.dead.join(", ")));
+            text.push_str(&format!("; nothing responds on {}", self.dead.join(", ")));
         }
         text
     }

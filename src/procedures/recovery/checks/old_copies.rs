@@ -38,7 +38,7 @@ impl OldCopiesUsable {
 
 impl Condition for OldCopiesUsable {
     fn text(&self, _site: &Site<'_>) -> String {
-        "data directories that were put aside make a quorum".to_owned()
+        "the data directories that were moved aside make a quorum".to_owned()
     }
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
@@ -49,15 +49,15 @@ impl Condition for OldCopiesUsable {
         if let Some(text) = self.of_cluster.as_ref().filter(|_| named.is_none()) {
             return refuse(
                 format!("`{text}` is not the ID of a cluster"),
-                "`etcdops recover` shows every copy and its cluster",
+                "list the old data and its cluster IDs: etcdops recover",
             );
         }
         let whole = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
         if whole.is_empty() {
             return refuse(
                 "there are not enough of them, or the data in use is intact",
-                "`etcdops recover` shows every copy and what can be done\nto go back to older data although the present one is intact, copy an \
-                 old data directory to this machine, then: etcdops backups add DIRECTORY",
+                "list the recovery options: etcdops recover\nto replace intact data with older data, copy an old data directory to this \
+                 machine and run: etcdops backups add DIRECTORY",
             );
         }
         let Some(found) = whole.iter().find(|old| named.is_some() || old.rival.is_none()) else {
@@ -88,7 +88,7 @@ fn ask_which(whole: &[OldData<'_>]) -> Verdict {
     }
     refuse(
         format!("it is not certain which data is the newest: {}", saw.join("; ")),
-        format!("to put old data back all the same, name its cluster:\n{}", commands.join("\n")),
+        format!("to put old data back anyway, name its cluster:\n{}", commands.join("\n")),
     )
 }
 

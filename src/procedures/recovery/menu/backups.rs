@@ -15,7 +15,7 @@ use crate::etcd_files::Shelf;
 use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::op::Fault;
 use crate::procedures::recovery::assess::text::{dead_flags, list};
-use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, Copies, OtherLoss};
+use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, Copies, RestoredBackup};
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 
 /// A verified backup, as far as it matters here.
@@ -76,19 +76,22 @@ impl BackupFound {
 
     /// The option that restores this backup without these hosts.
     fn choice(&self, dead: &[String]) -> Choice {
-        let mut what = format!("backup {} of {}", self.name, self.taken.strftime("%Y-%m-%d %H:%M UTC"));
+        let mut what = format!("Restore backup {} from {}", self.name, self.taken.strftime("%Y-%m-%d %H:%M UTC"));
+        let kind = if self.v2 { "v2 backup" } else { "backup" };
+        let label = format!("Restore the {kind} from {}", self.taken.strftime("%b %d %H:%M UTC"));
         if self.v2 {
             what.push_str(", with data of the v2 API");
         }
         if !dead.is_empty() {
-            what.push_str(&format!(", without {}, which cannot be reached", list(dead)));
+            what.push_str(&format!(", without {} (unreachable)", list(dead)));
         }
         let command = format!("etcdops recover --from-backup {}{}", quote(&self.name), dead_flags(dead));
         Choice {
             from: Some(self.name.clone()),
             dead: dead.to_vec(),
             v2: self.v2,
-            ..Choice::new(Way::FromBackup, what, command)
+            what,
+            ..Choice::new(Way::FromBackup, label, command)
         }
     }
 }
@@ -108,17 +111,18 @@ impl Findings {
         let choice = |backup: &BackupFound| {
             let unmanaged = UnmanagedVoters::of(cluster, &dead, &copies, known, &backup.members);
             let mut choice = backup.choice(&dead);
-            choice.loss = assessment.revisions_lost_by(backup.revision).loss(&backup.age);
-            if !unmanaged.bare.is_empty() {
-                choice.loss.other.push(OtherLoss::OnEmptyHosts(unmanaged.bare.clone()));
-            }
-            if has_v2_data && !backup.v2 {
-                choice.loss.other.push(OtherLoss::V2Data);
+            let drops_v2_data = has_v2_data && !backup.v2;
+            choice.loss = assessment.backup_loss(RestoredBackup {
+                revision: backup.revision,
+                age: backup.age.clone(),
+                empty_hosts: unmanaged.bare.clone(),
+                drops_v2_data,
+                gaps: backup.fell.iter().chain(&backup.lacks).cloned().collect(),
+            });
+            if drops_v2_data {
                 choice.accept.push("v2_data".to_owned());
                 choice.command.push_str(" --accept v2_data");
             }
-            let gaps = backup.fell.iter().chain(&backup.lacks).cloned();
-            choice.loss.other.extend(gaps.map(OtherLoss::IncompleteBackup));
             choice.refused =
                 self.unusable_host(&copies, |host| backup.returns_to(host, cluster, &known.members, &dead));
             if choice.refused.is_none() {

@@ -28,8 +28,14 @@ pub enum Way {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Choice {
     pub way: Way,
-    /// `start etcd-1 and etcd-2`.
+    /// The complete description.
     pub what: String,
+    /// The row of the menu: `Rebuild from etcd-1 (force-new-cluster)`.
+    #[serde(skip)]
+    pub label: String,
+    /// A sentence that the label has no space for.
+    #[serde(skip)]
+    pub detail: Option<String>,
     #[serde(rename = "loses", serialize_with = "as_text")]
     pub loss: Loss,
     pub command: String,
@@ -66,10 +72,12 @@ pub struct Choice {
 
 impl Choice {
     /// A way that can be taken and loses nothing.
-    pub(crate) fn new(way: Way, what: String, command: String) -> Self {
+    pub(crate) fn new(way: Way, label: String, command: String) -> Self {
         Self {
             way,
-            what,
+            what: label.clone(),
+            label,
+            detail: None,
             command,
             loss: Loss::default(),
             sound: false,
@@ -83,6 +91,11 @@ impl Choice {
             v2: false,
             raise: false,
         }
+    }
+
+    pub(super) fn with_detail(self, detail: Option<String>) -> Self {
+        let what = detail.as_ref().map_or(self.what.clone(), |detail| format!("{}. {detail}", self.what));
+        Self { what, detail, ..self }
     }
 
     /// The key that orders options: those that can be chosen first, each group by its loss.
@@ -132,6 +145,11 @@ impl Choices {
             choice.failed = failed.map(|tried| tried.words.clone());
         }
         self.recommend();
+    }
+
+    /// The options that can be chosen.
+    pub fn possible(&self) -> impl Iterator<Item = &Choice> {
+        self.all.iter().filter(|choice| choice.refused.is_none())
     }
 
     /// The recommended way, if it loses nothing: only that is taken without a question.

@@ -12,24 +12,21 @@ use crate::procedures::recovery::checks::old_copies::put_back_command;
 pub(super) fn from_copy(assessment: &Assessment<'_>) -> Option<Choice> {
     let (host, copy) = assessment.copy_to_restore()?;
     let why = match assessment.reason_to_restore(copy)? {
-        RestoreReason::PeerUrlsGone(urls) => format!("; {}", peer_urls_gone(&urls).saw),
-        RestoreReason::DatabaseAhead => format!(
-            ", which is whole although etcd cannot start from it: {}",
-            copy.damage.first().map_or("its log is damaged", String::as_str)
-        ),
+        RestoreReason::PeerUrlsGone(urls) => format!("A restore is needed because {}.", peer_urls_gone(&urls).saw),
+        RestoreReason::DatabaseAhead => format!("etcd cannot start on {host}, but its database is intact."),
     };
-    Some(restored(assessment, host, copy, &why))
+    Some(restored(assessment, host, copy).with_detail(Some(why)))
 }
 
 /// All members, restored from the database on this host.
-pub(super) fn restored(assessment: &Assessment<'_>, host: &str, copy: &CopySeen, why: &str) -> Choice {
+pub(super) fn restored(assessment: &Assessment<'_>, host: &str, copy: &CopySeen) -> Choice {
     let dead: Vec<String> = assessment.absent_voters(copy).into_iter().filter_map(|voter| voter.host).collect();
     let command = format!("etcdops recover --from-copy {}{}", quote(host), dead_flags(&dead));
     Choice {
         loss: assessment.restore_loss(copy),
         from: Some(host.to_owned()),
         dead,
-        ..Choice::new(Way::FromCopy, format!("all members again, from the copy on {host}{why}"), command)
+        ..Choice::new(Way::FromCopy, format!("Restore from the database on {host}"), command)
     }
 }
 
@@ -42,11 +39,8 @@ pub(super) fn salvage(assessment: &Assessment<'_>) -> Option<Choice> {
     Some(Choice {
         loss: assessment.salvage_loss(),
         from: Some(hosts.join(",")),
-        ..Choice::new(
-            Way::Salvage,
-            format!("all members again, from what can still be read of the damaged data on {}", list(&hosts)),
-            "etcdops recover --salvage".to_owned(),
-        )
+        what: format!("Salvage the corrupt data on {}", list(&hosts)),
+        ..Choice::new(Way::Salvage, "Salvage the corrupt data".to_owned(), "etcdops recover --salvage".to_owned())
     })
 }
 
@@ -63,14 +57,15 @@ fn put_back_of(found: OldData<'_>) -> Choice {
         None => "the old data".to_owned(),
     };
     let places = found.directories.iter().map(|(host, old)| {
-        let log = if old.with_log { ", which fits the log" } else { "" };
+        let log = if old.with_log { " (matches the WAL)" } else { "" };
         format!("{} on {host}{log}", old.path)
     });
-    let what = format!("put {what} back: {}", places.collect::<Vec<_>>().join("; "));
+    let what = format!("Found {what}: {}.", places.collect::<Vec<_>>().join(", "));
+    let label = named.map_or_else(|| "Put the old data back".to_owned(), |id| format!("Put cluster {id} back"));
     Choice {
         loss: found.loss,
         from: Some(hosts.join(",")),
         of_cluster: named,
-        ..Choice::new(Way::PutBack, what, put_back_command(named, &hosts))
+        ..Choice::new(Way::PutBack, label, put_back_command(named, &hosts)).with_detail(Some(what))
     }
 }

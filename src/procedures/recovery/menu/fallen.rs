@@ -7,8 +7,8 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Standing;
 use crate::observe::record::LastKnown;
 use crate::op::copy::CopySeen;
-use crate::procedures::recovery::assess::History;
 use crate::procedures::recovery::assess::text::list;
+use crate::procedures::recovery::assess::{History, OtherLoss};
 
 /// The size of the loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +52,12 @@ impl Findings {
         let history = History::summarized(self.evidence.observed.cluster_id, fallen.highest);
         let assessment = self.assess(cluster, history.with_backups(later.iter().map(|backup| backup.revision)));
         let further = self.not_serving().filter(|(_, copy)| copy.sound_database && copy.revision > fallen.now);
-        let mut all: Vec<Choice> = further.map(|(host, copy)| restored(&assessment, host, copy, "")).collect();
+        let mut all: Vec<Choice> = further.map(|(host, copy)| restored(&assessment, host, copy)).collect();
+        // An empty database is at revision 1.
+        let since = (fallen.now > 1).then(|| OtherLoss::SinceBootstrap { revisions: fallen.now - 1 });
+        for choice in &mut all {
+            choice.loss.other.extend(since.clone());
+        }
         all.extend(put_back(&assessment));
         all.extend(self.backup_choices(&assessment, cluster, &later, &self.known(None)));
         all.sort_by_key(Choice::order);
@@ -67,8 +72,8 @@ impl Findings {
                 let serving = serving.filter(|seen| seen.standing != Standing::Unreachable);
                 let hosts: Vec<&str> = serving.filter_map(|seen| seen.host.as_deref()).collect();
                 format!(
-                    "{} may have the old data: keep it switched off until etcd is stopped on the others: etcdops stop {} --accept quorum; then \
-                     switch it on: etcdops recover",
+                    "{} may have the old data, and would overwrite it on joining. Before you power it on and repeat this command, run: \
+                     etcdops stop {} --accept quorum",
                     list(&mute),
                     join(&hosts)
                 )

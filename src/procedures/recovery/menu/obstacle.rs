@@ -34,22 +34,60 @@ impl fmt::Display for Obstacle {
         out.write_str(&match self {
             Self::Start(obstacle) => start(obstacle),
             Self::NothingStopped(hosts) => format!(
-                "nothing is stopped: {} run; they may still be electing a leader, or stopping: look again (etcdops health); if nothing \
-                 changes, it shows why: for example expired certificates, a firewall between their peer ports, or stuck disks",
+                "{} run already and may still be electing a leader. If that lasts, check for expired certificates, a firewall between \
+                 the peer ports or stuck disks: etcdops health",
                 list(hosts)
             ),
             Self::Survivor { host, obstacle } => survivor(host, obstacle),
             Self::HostUnusable(Unread { host, error }) => format!(
-                "{host} answers and cannot be worked on, so that it could be neither restored nor stopped: {}",
+                "{host} responds, but etcd can be neither stopped nor restored there: {}",
                 error.message
             ),
-            Self::NoHostReachable => "no host can be reached".to_owned(),
+            Self::NoHostReachable => "no host is reachable".to_owned(),
             Self::Backup { doubt, unmanaged } => {
                 let unmanaged = unmanaged.as_ref().and_then(UnmanagedVoters::refusal);
-                let reasons = doubt.clone().into_iter().chain(unmanaged.map(|(saw, hint)| format!("{saw}: {hint}")));
+                let reasons = doubt.clone().into_iter().chain(unmanaged.map(|(saw, hint)| format!("{saw}; {hint}")));
                 reasons.collect::<Vec<_>>().join("; ")
             }
         })
+    }
+}
+
+impl Obstacle {
+    /// The reason in a few words. `Display` has the details and the remedy.
+    pub fn brief(&self) -> String {
+        let text = match self {
+            Self::Start(StartObstacle::TooFew { shortfall: Shortfall::Minority { intact, voters, .. }, .. }) => {
+                return format!("{intact} of {voters} voters intact, {} needed", model::needed(*voters));
+            }
+            Self::Start(StartObstacle::TooFew { shortfall: Shortfall::NoData { .. }, .. }) => {
+                "no reachable host has data"
+            }
+            Self::Start(StartObstacle::TooFew { shortfall, .. }) => return too_few(shortfall),
+            Self::Start(StartObstacle::SeveralClusters(_)) => "they belong to different clusters",
+            Self::Start(StartObstacle::PeerUrlsGone(_)) => "their peer URLs have changed",
+            Self::Start(StartObstacle::StaleMajority(_)) => "a majority has stale data",
+            Self::Start(StartObstacle::RolledBack { .. }) => "their data was wiped or rolled back",
+            Self::Start(StartObstacle::RevisionsUnread { .. } | StartObstacle::Fenced { .. }) => {
+                "an unreadable host may have newer data"
+            }
+            Self::Start(StartObstacle::UnitMissing(_)) => "the etcd unit was not found",
+            Self::NothingStopped(_) => "all are running (see etcdops health)",
+            Self::Survivor { obstacle, .. } => match obstacle {
+                SurvivorObstacle::QuorumIntact { .. } | SurvivorObstacle::PeerUrlsGone(_) => "a quorum is intact",
+                SurvivorObstacle::NotRead(_) | SurvivorObstacle::Unfit(_) => "its data is not usable",
+                SurvivorObstacle::SeveralClusters(_) => "several clusters were found",
+                SurvivorObstacle::UnitMissing(_) => "an etcd unit was not found",
+                SurvivorObstacle::NewerCopy(_)
+                | SurvivorObstacle::VotersUnknown(_)
+                | SurvivorObstacle::VotersUnread { .. } => "newer data may exist",
+            },
+            Self::HostUnusable(Unread { host, .. }) => return format!("{host} cannot be managed"),
+            Self::NoHostReachable => "no host is reachable",
+            Self::Backup { doubt: Some(_), .. } => "it may be of another cluster",
+            Self::Backup { .. } => "old members cannot be fenced",
+        };
+        text.to_owned()
     }
 }
 
@@ -70,57 +108,52 @@ fn start(obstacle: &StartObstacle) -> String {
         | StartObstacle::Fenced { .. }
         | StartObstacle::UnitMissing(_) => obstacle.explain().to_string(),
         StartObstacle::TooFew { shortfall, unread, .. } if unread.is_empty() => too_few(shortfall),
-        StartObstacle::TooFew { shortfall, unread, .. } => format!(
-            "{}; {} cannot be reached: get that back first if you can, for then nothing may be lost",
-            too_few(shortfall),
-            list(&text::hosts_of(unread))
-        ),
+        StartObstacle::TooFew { shortfall, unread, .. } => {
+            format!("{}; {} cannot be read and may be intact", too_few(shortfall), list(&text::hosts_of(unread)))
+        }
     }
 }
 
 fn too_few(shortfall: &Shortfall) -> String {
-    const NO_DATA: &str = "no host that can be read has any data (are the disks mounted?)";
+    const NO_DATA: &str = "no reachable host has data (are the disks mounted?)";
     match shortfall {
         Shortfall::NothingRead => "no host can be read".to_owned(),
         Shortfall::NoData { blank } if blank.is_empty() => NO_DATA.to_owned(),
         Shortfall::NoData { blank } => {
-            format!("{NO_DATA}; etcd began again without its data; {}", text::start_as_it_is(blank))
+            format!("{NO_DATA}; etcd restarted with an empty data directory; {}", text::start_as_it_is(blank))
         }
-        Shortfall::NoIntactVoter => "no copy is intact and votes".to_owned(),
+        Shortfall::NoIntactVoter => "no voter has intact data".to_owned(),
         Shortfall::Minority { intact, voters, empty } => {
             let unmounted = match empty.as_slice() {
                 [] => String::new(),
-                hosts => format!(" (none was found on {}: are the disks mounted?)", list(hosts)),
+                hosts => format!("; no data was found on {} (are the disks mounted?)", list(hosts)),
             };
-            format!(
-                "too few: {intact} of {voters} voters have intact data{unmounted}, {} are needed",
-                model::needed(*voters)
-            )
+            format!("{intact} of {voters} voters intact, {} needed{unmounted}", model::needed(*voters))
         }
     }
 }
 
 fn survivor(host: &str, obstacle: &SurvivorObstacle) -> String {
     let unreadable = |Unread { host, error }: &Unread| {
-        format!("{host} answers, and its copy, which may be newer, cannot be read: {}", error.message)
+        format!("{host} responds and may have newer data, which cannot be read: {}", error.message)
     };
     match obstacle {
-        SurvivorObstacle::NotRead(_) => format!("the copy on {host} was not read"),
+        SurvivorObstacle::NotRead(_) => format!("the data on {host} was not read"),
         SurvivorObstacle::Unfit(unfit) => unfit.describe(host),
         SurvivorObstacle::SeveralClusters(clusters) => {
-            format!("{}; name a host of the one that you want back", text::several_clusters(clusters))
+            format!("{}; name a host of the cluster that you want back", text::several_clusters(clusters))
         }
-        SurvivorObstacle::PeerUrlsGone(_) => "not needed: all data can be kept".to_owned(),
-        SurvivorObstacle::QuorumIntact { hosts, .. } => format!("not needed: {} make a quorum", list(hosts)),
+        SurvivorObstacle::PeerUrlsGone(_) => "a restore keeps all data".to_owned(),
+        SurvivorObstacle::QuorumIntact { hosts, .. } => format!("{} still form a quorum", list(hosts)),
         SurvivorObstacle::UnitMissing(hosts) => text::unit_missing(hosts).to_string(),
-        SurvivorObstacle::NewerCopy(newer) => format!("the copy on {newer} is newer"),
+        SurvivorObstacle::NewerCopy(newer) => format!("the data on {newer} is newer"),
         SurvivorObstacle::VotersUnknown(Unread { host: other, .. }) => {
-            format!("{host} does not show who votes, and {other} cannot be read")
+            format!("{host} does not list the voters, and {other} cannot be read")
         }
         SurvivorObstacle::VotersUnread { voters, unread } => unread.first().map_or_else(
             || {
                 let name = voters.first().map_or("", |voter| voter.name.as_str());
-                format!("the inventory has no host for member {name}, whose copy may be newer: add it under `hosts:`")
+                format!("the inventory has no host for member {name}, whose data may be newer; add it under `hosts:`")
             },
             unreadable,
         ),

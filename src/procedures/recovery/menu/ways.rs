@@ -11,13 +11,12 @@ use crate::procedures::recovery::assess::{Assessment, Copies, SurvivorRequest, U
 /// Starting what is stopped: always offered first, because it loses nothing.
 pub(super) fn start(assessment: &Assessment<'_>) -> Choice {
     let start = assessment.start();
-    let mut what = match start.stopped.as_slice() {
-        [] => "start what is stopped".to_owned(),
-        hosts => format!("start what is stopped: {}", list(hosts)),
+    let label = match (&start.outcome, start.stopped.as_slice()) {
+        (Err(_), _) | (_, []) => "Start the stopped members".to_owned(),
+        (Ok(_), hosts) => format!("Start {}", list(hosts)),
     };
-    if !start.unfenced.is_empty() {
-        what.push_str(&format!(" (fenced by a recovery that did not end: {})", list(&start.unfenced)));
-    }
+    let fenced = (!start.unfenced.is_empty())
+        .then(|| format!("An unfinished recovery fenced {}. A start lifts the fence.", list(&start.unfenced)));
     let refused = match start.outcome {
         Ok(quorum) => start.stopped.is_empty().then_some(Obstacle::NothingStopped(quorum.hosts)),
         Err(obstacle) => Some(Obstacle::Start(obstacle)),
@@ -26,7 +25,7 @@ pub(super) fn start(assessment: &Assessment<'_>) -> Choice {
         loss: start.loss,
         refused,
         from: Some(start.stopped.join(",")),
-        ..Choice::new(Way::Start, what, "etcdops recover --start".to_owned())
+        ..Choice::new(Way::Start, label, "etcdops recover --start".to_owned()).with_detail(fenced)
     }
 }
 
@@ -49,7 +48,7 @@ pub(super) fn from_survivor(assessment: &Assessment<'_>) -> Option<Choice> {
         refused: obstacle.map(|obstacle| Obstacle::Survivor { host: host.to_owned(), obstacle }),
         from: Some(host.to_owned()),
         dead,
-        ..Choice::new(Way::FromSurvivor, format!("survivor {host} ({})", chosen.position()), command)
+        ..Choice::new(Way::FromSurvivor, format!("Rebuild from {host} (force-new-cluster)"), command)
     })
 }
 
@@ -64,14 +63,13 @@ pub(super) fn switch_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, me
         let hosts: Vec<&str> = homes.map(|host| host.name.as_str()).filter(is_silent).collect();
         return (!hosts.is_empty() && !copies.read.is_empty()).then(|| {
             let names = list(&hosts);
-            format!("switch {names} on: no other host has a whole copy of the data; then: etcdops recover")
+            format!("Start {names} if you can. No other host has intact data.")
         });
     };
     if copies.quorum(chosen).is_some() {
         // An abandoned recovery has fenced it, and the fences are lifted once every copy can be read.
         let is_enough = copies.quorum_stays_fenced() && silent.len() == copies.blind.len();
-        let advice =
-            format!("switch {} on: then all copies can be compared; then: etcdops recover --start", list(&silent));
+        let advice = format!("Start {} if you can, so that the data of all members can be compared.", list(&silent));
         return is_enough.then_some(advice);
     }
     let absent = assessment.absent_voters(chosen);
@@ -83,15 +81,12 @@ pub(super) fn switch_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, me
     }
     let names = list(&hosts);
     let advice = match (hosts.len(), more) {
-        (1, _) => format!("switch {names} on: that is enough"),
-        (all, _) if all == more => format!("switch {names} on: all of them are needed"),
-        (_, 1) => format!("switch {} on: one is enough", names.replace(" and ", " or ")),
-        _ => format!("switch {more} of {names} on: they are enough"),
+        (all, _) if all == more => format!("Start {names} if you can. That restores quorum"),
+        (2, 1) => format!("Start {} if you can. Either one restores quorum", hosts.join(" or ")),
+        _ => format!("Start {more} of {names} if you can. That restores quorum"),
     };
-    let bare = copies.hosts_without_data(chosen, cluster);
-    let loses = match bare.as_slice() {
-        [] => "nothing is lost".to_owned(),
-        bare => format!("only what no other host than {} had is lost", list(bare)),
-    };
-    Some(format!("{advice}, and {loses}; then: etcdops recover --start"))
+    Some(match copies.hosts_without_data(chosen, cluster).as_slice() {
+        [] => format!("{advice} without data loss."),
+        bare => format!("{advice}, and loses only the writes that no host but {} had.", list(bare)),
+    })
 }

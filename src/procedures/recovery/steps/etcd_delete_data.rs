@@ -77,7 +77,7 @@ impl Action for EtcdDeleteData {
 
     fn loses(&self, site: &Site<'_>) -> Option<String> {
         Some(format!(
-            "The old data of {} is deleted there, and is only on {} from then on.",
+            "The old data of {} is deleted there. Its only copy is then on {}.",
             site.host_name(),
             self.kept_on
         ))

@@ -107,7 +107,7 @@ impl Action for EtcdForce {
             many => format!("; {many} entries after its commit index, possibly acknowledged, are discarded"),
         };
         Some(format!(
-            "{}: every other member is put out of the cluster, and what only they had is given up{entries}",
+            "all members except {} are removed, and writes that only they had are lost{entries}",
             site.host_name()
         ))
     }

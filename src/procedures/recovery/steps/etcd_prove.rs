@@ -21,8 +21,7 @@ fn endpoint(site: &Site<'_>, seen: &Observations) -> Option<String> {
 
 impl Action for EtcdProve {
     fn describe(&self, _site: &Site<'_>) -> String {
-        "write and read through this member: a transaction that changes no key, then a read through the quorum"
-            .to_owned()
+        "verify a write and a linearizable read through this member (no key is changed)".to_owned()
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

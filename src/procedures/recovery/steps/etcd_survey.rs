@@ -74,7 +74,7 @@ impl Action for EtcdSurvey {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        "read the data directory: how far its log and database go".to_owned()
+        "inspect the WAL and the database in the data directory".to_owned()
     }
 
     /// A host that does not answer is reported as an unusable copy: the others must still be seen.

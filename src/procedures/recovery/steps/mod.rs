@@ -1,5 +1,6 @@
 //! The actions of this procedure. Pure.
 
+mod briefing;
 pub mod cluster_report;
 pub mod etcd_delete_data;
 pub mod etcd_force_new_cluster;
@@ -12,7 +13,7 @@ pub mod recovery_dead;
 pub mod recovery_from_backup;
 pub mod recovery_from_survivor;
 pub mod recovery_from_v2_backup;
+pub mod recovery_put_back;
 pub mod recovery_start;
 mod remains;
 mod revisions;
-mod sentences;

@@ -3,16 +3,18 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
 use super::recovery_dead;
 use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
-use super::sentences::Sentences;
-use crate::base::clock::rfc3339;
+use crate::base::counted::{counted, grouped};
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::StoredBackup;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
+use crate::procedures::recovery::assess::text::list;
+use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{advertised, as_member};
 use crate::step::restoring::tool;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
@@ -38,6 +40,9 @@ pub struct RecoveryFromBackup {
     /// The folder there.
     #[serde(default)]
     pub old_data_path: Option<String>,
+    /// The host from whose data directory the backup was just made.
+    #[serde(default)]
+    pub copy_of: Option<String>,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: Remembered,
@@ -58,8 +63,11 @@ const OUTPUT: &[Output] = &[
     Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
     Output::number("bump", "The amount by which the restore raises the revision."),
     Output::number("revision", "The revision after the restore."),
-    Output::text("loss", "What the restore loses, in words."),
-    Output::text("afterwards", "What the operator must know afterwards, in words."),
+    DATA_LOSS,
+    WARNINGS,
+    NEXT_STEPS,
+    LOSS,
+    AFTERWARDS,
 ];
 
 impl Action for RecoveryFromBackup {
@@ -99,7 +107,11 @@ impl Restoration<'_> {
             self.remains.names(|host| self.is_other(host) && host.service.is_some_and(path))
         };
         let entries = self.units().map(|(service, site)| as_member(service, &site));
-        json!({
+        let loss = self.loss();
+        let mut briefing = Briefing::new(self.site, &self.remains, &loss);
+        self.warnings(&mut briefing, lent);
+        self.next_steps(&mut briefing);
+        briefing.add_to(json!({
             "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
             "other_data": others_with(|service| service.data_dir.is_some()),
             "other_logs": others_with(|service| service.wal_dir.is_some()),
@@ -112,9 +124,7 @@ impl Restoration<'_> {
             "initial_cluster": entries.collect::<Vec<_>>().join(","),
             "bump": self.revisions.bump,
             "revision": self.revisions.after,
-            "loss": self.loss(lent),
-            "afterwards": self.afterwards(),
-        })
+        }))
     }
 
     fn members(&self) -> impl Iterator<Item = &str> {
@@ -176,118 +186,82 @@ impl Restoration<'_> {
         [&self.wanted.old_data_on, &self.wanted.old_data_path].map(|word| word.as_deref().unwrap_or_default())
     }
 
-    /// When the backup was taken, and its age.
-    fn time(&self) -> (String, String) {
-        (rfc3339(self.backup.manifest.taken), self.backup.manifest.age(self.site.run.reference_time()))
+    /// A backup that was just made from a host loses what that host's data lacks, unless the cluster still takes writes.
+    fn loss(&self) -> Loss {
+        let known = &self.wanted.known;
+        let of_backup = self.remains.backup_loss(self.site, known, self.backup);
+        let assessment = self.remains.assess(self.site, known);
+        let host = self.wanted.copy_of.as_deref().filter(|_| !self.remains.model.has_quorum());
+        let Some(copy) = host.and_then(|host| assessment.copies().on(host)) else { return of_backup };
+        let mut loss = assessment.restore_loss(copy);
+        loss.revisions = loss.revisions.max(of_backup.revisions);
+        let still_applies = |other: &OtherLoss| matches!(other, OtherLoss::V2Data | OtherLoss::IncompleteBackup(_));
+        loss.other.extend(of_backup.other.into_iter().filter(still_applies));
+        loss
     }
 
-    fn loss(&self, lent: bool) -> String {
-        let (manifest, (taken, age)) = (&self.backup.manifest, self.time());
-        let mut text = Sentences::default();
-        text.say(format!(
-            "Everything written after backup {} is lost to clients (taken {taken}, {age} ago; revision {}, keys: {}).",
-            manifest.name,
-            manifest.content.revision,
-            manifest.content.readable_keys()
-        ));
-        self.later_revisions(&mut text);
-        text.users(self.site, self.backup);
-        text.still_serving(self.site, &self.remains);
-        // A disk that is mounted later would hide the restored data.
-        text.about(&self.emptied(), "Beware: no data was found on {}; if a disk is not mounted there, mount it first.");
-        text.gaps(&self.remains, self.backup);
-        let v2 = self
-            .remains
-            .library
-            .and_then(|all| all.newest_v2(self.wanted.known.cluster_id, self.site.run.reference_time()));
-        if let Some(v2) = v2 {
-            text.say(format!("It does not bring data of the v2 API back; backup {} has some.", v2.manifest.name));
+    fn warnings(&self, briefing: &mut Briefing<'_>, lent: bool) {
+        briefing.replaces_data(self.backup);
+        // `--from-copy` applies the log, and its loss counts what remains.
+        if self.revisions.in_logs > 0 && self.wanted.copy_of.is_none() {
+            let count = counted(self.revisions.in_logs, "revision", "revisions");
+            briefing.warn(format!("The WAL on a host may hold up to {count} more, which would also be lost."));
         }
-        self.watching_clients(&mut text, lent);
-        let [keeper, folder] = self.old_data_place();
-        let moves = format!(
-            "Nothing is restored before etcd is stopped; the old data of {{}} moves to {keeper}:{folder}, and is deleted from its own host \
-             once the copy is complete."
-        );
-        text.about(&self.leaving(), &moves);
-        text.text()
-    }
-
-    /// The cluster's own hosts on which no data was found.
-    fn emptied(&self) -> Vec<&str> {
-        let known = self.wanted.known.members.iter().flat_map(|member| &member.peer_urls);
-        let urls: Vec<&String> = self.backup.manifest.content.peer_urls().chain(known).collect();
-        let is_own =
-            |name: &str| self.site.cluster.host(name).is_some_and(|host| self.remains.has_peer_url(host, &urls));
-        self.remains.names(|host| host.is_empty() && is_own(host.name))
-    }
-
-    fn later_revisions(&self, text: &mut Sentences) {
-        let Revisions { lost, highest, in_logs, is_on_a_host, .. } = self.revisions;
-        if lost == 0 && in_logs == 0 {
-            text.say(if is_on_a_host {
-                "No host that was read has a later revision."
-            } else {
-                "No later revision is known."
-            });
+        if let Some(v2) = self.remains.v2_backup(self.site, &self.wanted.known) {
+            briefing.warn(format!("Data of the v2 API is not restored. Backup {} has such data.", v2.manifest.name));
         }
-        if in_logs > 0 {
-            text.say(format!("The log on a host may have later revisions that its database lacks: up to {in_logs}."));
+        if let Some(warning) = self.watching_clients(lent) {
+            briefing.warn(warning);
         }
-        if lost > 0 {
-            text.say(format!("Revisions lost: at least {lost}; the highest known is {highest}."));
-        }
-    }
-
-    fn watching_clients(&self, text: &mut Sentences, lent: bool) {
-        if self.revisions.bump > 0 {
-            text.say(format!("The revision is raised by {}.", self.revisions.bump));
-            if !self.revisions.passes_clients() {
-                text.say(
-                    "Beware: that is not above the highest known revision, so watching clients will miss changes.",
-                );
-            }
-            return;
-        }
-        text.say("Clients that saw a later revision, such as Kubernetes, must be restarted.");
-        let raising = self.with_tool(true);
-        if lent || self.members().all(|host| raising.contains(&host)) {
-            text.say("With --bump-revision they start over automatically.");
-        } else if raising.is_empty() {
-            text.say("The tools on the hosts cannot raise the revision, which would avoid that; 3.4.27, 3.5.10 and newer can.");
-        }
-    }
-
-    fn afterwards(&self) -> String {
-        let ((taken, age), [keeper, folder], run) = (self.time(), self.old_data_place(), self.site.run);
-        let (leaving, others) = (self.leaving(), self.others());
-        let mut text = Sentences::default();
-        text.say(format!("Lost: everything written after {taken}, {age} before this run."));
-        if let lost @ 1.. = self.revisions.lost {
-            text.say(format!("Revisions lost: at least {lost}; the highest known was {}.", self.revisions.highest));
-        }
-        text.say("The cluster has a new ID: take a backup of it now (etcdops backup).");
-        let moved = format!(
-            "The old data of {{}} is on {keeper}, in {folder}, as *-HOST-{run}.tar, and nowhere else. To use it, unpack it into an empty \
-             data directory of a stopped etcd: tar -C DATA_DIR -xpf FILE."
-        );
-        text.about(&leaving, &moved);
-        if leaving.len() < self.wanted.members.len() + others.len() {
-            text.say(format!(
-                "Old data is next to each data directory (in a mount point, inside it) as *.etcdops-{run}.old."
+        let (leaving, [keeper, folder]) = (self.leaving(), self.old_data_place());
+        if !leaving.is_empty() {
+            briefing.warn(format!(
+                "etcd is stopped before the restore begins. The old data of {} is copied to {keeper}:{folder} and then deleted from its host.",
+                list(&leaving)
             ));
         }
-        if self.revisions.passes_clients() {
-            text.say("The revision was raised: clients that watch etcd, such as Kubernetes, start over automatically.");
-        } else {
-            text.restart_clients(&self.remains);
+    }
+
+    fn watching_clients(&self, lent: bool) -> Option<String> {
+        if self.revisions.bump > 0 {
+            let bump = grouped(self.revisions.bump);
+            let missed =
+                format!("A bump of {bump} stays below the highest known revision, so watchers will miss changes.");
+            return (!self.revisions.passes_clients()).then_some(missed);
         }
-        text.about(&others, "Still stopped and fenced: {}; let them join one by one: etcdops add-member HOST.");
-        text.without_unit(&self.remains);
-        text.not_fenced(
-            self.site,
-            recovery_dead::have_quorum(self.site, &self.wanted.known, Some(self.backup), self.remains.copies()),
-        );
-        text.text()
+        let raising = self.with_tool(true);
+        let remedy = if lent || self.members().all(|host| raising.contains(&host)) {
+            ", unless you add --bump-revision"
+        } else if raising.is_empty() {
+            ". A revision bump would avoid that, but needs the tools of etcd 3.4.27, 3.5.10 or newer"
+        } else {
+            ""
+        };
+        Some(format!("Watchers such as Kubernetes need a restart{remedy}."))
+    }
+
+    fn next_steps(&self, briefing: &mut Briefing<'_>) {
+        let (known, run) = (&self.wanted.known, self.site.run);
+        let (members, leaving, others) = (self.members().collect::<Vec<_>>(), self.leaving(), self.others());
+        briefing.unfenced_hosts(recovery_dead::have_quorum(self.site, known, Some(self.backup), self.remains.copies()));
+        if !self.revisions.passes_clients() {
+            briefing.restart_clients();
+        }
+        let former = if known.members.is_empty() { &self.backup.manifest.content.members } else { &known.members };
+        briefing.grow_back(&members, former.iter().filter(|member| !member.learner).count(), &others);
+        briefing.next("Take a backup, because the cluster ID has changed", "etcdops backup");
+        if !leaving.is_empty() {
+            let [keeper, folder] = self.old_data_place();
+            briefing.next(
+                format!(
+                    "The only copy of the old data of {} is on {keeper}, in {folder}, as *-HOST-{run}.tar. If you need it, stop etcd and \
+                     unpack it into an empty data directory",
+                    list(&leaving)
+                ),
+                "tar -C DATA_DIR -xpf FILE",
+            );
+        }
+        let staying: Vec<&str> = members.into_iter().chain(others).filter(|host| !leaving.contains(host)).collect();
+        briefing.old_data(&staying);
     }
 }

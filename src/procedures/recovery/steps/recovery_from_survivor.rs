@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
 use super::recovery_dead;
 use super::remains::{HostRemains, Remains};
-use super::sentences::Sentences;
 use crate::cluster::observed::Remembered;
 use crate::host::service::cold_copy;
 use crate::op::{CopySeen, Observations};
-use crate::procedures::recovery::assess::Assessment;
+use crate::procedures::recovery::assess::{Assessment, Loss};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
 /// The room for what a run notes on a host, in bytes.
@@ -46,8 +46,11 @@ const OUTPUT: &[Output] = &[
     Output::number("size", "The size of its database in bytes."),
     Output::number("copy_size", "The bytes that a cold copy of it needs."),
     Output::bool("log_may_be_short", "Its database may have entries that its log does not mark as committed."),
-    Output::text("loss", "What the recovery loses, in words."),
-    Output::text("afterwards", "What the operator must know afterwards, in words."),
+    DATA_LOSS,
+    WARNINGS,
+    NEXT_STEPS,
+    LOSS,
+    AFTERWARDS,
 ];
 
 impl Action for RecoveryFromSurvivor {
@@ -56,7 +59,7 @@ impl Action for RecoveryFromSurvivor {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        "find the newest copy, and what a recovery from it loses".to_owned()
+        "find the member with the newest data, and what a recovery from it loses".to_owned()
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -66,7 +69,7 @@ impl Action for RecoveryFromSurvivor {
         // Without a usable copy any host will do: the condition `newest` gives the reason.
         let any = || remains.hosts.last().map(|host| host.name);
         let Some(name) = self.survivor.as_deref().or(newest).or_else(any) else {
-            return conflict("there is no host that is not declared dead");
+            return conflict("every host is declared dead");
         };
         let Some(survivor) = remains.hosts.iter().find(|host| host.name == name) else {
             return conflict(recovery_dead::cannot_take_part(name));
@@ -87,8 +90,7 @@ struct Rebuild<'a> {
     members: Vec<&'a str>,
     /// The highest known revision.
     highest: u64,
-    /// The number of revisions that clients have seen and the copy lacks.
-    missing: u64,
+    loss: Loss,
 }
 
 impl<'a> Rebuild<'a> {
@@ -109,9 +111,8 @@ impl<'a> Rebuild<'a> {
         };
         let stopped = remains.names(|host| !host.lacks_unit() && !is_idle(host));
         let members = stopped.iter().copied().filter(|host| homes.contains(host) && *host != survivor.name).collect();
-        let (highest, missing) =
-            (assessment.highest_revision_for(copy.cluster), assessment.survivor_loss(copy).revisions);
-        Self { wanted, site, remains, survivor, copy, stopped, members, highest, missing }
+        let (highest, loss) = (assessment.highest_revision_for(copy.cluster), assessment.survivor_loss(copy));
+        Self { wanted, site, remains, survivor, copy, stopped, members, highest, loss }
     }
 
     fn joiners(&self) -> &[&'a str] {
@@ -124,70 +125,45 @@ impl<'a> Rebuild<'a> {
             .iter()
             .zip(1..)
             .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
-        let loss = format!(
-            "{} was at revision {}, and the copy on {} is at {}. Revisions lost that clients have seen: {}. They may be on hosts that are \
-             only switched off.",
-            self.site.cluster.name,
-            self.highest,
-            self.survivor.name,
-            self.copy.revision_after_start().unwrap_or_default(),
-            self.missing
-        );
-        json!({
+        self.briefing().add_to(json!({
             "survivor": self.survivor.name,
             "stopped": self.stopped,
             "joiners": joiners,
             "next": next.collect::<Map<_, _>>(),
             "empty": self.remains.names(HostRemains::is_empty),
             "latest": self.highest.max(self.wanted.known.revision),
-            "missing": self.missing,
+            "missing": self.loss.revisions,
             "size": self.copy.db_size,
             "copy_size": self.survivor.service.map_or(0, cold_copy::needed_space) + NOTES,
             // A member that runs may still be killed.
             "log_may_be_short": self.copy.log_short() || self.copy.running,
-            "loss": loss,
-            "afterwards": self.afterwards(),
-        })
+        }))
     }
 
-    fn afterwards(&self) -> String {
-        let (then, dead) = (&self.wanted.then, self.site.dead);
-        let mut text = Sentences::default();
-        text.say(match then.as_str() {
-            "" => "Take a backup now (etcdops backup).".to_owned(),
-            then => format!("This is only the first part. Continue with: {then}."),
-        });
-        text.about(&[&[self.survivor.name], self.joiners()].concat(), "Members: {}; the cluster ID is unchanged.");
-        text.about(dead, "Lost: the newer data of {}, if any.");
-        if let missing @ 1.. = self.missing {
-            text.say(format!("Revisions lost: {missing}, up to {}.", self.highest));
+    fn briefing(&self) -> Briefing<'_> {
+        let (name, then) = (self.survivor.name, self.wanted.then.as_str());
+        let mut briefing = Briefing::new(self.site, self.remains, &self.loss);
+        if self.loss.revisions > 0 {
+            briefing.warn(format!(
+                "{name} is at revision {}, but clients have seen {}. A host that is only powered off may have the rest.",
+                self.copy.revision_after_start().unwrap_or_default(),
+                self.highest
+            ));
         }
-        if let dropped @ 1.. = self.copy.uncommitted() {
-            text.say(format!("Entries after the commit index that were dropped: {dropped}, possibly acknowledged."));
+        briefing.unfenced_hosts(recovery_dead::have_quorum(self.site, &self.wanted.known, None, self.remains.copies()));
+        if !then.is_empty() {
+            briefing.warn("This is the first part. A backup and a restore of all members follow, and the restore is confirmed separately.");
+            briefing.next("Finish the recovery, unless it continues below", then);
+            return briefing;
         }
-        text.say(format!(
-            "The cold copy from before is in the library (etcdops backups list); the old data of hosts that joined is next to each data \
-             directory as *.etcdops-{}.old.",
-            self.site.run
-        ));
-        text.restart_clients(self.remains);
-        if !self.wanted.grow && !self.members.is_empty() {
-            text.about(&self.members, "Still stopped and fenced: {}.");
-            if then.is_empty() {
-                text.say("Let them join one by one: etcdops add-member HOST.");
-            }
+        if !self.loss.is_nothing() {
+            briefing.restart_clients();
         }
-        let is_other = |host: &&&str| **host != self.survivor.name && !self.members.contains(host);
-        text.about(
-            &self.stopped.iter().filter(is_other).collect::<Vec<_>>(),
-            "Also fenced, although not members: {}; etcdops add-member lifts the fence of a host that it adds.",
-        );
-        text.without_unit(self.remains);
-        text.about(
-            dead,
-            "NOT fenced, because they were declared dead: {}; switched on together they may serve their own clients: keep them off the \
-             network until they are wiped or have joined with etcdops add-member.",
-        );
-        text.text()
+        let members = [&[name], self.joiners()].concat();
+        let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();
+        briefing.grow_back(&members, self.copy.voters.len(), &fenced);
+        briefing.next("Take a backup", "etcdops backup");
+        briefing.old_data(self.joiners());
+        briefing
     }
 }

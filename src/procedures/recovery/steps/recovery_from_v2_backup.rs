@@ -3,12 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
 use super::recovery_dead;
 use super::remains::Remains;
-use super::sentences::Sentences;
-use crate::base::clock::rfc3339;
+use crate::base::quote::quote;
 use crate::cluster::observed::Remembered;
-use crate::etcd_files::{Form, StoredBackup};
 use crate::op::Observations;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
@@ -34,8 +33,11 @@ pub const KIND: ActionKind = ActionKind::of::<RecoveryFromV2Backup>("recovery.fr
 const OUTPUT: &[Output] = &[
     Output::list("stopped", "The new members, and other hosts that could serve old data."),
     Output::list("joiners", "The hosts that join the first member."),
-    Output::text("loss", "What the recovery loses, in words."),
-    Output::text("afterwards", "What the operator must know afterwards, in words."),
+    DATA_LOSS,
+    WARNINGS,
+    NEXT_STEPS,
+    LOSS,
+    AFTERWARDS,
 ];
 
 impl Action for RecoveryFromV2Backup {
@@ -59,48 +61,20 @@ impl Action for RecoveryFromV2Backup {
         let members = if recorded.is_empty() { &self.otherwise } else { &recorded };
         let is_member = |name: &str| name == self.host || members.iter().any(|member| member == name);
         let joiners = remains.names(|host| !host.lacks_unit() && is_member(host.name) && host.name != self.host);
-        Ok(json!({
-            "stopped": remains.names(|host| !host.lacks_unit() && (is_member(host.name) || remains.may_serve(host))),
-            "joiners": joiners,
-            "loss": self.loss(site, &remains, backup, &joiners),
-            "afterwards": self.afterwards(site, &remains, backup),
-        }))
-    }
-}
+        let stopped = remains.names(|host| !host.lacks_unit() && (is_member(host.name) || remains.may_serve(host)));
+        let recovered = [&[self.host.as_str()][..], &joiners].concat();
+        let fenced: Vec<&str> = stopped.iter().copied().filter(|host| !recovered.contains(host)).collect();
 
-impl RecoveryFromV2Backup {
-    fn loss(&self, site: &Site<'_>, remains: &Remains<'_>, backup: &StoredBackup, joiners: &[&str]) -> String {
-        let mut text = Sentences::default();
-        text.say(format!(
-            "Everything written after backup {} (taken {}) is lost to clients, of the v2 API and of the new one.",
-            self.backup,
-            rfc3339(backup.manifest.taken)
-        ));
-        text.users(site, backup);
-        text.gaps(remains, backup);
-        text.still_serving(site, remains);
-        text.say(format!("{} alone becomes the cluster.", self.host));
-        text.about(joiners, "Then these join it: {}.");
-        text.text()
-    }
-
-    fn afterwards(&self, site: &Site<'_>, remains: &Remains<'_>, backup: &StoredBackup) -> String {
-        let (taken, age) = (rfc3339(backup.manifest.taken), backup.manifest.age(site.run.reference_time()));
-        let mut text = Sentences::default();
-        text.say(format!("Lost: everything written after {taken}, {age} before this run, through either API."));
-        if backup.manifest.form != Form::DataDir {
-            text.say("The cluster has a new ID.");
-        }
-        text.say(
-            "Its members are new: take a backup of it now (etcdops backup --offline HOST, for the v2 data). Look at the keys with \
-             ETCDCTL_API=2 etcdctl ls --recursive. Restart the clients that watch etcd, because its indexes went back.",
-        );
-        text.say(format!(
-            "The old data is next to each data directory (in a mount point, inside it) as *.etcdops-{}*.",
-            site.run
-        ));
-        text.without_unit(remains);
-        text.not_fenced(site, recovery_dead::have_quorum(site, &self.known, Some(backup), remains.copies()));
-        text.text()
+        let loss = remains.backup_loss(site, &self.known, backup);
+        let mut briefing = Briefing::new(site, &remains, &loss);
+        briefing.replaces_data(backup);
+        briefing.unfenced_hosts(recovery_dead::have_quorum(site, &self.known, Some(backup), remains.copies()));
+        briefing.next("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");
+        briefing.restart_clients();
+        briefing.grow_back(&recovered, members.len(), &fenced);
+        briefing
+            .next("Take a backup that includes the v2 data", format!("etcdops backup --offline {}", quote(&self.host)));
+        briefing.old_data(&recovered);
+        Ok(briefing.add_to(json!({ "stopped": stopped, "joiners": joiners })))
     }
 }

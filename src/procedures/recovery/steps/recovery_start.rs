@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::briefing::DATA_LOSS;
 use super::remains::history;
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
@@ -28,6 +29,7 @@ const OUTPUT: &[Output] = &[
     Output::list("started", "The hosts with intact data."),
     Output::list("unfenced", "Those of them whose fence is lifted."),
     Output::number("seen", "The highest revision at the last look or in the newest backup."),
+    DATA_LOSS,
 ];
 
 impl Action for RecoveryStart {
@@ -43,6 +45,11 @@ impl Action for RecoveryStart {
         let history = history(site, &self.known, seen.library().ok());
         let assessment = Assessment::ask(site.cluster, seen, &self.among, history);
         let start = assessment.start();
-        Ok(json!({ "started": start.running, "unfenced": start.unfenced, "seen": assessment.remembered_revision() }))
+        Ok(json!({
+            "started": start.running,
+            "unfenced": start.unfenced,
+            "seen": assessment.remembered_revision(),
+            "data_loss": start.loss.summary(),
+        }))
     }
 }

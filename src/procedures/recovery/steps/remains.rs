@@ -6,7 +6,8 @@ use crate::cluster::observed::Remembered;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::host::service::ServiceSeen;
 use crate::op::{self, Answered, CopySeen, Observations};
-use crate::procedures::recovery::assess::{Assessment, History};
+use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup};
+use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::step::{Site, Undone};
 
 /// The last look at the cluster and its backups. `library`: `None` if it cannot be read.
@@ -67,6 +68,35 @@ impl<'a> Remains<'a> {
         Assessment::of(site.cluster, copies, history(site, known, self.library))
     }
 
+    /// How far a backup goes, and how it relates to the cluster.
+    pub(super) fn revision_of(&self, site: &Site<'_>, known: &Remembered, kept: &StoredBackup) -> BackupRevision {
+        let now = site.run.reference_time();
+        let candidates = self.library.map(|all| BackupCandidate::all(all, site.cluster, known, now));
+        let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == kept);
+        candidate.map_or_else(|| BackupRevision::other(kept), BackupCandidate::revision)
+    }
+
+    /// The newest backup with data of the v2 API.
+    pub(super) fn v2_backup(&self, site: &Site<'_>, known: &Remembered) -> Option<&'a StoredBackup> {
+        self.library?.newest_v2(known.cluster_id, site.run.reference_time())
+    }
+
+    /// What the restore of a backup loses.
+    pub(super) fn backup_loss(&self, site: &Site<'a>, known: &Remembered, kept: &StoredBackup) -> Loss {
+        let (assessment, manifest) = (self.assess(site, known), &kept.manifest);
+        let voters =
+            UnmanagedVoters::of(site.cluster, site.dead, &assessment.copies(), known, &manifest.content.members);
+        let has_v2_data = self.copies().any(|copy| copy.v2_data) || self.v2_backup(site, known).is_some();
+        let fewer_keys = self.library.and_then(|library| library.key_loss_warning(kept));
+        assessment.backup_loss(RestoredBackup {
+            revision: self.revision_of(site, known, kept),
+            age: manifest.age(site.run.reference_time()),
+            empty_hosts: voters.bare,
+            drops_v2_data: has_v2_data && !manifest.is_v2_backup(),
+            gaps: fewer_keys.into_iter().chain(manifest.lacks()).collect(),
+        })
+    }
+
     /// The names of the wanted hosts.
     pub(super) fn names(&self, wanted: impl Fn(&HostRemains<'a>) -> bool) -> Vec<&'a str> {
         self.hosts.iter().filter(|host| wanted(host)).map(|host| host.name).collect()
@@ -83,7 +113,7 @@ impl<'a> Remains<'a> {
 
     pub(super) fn backup(&self, name: &str) -> Result<&'a StoredBackup, Undone> {
         let found = self.library.and_then(|library| library.find(name));
-        found.ok_or_else(|| Undone::Conflict(format!("there is no backup `{name}`: etcdops backups list")))
+        found.ok_or_else(|| Undone::Conflict(format!("backup `{name}` was not found: etcdops backups list")))
     }
 
     /// Whether etcd could serve old data there: the host has some, may have some, or carries a member.

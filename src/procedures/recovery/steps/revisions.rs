@@ -2,7 +2,6 @@
 
 use crate::etcd_files::StoredBackup;
 use crate::op::CopySeen;
-use crate::procedures::recovery::assess::{BackupCandidate, BackupRevision};
 use crate::step::Site;
 
 use super::recovery_from_backup::RecoveryFromBackup;
@@ -12,12 +11,6 @@ use super::remains::Remains;
 const LEAST_BUMP: u64 = 1_000_000_000;
 
 pub(super) struct Revisions {
-    /// The least number of revisions that are lost.
-    pub(super) lost: u64,
-    /// The highest known one.
-    pub(super) highest: u64,
-    /// A host has exactly the revision of the backup.
-    pub(super) is_on_a_host: bool,
     /// The number of later revisions that logs may contain.
     pub(super) in_logs: u64,
     /// The highest one under any cluster ID. Each restore changes the ID, but clients have seen all of them.
@@ -31,25 +24,19 @@ pub(super) struct Revisions {
 impl Revisions {
     pub(super) fn of(wanted: &RecoveryFromBackup, site: &Site<'_>, remains: &Remains<'_>, kept: &StoredBackup) -> Self {
         let (known, backup) = (&wanted.known, &kept.manifest);
-        let now = site.run.reference_time();
-        let candidates = remains.library.map(|all| BackupCandidate::all(all, site.cluster, known, now));
-        let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == kept);
-        let revision = candidate.map_or_else(|| BackupRevision::other(kept), BackupCandidate::revision);
+        let revision = remains.revision_of(site, known, kept);
         let lost = remains.assess(site, known).revisions_lost_by(revision);
 
         let restored = revision.revision;
         let cluster = revision.cluster.or(known.cluster_id);
-        let mut copies = remains.copies().filter(|copy| cluster.is_none() || copy.cluster == cluster);
+        let copies = remains.copies().filter(|copy| cluster.is_none() || copy.cluster == cluster);
         // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
-        let reached = copies.clone().map(CopySeen::reaches).fold(lost.highest, u64::max);
+        let reached = copies.map(CopySeen::reaches).fold(lost.highest, u64::max);
         let in_backups = remains.backups().iter().map(|other| other.manifest.content.store_revision());
         let all = remains.copies().map(|copy| copy.revision).chain(in_backups);
         let ever = all.fold(lost.highest.max(known.revision), u64::max);
         let bump = if wanted.bump == 0 && wanted.raise { LEAST_BUMP.max(ever.saturating_mul(2)) } else { wanted.bump };
         Self {
-            lost: lost.count,
-            highest: lost.highest,
-            is_on_a_host: copies.any(|copy| copy.revision == restored),
             in_logs: if remains.model.has_quorum() { 0 } else { reached - lost.highest },
             ever,
             bump,

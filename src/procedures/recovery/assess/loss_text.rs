@@ -1,0 +1,107 @@
+//! The wording of a [`Loss`]. The menu, the plan and the JSON document all use it.
+
+use std::fmt;
+
+use super::loss::{BackupGap, Loss, OtherLoss};
+use super::text::list;
+use crate::base::counted::counted;
+
+impl Loss {
+    /// The "Data loss" row of a plan. It is empty only if nothing is lost.
+    pub fn summary(&self) -> String {
+        let mut parts = Vec::new();
+        if self.revisions > 0 && !self.is_of_backup() {
+            parts.push(format!("at least {}", self.counted_revisions()));
+        }
+        if self.entries > 0 {
+            parts.push(format!("{} (possibly acknowledged)", counted(self.entries, "log entry", "log entries")));
+        }
+        parts.extend(self.other.iter().filter_map(|other| self.describe(other)));
+        if parts.is_empty() && !self.is_nothing() {
+            return "unknown".to_owned();
+        }
+        parts.join("; ")
+    }
+
+    /// The warnings that go with the summary.
+    pub fn warnings(&self) -> Vec<String> {
+        let warning = |other: &OtherLoss| match other {
+            // A disk that is mounted later would hide the recovered data.
+            OtherLoss::OnEmptyHosts(hosts) => {
+                Some(format!("No data was found on {}. Check for unmounted disks.", list(hosts)))
+            }
+            OtherLoss::IncompleteBackup(what) => Some(format!("Check the backup: {what}.")),
+            _ => None,
+        };
+        self.other.iter().filter_map(warning).collect()
+    }
+
+    /// The largest part of the loss, short enough for a row of a menu.
+    pub fn headline(&self) -> String {
+        if self.revisions > 0 {
+            return format!("loses at least {}", self.counted_revisions());
+        }
+        let text = match self.other.first() {
+            _ if self.other.contains(&OtherLoss::V2Data) => "loses all data of the v2 API",
+            None if self.entries == 0 => "loses nothing",
+            Some(OtherLoss::SinceBackup { .. }) => "loses any later writes",
+            Some(OtherLoss::SinceBootstrap { .. }) => "loses the current data",
+            Some(OtherLoss::UnreadablePages) => "loses unreadable keys",
+            _ => "may lose recent writes",
+        };
+        text.to_owned()
+    }
+
+    fn counted_revisions(&self) -> String {
+        counted(self.revisions, "revision", "revisions")
+    }
+
+    fn is_of_backup(&self) -> bool {
+        self.other.iter().any(|other| matches!(other, OtherLoss::SinceBackup { .. }))
+    }
+
+    fn describe(&self, other: &OtherLoss) -> Option<String> {
+        Some(match other {
+            OtherLoss::IncompleteBackup(_) | OtherLoss::OnEmptyHosts(_) if self.is_of_backup() => return None,
+            OtherLoss::IncompleteBackup(_) => "data that is missing from the backup".to_owned(),
+            OtherLoss::OnlyOnVoters(hosts) | OtherLoss::OnEmptyHosts(hosts) => {
+                format!("writes that only {} had", list(hosts))
+            }
+            OtherLoss::UnverifiedPages => "keys on database pages that were not verified, if any is corrupt".to_owned(),
+            OtherLoss::InDamagedCopy { host, entries } => {
+                format!("{} in the corrupt data on {host}", counted(*entries, "log entry", "log entries"))
+            }
+            OtherLoss::UnreadablePages => "keys on pages that no host can read (counted before the restore)".to_owned(),
+            OtherLoss::OnUnreachableHosts(hosts) => format!("any intact data on {} (unreachable)", list(hosts)),
+            OtherLoss::SinceBootstrap { revisions } => {
+                format!("{} written since the cluster restarted empty", counted(*revisions, "revision", "revisions"))
+            }
+            OtherLoss::OnlyInCluster(id) => format!("writes that only cluster {id} has, which may be newer"),
+            OtherLoss::NotLastCluster { found, last } => {
+                format!(
+                    "any newer writes of cluster {last} (the data on disk is of cluster {found}, possibly a restore)"
+                )
+            }
+            OtherLoss::SinceBackup { age, gap } => match gap {
+                BackupGap::AllData => format!("all writes since the cluster restarted empty (the backup is {age} old)"),
+                BackupGap::Unknown => format!("writes since the backup, {age} ago"),
+                BackupGap::Counted if self.revisions == 0 => format!("writes since the backup, {age} ago (none known)"),
+                BackupGap::Counted => format!("at least {} since the backup, {age} ago", self.counted_revisions()),
+            },
+            OtherLoss::V2Data => "all data of the v2 API".to_owned(),
+        })
+    }
+}
+
+/// The summary, followed by its warnings.
+impl fmt::Display for Loss {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_nothing() {
+            return out.write_str("nothing");
+        }
+        match self.warnings().as_slice() {
+            [] => out.write_str(&self.summary()),
+            warnings => write!(out, "{}. {}", self.summary(), warnings.join(" ")),
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! What the operator reads before and after a recovery: the loss, warnings and next steps.
+
+use serde_json::{Value, json};
+
+use super::remains::{HostRemains, Remains};
+use crate::base::counted::counted;
+use crate::base::quote::quote;
+use crate::etcd_files::StoredBackup;
+use crate::procedures::recovery::assess::Loss;
+use crate::procedures::recovery::assess::text::list;
+use crate::step::{Output, Site};
+
+pub(super) const DATA_LOSS: Output =
+    Output::text("data_loss", "The data that is lost, for `plan.impact`. Empty if none is.");
+pub(super) const WARNINGS: Output = Output::list("warnings", "The warnings, for `plan.warn`.");
+pub(super) const NEXT_STEPS: Output =
+    Output::list("next_steps", "The remaining work, for `plan.next_step`. Each item has a `text` and a `command`.");
+pub(super) const LOSS: Output = Output::text("loss", "The loss and the warnings as one paragraph.");
+pub(super) const AFTERWARDS: Output = Output::text("afterwards", "The loss and the next steps as one paragraph.");
+
+const RESTART_PODS: &str = "crictl stop $(crictl ps -q --name 'kube-(apiserver|controller-manager|scheduler)')";
+
+/// Collects the texts of one recovery. Every statement about its loss comes from one [`Loss`].
+pub(super) struct Briefing<'a> {
+    site: &'a Site<'a>,
+    remains: &'a Remains<'a>,
+    loss: &'a Loss,
+    warnings: Vec<String>,
+    /// Each text with its command, which may be empty.
+    next_steps: Vec<(String, String)>,
+}
+
+impl<'a> Briefing<'a> {
+    pub(super) fn new(site: &'a Site<'a>, remains: &'a Remains<'a>, loss: &'a Loss) -> Self {
+        Self { site, remains, loss, warnings: loss.warnings(), next_steps: Vec::new() }
+    }
+
+    pub(super) fn warn(&mut self, text: impl Into<String>) {
+        self.warnings.push(text.into());
+    }
+
+    pub(super) fn next(&mut self, text: impl Into<String>, command: impl Into<String>) {
+        self.next_steps.push((text.into(), command.into()));
+    }
+
+    /// Adds the outputs that all recoveries share to those of a fact.
+    pub(super) fn add_to(self, mut output: Value) -> Value {
+        let summary = self.loss.summary();
+        let sentence = format!("Data loss: {}.", if summary.is_empty() { "none" } else { &summary });
+        let sentences = self.next_steps.iter().map(|(text, command)| match command.as_str() {
+            "" => text.clone(),
+            command => format!("{text}: {command}."),
+        });
+        let paragraph = |rest: Vec<String>| json!([vec![sentence.clone()], rest].concat().join(" "));
+        output[LOSS.name] = paragraph(self.warnings.clone());
+        output[AFTERWARDS.name] = paragraph(sentences.collect());
+        output[DATA_LOSS.name] = json!(summary);
+        output[WARNINGS.name] = json!(self.warnings);
+        output[NEXT_STEPS.name] =
+            self.next_steps.iter().map(|(text, command)| json!({ "text": text, "command": command })).collect();
+        output
+    }
+
+    /// The warnings for a backup that replaces all data.
+    pub(super) fn replaces_data(&mut self, backup: &StoredBackup) {
+        let cluster = self.site.cluster;
+        if self.remains.model.has_quorum() {
+            self.warn(format!("{} has quorum and is serving. All its data is replaced.", cluster.name));
+        }
+        if backup.manifest.content.auth {
+            let login = cluster.auth.user.as_ref().map_or("without a user".to_owned(), |user| format!("as {user}"));
+            self.warn(format!("Users and passwords revert to those in the backup. etcdops connects {login}."));
+        }
+    }
+
+    /// The hosts that cannot be fenced. `quorum`: the dead hosts alone would have one.
+    pub(super) fn unfenced_hosts(&mut self, quorum: bool) {
+        let without_unit = self.remains.names(HostRemains::lacks_unit);
+        if !without_unit.is_empty() {
+            self.warn(format!(
+                "The etcd unit is missing or masked on {}, so nothing is fenced there.",
+                list(&without_unit)
+            ));
+        }
+        let (names, single) = match self.site.dead {
+            [] => return,
+            dead => (list(dead), dead.len() == 1),
+        };
+        if quorum && single {
+            self.warn(format!("If {names} comes back, it forms a second cluster with stale data."));
+        } else if quorum {
+            self.warn(format!("If {names} come back, they form a second cluster with stale data."));
+        }
+        let they_are = if single { "it is" } else { "they are" };
+        self.next(format!("Keep {names} off the network until {they_are} wiped."), "");
+    }
+
+    pub(super) fn restart_clients(&mut self) {
+        if self.remains.has_static_pods() {
+            self.next("On each control plane host, restart the clients that saw later data", RESTART_PODS);
+        } else {
+            self.next("Restart clients that saw later data, such as kube-apiserver.", "");
+        }
+    }
+
+    /// `members`: the hosts of the recovered cluster. `before`: its former number of voters. `fenced`: hosts that can rejoin.
+    pub(super) fn grow_back(&mut self, members: &[&str], before: usize, fenced: &[&str]) {
+        if members.len() >= before && fenced.is_empty() {
+            return;
+        }
+        let spare = self.remains.names(|host| host.is_empty() && !members.contains(&host.name));
+        let host = fenced.iter().chain(&spare).next().map_or("HOST".to_owned(), |host| quote(host));
+        let mut sentences = Vec::new();
+        if !fenced.is_empty() {
+            sentences.push(format!("etcd stays fenced on {}", list(fenced)));
+        }
+        sentences.push(if members.len() < before {
+            format!("Grow back to {}", counted(before as u64, "member", "members"))
+        } else {
+            "To lift a fence, add the host".to_owned()
+        });
+        self.next(sentences.join(". "), format!("etcdops add-member {host}"));
+    }
+
+    /// Names the old data directories if any of these hosts has one.
+    pub(super) fn old_data(&mut self, hosts: &[&str]) {
+        if self.remains.hosts.iter().any(|host| hosts.contains(&host.name) && host.has_data()) {
+            self.next(format!("Later, delete the old data (*.etcdops-{}.old)", self.site.run), "etcdops clean");
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! The table of hosts in `recover`, and the notes below it.
+
+use crate::op::CallError;
+use crate::op::copy::{CopySeen, MemberRole};
+use crate::procedures::recovery::menu::Findings;
+use crate::ui::paint::Tone;
+use crate::ui::table::{Cell, Column, Table};
+use crate::ui::{Ui, text};
+
+/// The table, and the notes that the operator can act on. `-v` adds the raft state and the errors of unreachable hosts.
+pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
+    let verbose = ui.manner.verbose > 0;
+    let mut columns = vec![Column::Name("HOST"), Column::Name("DATA"), Column::Number("REVISION")];
+    if verbose {
+        let numbers = ["COMMITTED", "UNCOMMITTED", "TERM"].map(Column::Number);
+        columns.extend(std::iter::once(Column::Name("MEMBER")).chain(numbers));
+    }
+    let mut table = Table::new(columns);
+    let mut copies: Vec<_> = found.copies.iter().collect();
+    copies.sort_by_key(|(host, _)| natural_order(host));
+    let mut lines = Vec::new();
+    for (host, copy) in copies {
+        let host = text::one_line(host);
+        let mut row = vec![Cell::new(host.as_str())];
+        match copy {
+            Ok(copy) => row.extend(cells(copy, verbose)),
+            Err(error) if error.is_removable_obstacle() => row.push(Cell::toned("unreadable", Tone::Bad)),
+            Err(_) => row.push(Cell::toned("unreachable", Tone::Bad)),
+        }
+        table.row(row);
+        let wrapped = |note: &String| text::wrap(&format!("{host}: "), note, ui.screen.prose_width());
+        lines.extend(notes(copy.as_ref(), verbose).iter().map(wrapped));
+    }
+    let table = table.render(ui.paint(), ui.screen.data_columns);
+    std::iter::once(table).chain((!lines.is_empty()).then(|| lines.join("\n"))).collect()
+}
+
+/// Sorts `etcd-2` before `etcd-10`.
+fn natural_order(host: &str) -> (&str, usize, &str) {
+    let stem = host.trim_end_matches(|c: char| c.is_ascii_digit());
+    (stem, host.len(), host)
+}
+
+fn cells(copy: &CopySeen, verbose: bool) -> Vec<Cell> {
+    let (state, tone) = match (copy.there, copy.intact()) {
+        (false, _) => ("empty", Tone::Bad),
+        (true, true) => ("intact", Tone::Good),
+        (true, false) => ("corrupt", Tone::Bad),
+    };
+    let role = match copy.part {
+        MemberRole::Voter => None,
+        MemberRole::Learner => Some("learner"),
+        MemberRole::Removed => Some("removed"),
+        MemberRole::Unknown => Some("role unknown"),
+    };
+    let running = (copy.running && verbose).then_some("running");
+    let words = [Some(state), role.filter(|_| copy.there), running, copy.fenced.then_some("fenced")];
+    let mut cells = vec![Cell::toned(words.into_iter().flatten().collect::<Vec<_>>().join(", "), tone)];
+    if copy.there {
+        cells.push(Cell::new(copy.reaches().to_string()));
+    }
+    if copy.there && verbose {
+        cells.push(Cell::new(copy.member.map(|id| id.to_string()).unwrap_or_default()));
+        cells
+            .extend([copy.committed(), copy.uncommitted(), copy.last_term].map(|number| Cell::new(number.to_string())));
+    }
+    cells
+}
+
+fn notes(copy: Result<&CopySeen, &CallError>, verbose: bool) -> Vec<String> {
+    let copy = match copy {
+        Ok(copy) => copy,
+        Err(error) if verbose || error.is_removable_obstacle() => return vec![error.message.clone()],
+        Err(_) => return Vec::new(),
+    };
+    let found = copy.damage.iter().chain(&copy.unread).chain(&copy.notes).chain(&copy.alarms);
+    let mut notes: Vec<String> = found.cloned().collect();
+    if copy.v2_data {
+        notes.push("has data of the v2 API, which snapshots do not contain".to_owned());
+    }
+    if copy.is_blank() {
+        notes.push("has no keys, so etcd may have restarted with an empty data directory".to_owned());
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::natural_order;
+
+    #[test]
+    fn hosts_are_sorted_by_name_and_number() {
+        let mut hosts = ["etcd-10", "db", "etcd-2", "etcd-1"];
+        hosts.sort_by_key(|host| natural_order(host));
+        assert_eq!(hosts, ["db", "etcd-1", "etcd-2", "etcd-10"]);
+    }
+}

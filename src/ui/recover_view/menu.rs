@@ -1,0 +1,114 @@
+//! The screen of `recover` before an option is chosen.
+
+use super::hosts;
+use crate::procedures::health::summary::predicate;
+use crate::procedures::health::verdict::ClusterVerdict;
+use crate::procedures::recovery::menu::{Choice, Choices, Findings, Obstacle};
+use crate::ui::{Ui, text};
+
+/// How the possible options are presented.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Listing {
+    /// An interactive menu follows.
+    Menu,
+    /// Each one is printed with its loss and its command.
+    Commands,
+}
+
+/// The first line. It is printed before any host is contacted.
+pub fn checking(cluster: &str) -> String {
+    format!("Checking all hosts and backups of {cluster}...")
+}
+
+/// The result for a cluster that has quorum.
+pub fn nothing_to_recover(cluster: &str, verdict: ClusterVerdict) -> String {
+    let state = if verdict == ClusterVerdict::Healthy { predicate(verdict) } else { "has quorum" };
+    format!("{cluster} {state}. There is nothing to recover.")
+}
+
+/// The question above the interactive menu.
+pub fn question(choices: &Choices) -> &'static str {
+    if choices.better.is_some() { "If that is not possible, recover how?" } else { "Recover how?" }
+}
+
+/// The label and the loss of each possible option.
+pub fn menu_rows(choices: &Choices) -> Vec<(String, String)> {
+    let row = |choice: &Choice| (choice.label.clone(), choice.loss.headline() + mark(choices, choice));
+    choices.possible().map(row).collect()
+}
+
+/// The hosts, the advice and the options.
+pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) -> String {
+    let width = ui.screen.prose_width();
+    let wrap = |line: &str| text::wrap("", line, width);
+    let has_option = choices.possible().next().is_some();
+    let mut lines: Vec<String> = choices.better.as_deref().map(wrap).into_iter().collect();
+    for choice in &choices.all {
+        match &choice.refused {
+            Some(obstacle) => lines.extend(impossible(choice, obstacle, !has_option || ui.manner.verbose > 0, width)),
+            None if listing == Listing::Menu => {
+                lines.extend(choice.detail.as_deref().map(wrap));
+                lines.extend(choice.failed.as_ref().map(|failed| wrap(&format!("{}: {failed}", choice.label))));
+            }
+            None => {}
+        }
+    }
+    if choices.all.is_empty() {
+        lines.push(wrap("No reachable host and no backup has the old data."));
+    }
+    let mut parts = hosts::render(ui, found);
+    parts.extend((!lines.is_empty()).then(|| lines.join("\n")));
+    if has_option && listing == Listing::Menu {
+        return parts.join("\n\n");
+    }
+    if has_option {
+        let options = choices.possible().zip(1..).map(|(choice, number)| option(number, choice, choices, width));
+        parts.push(format!("Options:\n{}", options.collect::<Vec<_>>().join("\n")));
+    }
+    if choices.without_loss().is_none() {
+        parts.push(wrap(
+            &ui.with_cluster_flags("To restore a snapshot file instead: etcdops recover --from-backup FILE"),
+        ));
+    }
+    parts.join("\n\n")
+}
+
+fn mark(choices: &Choices, choice: &Choice) -> &'static str {
+    if choices.recommended.and_then(|at| choices.all.get(at)) == Some(choice) { " (recommended)" } else { "" }
+}
+
+/// One short line, or with `in_full` the whole reason. The command that overrides the refusal follows it.
+fn impossible(choice: &Choice, obstacle: &Obstacle, in_full: bool, width: usize) -> Vec<String> {
+    let mut letters = choice.label.chars();
+    let action: String = letters.next().into_iter().flat_map(char::to_lowercase).chain(letters).collect();
+    let reason = if in_full { obstacle.to_string() } else { format!("{}.", obstacle.brief()) };
+    let mut lines = vec![text::wrap("", &format!("Cannot {action}: {reason}"), width)];
+    lines.extend(choice.anyway.as_ref().map(|command| format!("  To use it anyway: {}", text::one_line(command))));
+    lines
+}
+
+fn option(number: usize, choice: &Choice, choices: &Choices, width: usize) -> String {
+    let mut lines = vec![
+        text::wrap(&format!("  {number}. "), &format!("{}{}", choice.what, mark(choices, choice)), width),
+        text::wrap("     loses: ", &choice.loss.to_string(), width),
+    ];
+    lines.extend(choice.failed.as_ref().map(|failed| text::wrap("     warning: ", failed, width)));
+    lines.push(format!("     {}", text::one_line(&choice.command)));
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ui::OutputOptions;
+    use crate::ui::cluster_flags::ClusterFlags;
+
+    #[test]
+    fn the_command_for_another_file_has_the_flags_of_the_cluster() {
+        let flags = ClusterFlags { subcommands: vec!["recover".to_owned()], ..ClusterFlags::default() }.of_cluster("b");
+        let ui = Ui::about(OutputOptions::default(), flags);
+        let shown = render(&ui, &Findings::default(), &Choices::default(), Listing::Commands);
+        let words: Vec<&str> = shown.split_whitespace().collect();
+        assert!(words.join(" ").contains("etcdops --cluster b recover --from-backup FILE"), "{shown}");
+    }
+}
