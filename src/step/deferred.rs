@@ -24,7 +24,7 @@ impl<T> Deferred<T> {
         }
     }
 
-    /// The noun with the value or its future source, for plans: `backup b-1`, `the backup that step take makes`.
+    /// The noun with the value or its future source, for plans: `backup b-1`, `the new backup`.
     pub fn named(&self, noun: &str) -> String
     where
         T: std::fmt::Display,
@@ -32,7 +32,7 @@ impl<T> Deferred<T> {
         match self {
             Self::Known(value) => format!("{noun} {value}"),
             Self::Slot(text) => match pieces(text).as_slice() {
-                [Ok(slot)] => format!("the {noun} that step {} makes", slot.name()),
+                [Ok(_)] => format!("the new {noun}"),
                 _ => format!("{noun} {}", show_slots(text)),
             },
         }
@@ -71,11 +71,6 @@ impl Slot {
         format!("${{{{ {}{host}#{} }}}}", self.step, self.field)
     }
 
-    /// The step's own name, without the names of its parents.
-    fn name(&self) -> &str {
-        self.step.rsplit('/').next().unwrap_or(&self.step)
-    }
-
     fn parse(inner: &str) -> Option<Self> {
         let (place, field) = inner.trim().split_once('#')?;
         let (step, host) = match place.rsplit_once('@') {
@@ -107,7 +102,7 @@ fn pieces(text: &str) -> Vec<Result<Slot, String>> {
 
 fn show_slots(text: &str) -> String {
     let show = |piece: &Result<Slot, String>| match piece {
-        Ok(slot) => format!("(the {} that step {} gives)", slot.field, slot.name()),
+        Ok(slot) => format!("<{}>", slot.field.replace(['_', '.'], " ")),
         Err(literal) => literal.clone(),
     };
     pieces(text).iter().map(show).collect()
@@ -131,7 +126,7 @@ pub fn fill(value: &Value, output: &dyn Fn(&Slot) -> Option<Value>) -> Result<Va
 
 fn fill_text(text: &str, output: &dyn Fn(&Slot) -> Option<Value>) -> Result<Value, String> {
     let pieces = pieces(text);
-    let get = |slot: &Slot| output(slot).ok_or_else(|| format!("step {} gave no `{}`", slot.step, slot.field));
+    let get = |slot: &Slot| output(slot).ok_or_else(|| format!("step {} has no output `{}`", slot.step, slot.field));
     if let [Ok(slot)] = pieces.as_slice() {
         return get(slot);
     }
@@ -200,11 +195,11 @@ mod tests {
     }
 
     #[test]
-    fn a_late_value_says_when_it_is_known() {
+    fn a_deferred_value_is_shown_without_its_step() {
         let slot = Slot { step: "grow[b]/add".to_owned(), host: None, field: "id".to_owned() };
         let late: Deferred<String> = Deferred::Slot(slot.text());
-        assert_eq!(late.to_string(), "(the id that step add gives)");
-        assert_eq!(late.named("member"), "the member that step add makes");
+        assert_eq!(late.to_string(), "<id>");
+        assert_eq!(late.named("member"), "the new member");
         assert_eq!(Deferred::Known("b-1".to_owned()).named("backup"), "backup b-1");
     }
 }
