@@ -44,7 +44,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     if version.is_none()
         && let Some(flag) = install.keys().next()
     {
-        let what = format!("--{flag} says how a version gets onto the hosts, and none is declared");
+        let what = format!("--{flag} needs a target version");
         return Err(
             Failure::usage(what).hint("give --to as well, such as --to 3.6, or write `want: {version: \"3.6\"}`")
         );
@@ -68,7 +68,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
         todo.push(("converge", given([("members", json!(members)), take_backup])));
     }
     if todo.is_empty() {
-        context.ui.say("All members have this version; there is nothing to do.");
+        context.ui.say("All members already run this version; nothing to do.");
     }
     // `--plan` also answers the question whether anything differs.
     let is_drift_check = args.act.plan && !args.act.manual;
@@ -85,7 +85,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
         if args.act.only_shows() && plan.changes_anything() {
             // What would follow depends on this plan.
             if todo.peek().is_some() {
-                context.ui.say("The size follows with a plan of its own, once all members have this version.");
+                context.ui.say("The cluster is resized in a separate plan after the version change.");
             }
             return Ok(if is_drift_check { Exit::Differs } else { Exit::Done });
         }
@@ -94,7 +94,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
 }
 
 fn undeclared(settings: &Settings) -> Failure {
-    let what = format!("the inventory does not say how {} should be", settings.cluster.name);
+    let what = format!("the inventory declares no size or version for {}", settings.cluster.name);
     Failure::usage(what)
         .hint("write `want: {members: 3, version: \"3.6\"}` under the cluster, or give --members or --to")
 }
@@ -111,7 +111,7 @@ async fn size(context: &Context, args: &ConvergeArgs, settings: &Settings, now: 
     let shown: Vec<(String, String)> = sizes
         .iter()
         .map(|size| {
-            let mark = if *size == now { "as now; " } else { "" };
+            let mark = if *size == now { "current size; " } else { "" };
             (size.to_string(), format!("{mark}can lose {}", (size - 1) / 2))
         })
         .collect();
@@ -158,7 +158,7 @@ fn not_as_declared(cluster: &str, found: &[String], refused: Failure) -> Failure
     if found.is_empty() {
         return refused;
     }
-    let what = format!("{cluster} is not as declared, and cannot be made so as things are; nothing was changed");
+    let what = format!("{cluster} differs from the declared state and cannot converge now; nothing was changed");
     let causes = found.iter().cloned().chain(refused.causes).collect();
     Failure { exit: Exit::Differs, what, causes, ..refused }
 }

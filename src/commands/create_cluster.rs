@@ -64,7 +64,7 @@ pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Fa
     }
     if let Some(ca) = settings.cluster.tls.ca.as_ref().filter(|ca| !ca.exists()) {
         return Err(Failure::usage(format!("{} does not exist", ca.display()))
-            .hint("etcdops create-cluster --tls makes a certificate authority, and certificates for the hosts"));
+            .hint("etcdops create-cluster --tls creates a CA and certificates for the hosts"));
     }
     let transport = context.connect(&settings).await?;
     act_on(context, &args.act, &settings, &transport, ("create-cluster", &parameters)).await?;
@@ -82,22 +82,22 @@ async fn check_records(
     let members = members.filter(|host| hosts.is_empty() || hosts.contains(&host.name));
     let peer_urls: Vec<String> = members.filter_map(|host| host.peer_url.clone()).collect();
     if let Some(why) = impossible_record(discovery, &peer_urls) {
-        return Err(Failure::usage(why).hint("write names into the `peer_url` of the hosts"));
+        return Err(Failure::usage(why).hint("use DNS names instead of addresses in the hosts' `peer_url`"));
     }
     let lines = needed(discovery, &peer_urls);
-    context.ui.say(&format!("Records that the members need:\n  {}", lines.join("\n  ")));
+    context.ui.say(&format!("Required DNS records:\n  {}", lines.join("\n  ")));
     let records = discovery.record_name("server", peer_urls.iter().any(|url| url.starts_with("https:")));
     let resolver = context.surroundings().resolver()?;
     let found = tokio::time::timeout(LONGEST, service_records(&records, resolver, LONGEST)).await;
     let why = match found {
         Ok(Ok(found)) => differing(&records, &found, &peer_urls),
         Ok(Err(error)) => Some(error),
-        Err(_) => Some(format!("DNS gave no answer for {records} within {}", Span(LONGEST))),
+        Err(_) => Some(format!("the DNS lookup of {records} timed out after {}", Span(LONGEST))),
     };
     match why {
         None => Ok(()),
         Some(why) => Err(Failure::refused(why)
-            .cause("asked from this machine; nothing was changed")
-            .hint("enter the records above, then run the same command again")),
+            .cause("looked up from this machine; nothing was changed")
+            .hint("create the records above, then run the same command again")),
     }
 }

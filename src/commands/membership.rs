@@ -14,6 +14,8 @@ use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, choose};
 use crate::ui::prompt::Prompt;
 
+const HOST_QUESTION: &str = "Host for the new member";
+
 /// The additional options of commands that take a backup first.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ChangeOptions {
@@ -89,13 +91,13 @@ pub async fn add(context: &Context, args: &AddMemberArgs) -> Result<Exit, Failur
 
 pub async fn remove(context: &Context, args: &RemoveArgs) -> Result<Exit, Failure> {
     let cluster = ConnectedCluster::of(context, &args.change).await?;
-    let member = cluster.member_or_ask(args.member.as_ref(), "Which member leaves?", |_| true).await?;
+    let member = cluster.member_or_ask(args.member.as_ref(), "Member to remove", |_| true).await?;
     cluster.change("remove-member", given([("member", json!(member))])).await
 }
 
 pub async fn replace(context: &Context, args: &ReplaceMemberArgs) -> Result<Exit, Failure> {
     let cluster = ConnectedCluster::of(context, &args.change).await?;
-    let member = cluster.member_or_ask(args.member.as_ref(), "Which member is replaced?", |_| true).await?;
+    let member = cluster.member_or_ask(args.member.as_ref(), "Member to replace", |_| true).await?;
     let host = match &args.host {
         None => cluster.choose_other_host(&member).await?,
         host => host.clone(),
@@ -109,15 +111,15 @@ pub async fn promote(context: &Context, args: &PromoteArgs) -> Result<Exit, Fail
     let named = args.member.as_ref();
     let has_no_learner = |observed: &Observed| observed.member_list_known && !observed.members.iter().any(learner);
     if named.is_none() && has_no_learner(&cluster.members().await) {
-        return Err(Failure::usage("no member is a learner: there is nothing to promote").hint("etcdops members"));
+        return Err(Failure::usage("nothing to promote: no member is a learner").hint("etcdops members"));
     }
-    let member = cluster.member_or_ask(named, "Which learner becomes a voter?", learner).await?;
+    let member = cluster.member_or_ask(named, "Learner to promote", learner).await?;
     cluster.change("promote-member", given([("member", json!(member))])).await
 }
 
 pub async fn update(context: &Context, args: &UpdateArgs) -> Result<Exit, Failure> {
     let cluster = ConnectedCluster::of(context, &args.change).await?;
-    let member = cluster.member_or_ask(args.member.as_ref(), "Which member gets the new URL?", |_| true).await?;
+    let member = cluster.member_or_ask(args.member.as_ref(), "Member to update", |_| true).await?;
     let parameters = given([("member", json!(member)), ("peer_url", json!(args.peer_url))]);
     cluster.change("update-member", parameters).await
 }
@@ -174,17 +176,17 @@ impl<'a> ConnectedCluster<'a> {
         let why = match seen.host.as_deref() {
             None => format!("the inventory has no host for {member}"),
             Some(home) if may_ask && seen.standing != Standing::Healthy && self.is_unreachable(home).await => {
-                format!("{home} itself does not answer")
+                format!("{home} is unreachable")
             }
             Some(_) => return Ok(None),
         };
-        if may_ask && let Some(chosen) = self.offer_free_host(&observed, &why).await? {
+        if may_ask && let Some(chosen) = self.offer_free_host(&observed).await? {
             return Ok(Some(chosen));
         }
         if seen.host.is_some() {
             return Ok(None);
         }
-        Err(Failure::usage(why).cause("nothing was changed").hint("name the new member's host: --host HOST"))
+        Err(Failure::usage(why).cause("nothing was changed").hint("choose a host for the new member with --host HOST"))
     }
 
     async fn is_unreachable(&self, host: &str) -> bool {
@@ -200,7 +202,7 @@ impl<'a> ConnectedCluster<'a> {
             observed.members.iter().any(there)
         };
         let free = self.settings.cluster.hosts.iter().filter(|host| !carries(&host.name));
-        free.map(|host| (host.name.clone(), "carries no member".to_owned())).collect()
+        free.map(|host| (host.name.clone(), "spare".to_owned())).collect()
     }
 
     /// Asks for a host without a member.
@@ -211,27 +213,24 @@ impl<'a> ConnectedCluster<'a> {
         }
         let free = self.free_hosts(&observed);
         if free.is_empty() {
-            return Err(Failure::usage("name the new member's host: every host of the inventory has a member").hint(
-                "list it below `hosts:` of the inventory first; `etcdops config check` prints the line that it needs",
-            ));
+            return Err(Failure::usage("cannot add a member: the inventory has no spare host")
+                .hint("add the new host under `hosts:` in the inventory:\nHOST: {peer_url: \"https://HOST:2380\"}"));
         }
         let names: Vec<&str> = free.iter().map(|(name, _)| name.as_str()).collect();
-        let missing = Failure::usage("name the new member's host")
-            .cause(format!("hosts without a member: {}", names.join(", ")))
+        let missing = Failure::usage("missing argument: HOST")
+            .cause(format!("Spare hosts: {}", names.join(", ")))
             .hint(format!("etcdops add-member {}", names[0]));
-        let question = "On which host does the new member run?";
-        let place = choose::one(self.context, &self.options.act, question, &free, missing).await?;
+        let place = choose::one(self.context, &self.options.act, HOST_QUESTION, &free, missing).await?;
         Ok(free[place].0.clone())
     }
 
     /// Asks for one of the hosts without a member, if there are any and there is a terminal.
-    async fn offer_free_host(&self, observed: &Observed, why: &str) -> Result<Option<String>, Failure> {
+    async fn offer_free_host(&self, observed: &Observed) -> Result<Option<String>, Failure> {
         let free = self.free_hosts(observed);
         if free.is_empty() {
             return Ok(None);
         }
-        let question = format!("On which host does the new member run? ({why})");
-        match Prompt::new(&self.context.ui).choose(&question, &free).await {
+        match Prompt::new(&self.context.ui).choose(HOST_QUESTION, &free).await {
             Ok(Some(place)) => Ok(Some(free[place].0.clone())),
             Ok(None) => Err(choose::declined()),
             Err(_) => Ok(None),

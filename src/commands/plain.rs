@@ -74,7 +74,7 @@ fn argument(argument: &'static CommandArgument, declared: &std::collections::BTr
         arg = arg.value_parser(clap::value_parser!(i64).range(0..=argument.most.unwrap_or(i64::MAX)));
     }
     if parameter.many {
-        return arg.action(ArgAction::Append).num_args(1..);
+        return arg.action(ArgAction::Append).num_args(1..).value_delimiter(',');
     }
     match parameter.default_value(declared) {
         Some(DefaultValue::Value(Value::String(text))) => arg.default_value(text),
@@ -161,6 +161,7 @@ mod tests {
     fn arguments_become_parameters_of_the_runbook() {
         for (line, runbook, parameters) in [
             ("stop a b", "stop", json!({ "hosts": ["a", "b"] })),
+            ("restart a,b c", "restart", json!({ "hosts": ["a", "b", "c"] })),
             ("defrag", "defrag", json!({ "min_gain": 10 })),
             (
                 "defrag a --compact --min-gain 30",

@@ -6,7 +6,7 @@ use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::observe::{Depth, observe};
 use crate::transport::Transport;
 use crate::ui::prompt::Prompt;
@@ -18,7 +18,7 @@ pub(crate) fn declined() -> Failure {
 
 /// No member gives the member list.
 pub(crate) fn unlisted() -> Failure {
-    Failure::refused("the members cannot be listed; nothing was changed").hint("etcdops health")
+    Failure::refused("cannot list the members; nothing was changed").hint("etcdops health")
 }
 
 /// Asks for one of these (name, description), and returns its index. `missing`: the error without a terminal.
@@ -57,14 +57,14 @@ pub(crate) async fn member(
     }
     let rows = rows(observed, wanted);
     match rows.as_slice() {
-        [] => return Err(Failure::usage("there is no such member").hint("etcdops members")),
+        [] => return Err(Failure::usage("no matching member found").hint("etcdops members")),
         [(only, _)] => return Ok(only.to_string()),
         _ => {}
     }
     let shown: Vec<(String, String)> = rows.iter().map(|(_, row)| row.clone()).collect();
     let names: Vec<&str> = shown.iter().map(|(name, _)| name.as_str()).collect();
-    let missing = Failure::usage("name a member: none is named, and you are not asked here")
-        .cause(format!("the members: {}", names.join(", ")))
+    let missing = Failure::usage("missing argument: MEMBER")
+        .cause(format!("Members: {}", names.join(", ")))
         .hint("etcdops members");
     // By ID: another member may have the same name.
     let place = one(context, options, question, &shown, missing).await?;
@@ -75,8 +75,8 @@ pub(crate) async fn member(
 pub(crate) async fn hosts(context: &Context, options: &ActOptions, verb: &str) -> Result<Vec<String>, Failure> {
     let settings = context.settings().await?;
     let names: Vec<String> = settings.cluster.hosts.iter().map(|host| host.name.clone()).collect();
-    let missing = Failure::usage(format!("`{verb}` needs the name of a host"))
-        .cause(format!("the hosts of {}: {}", settings.cluster.name, names.join(", ")))
+    let missing = Failure::usage(format!("missing argument: `{verb}` needs a HOST"))
+        .cause(format!("Hosts of {}: {}", settings.cluster.name, names.join(", ")))
         .hint(format!("etcdops {verb} {}", names.first().map_or("HOST", String::as_str)));
     if options.only_shows() || options.yes || !crate::ui::can_ask() {
         return Err(missing);
@@ -86,12 +86,13 @@ pub(crate) async fn hosts(context: &Context, options: &ActOptions, verb: &str) -
     let state = |name: &str| observed.on_host(name).map_or_else(|| "no member".to_owned(), standing);
     let mut shown: Vec<(String, String)> = names.iter().map(|name| (name.clone(), state(name))).collect();
     // First the hosts on which the command has an effect.
-    let is_healthy = |row: &(String, String)| row.1 == "healthy";
+    let is_healthy =
+        |row: &(String, String)| observed.on_host(&row.0).is_some_and(|seen| seen.standing == Standing::Healthy);
     shown.sort_by_key(|row| is_healthy(row) == (verb == "start"));
     if shown.len() > 1 {
-        shown.push(("all".to_owned(), "one after another".to_owned()));
+        shown.push(("all".to_owned(), "one at a time".to_owned()));
     }
-    let question = format!("On which host? ({verb})");
+    let question = format!("Host to {verb}");
     let place = one(context, options, &question, &shown, missing).await?;
     Ok(if place == names.len() { names } else { vec![shown[place].0.clone()] })
 }
@@ -104,11 +105,11 @@ pub(crate) async fn runbook(context: &Context, options: &ActOptions, given: Opti
     let catalogue = catalogue()?;
     let title = |entry: &crate::engine::runbook::catalogue::CatalogueEntry| {
         let title = entry.document.as_ref().map(|document| document.runbook.title.clone());
-        title.map_or_else(|_| "it has mistakes".to_owned(), |title| short(&title))
+        title.map_or_else(|_| "invalid".to_owned(), |title| short(&title))
     };
     let shown: Vec<(String, String)> = catalogue.entries().map(|entry| (entry.name.clone(), title(entry))).collect();
-    let missing = Failure::usage("name a runbook").hint("`etcdops runbooks list` shows all");
-    let place = one(context, options, "Which runbook?", &shown, missing).await?;
+    let missing = Failure::usage("missing argument: RUNBOOK").hint("etcdops runbooks list");
+    let place = one(context, options, "Runbook", &shown, missing).await?;
     Ok(shown[place].0.clone())
 }
 
@@ -117,16 +118,10 @@ fn rows(observed: &Observed, wanted: impl Fn(&MemberSeen) -> bool) -> Vec<(Id, (
     let mut members: Vec<&MemberSeen> =
         observed.members.iter().filter(|seen| seen.member.is_some() && wanted(seen)).collect();
     members.sort_by_key(|seen| seen.standing == Standing::Healthy);
-    let mut rows: Vec<(Id, (String, String))> = members
+    members
         .iter()
         .filter_map(|seen| Some((seen.member.as_ref()?.id, (word(observed, seen)?, standing(seen)))))
-        .collect();
-    if let (Some(unhealthy), Some(first)) = (members.first(), rows.first_mut())
-        && unhealthy.standing != Standing::Healthy
-    {
-        first.1.1.push_str(" (proposed)");
-    }
-    rows
+        .collect()
 }
 
 /// Its host, otherwise its name; its ID if that is ambiguous.
@@ -138,10 +133,15 @@ fn word(observed: &Observed, seen: &MemberSeen) -> Option<String> {
 }
 
 fn standing(seen: &MemberSeen) -> String {
-    let cause = seen.cause.as_ref().map(|cause| format!(": {}", cause.message)).unwrap_or_default();
-    match seen.standing {
-        Standing::Healthy => "healthy".to_owned(),
-        Standing::Unhealthy => format!("unhealthy{cause}"),
-        Standing::Unreachable => format!("cannot be reached{cause}"),
+    let state = match seen.standing {
+        Standing::Healthy => "healthy",
+        Standing::Unhealthy => "unhealthy",
+        Standing::Unreachable => "unreachable",
+    };
+    match seen.role {
+        Some(Role::Leader) => format!("{state}, leader"),
+        Some(Role::Learner) => format!("{state}, learner"),
+        Some(Role::Unstarted) => "never started".to_owned(),
+        Some(Role::Follower) | None => state.to_owned(),
     }
 }

@@ -16,7 +16,7 @@ use crate::op::{Call, CallError, EtcdOp, Observations, To};
 pub(crate) const PROPOSAL_TIMEOUT: Span = Span::seconds(8);
 
 /// After a permanent loss of quorum, no member will ever report the list again.
-const NO_LIST: &str = "no member gives the member list; if none will again: etcdops recover";
+const NO_LIST: &str = "no member returns the member list. If the cluster is lost: etcdops recover";
 
 /// The cluster, if a member has reported the member list.
 pub fn list(seen: &Observations) -> Result<&Observed, String> {
@@ -48,11 +48,11 @@ pub(crate) fn by_hand(site: &Site<'_>, op: EtcdOp) -> Vec<Call> {
 
 /// What is known of a member that was added and has never started, and what to type about it.
 pub fn never_started(id: Id, host: Option<&str>) -> (String, String) {
-    let out = format!("or take it out: etcdops remove-member {id}");
+    let out = format!("or remove it: etcdops remove-member {id}");
     match host {
         Some(host) => (
             format!("{id} on {host} is a member that has never started"),
-            format!("etcdops add-member {} carries on with it; {out}", quote(host)),
+            format!("etcdops add-member {} completes the addition; {out}", quote(host)),
         ),
         None => (format!("{id} is a member that has never started"), format!("start etcd on its host; {out}")),
     }
@@ -89,8 +89,7 @@ pub(crate) fn check_readable(urls: &[String]) -> Result<(), String> {
     let is_valid = |url: &&String| url.contains("://") && address(url, false).is_ok();
     match urls.iter().find(|url| !is_valid(url)) {
         Some(url) => Err(format!(
-            "etcd cannot read the peer URL `{url}`: it takes scheme, host and port and nothing else, such as https://etcd-1:2380; members \
-             that receive another one exit, and exit again at every start"
+            "etcd cannot read the peer URL `{url}`. Use only scheme, host and port, such as https://etcd-1:2380. Any other form makes members exit at every start"
         )),
         None => Ok(()),
     }
@@ -109,8 +108,7 @@ pub(crate) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Mod
             let id = other.id.map(|id| id.to_string()).unwrap_or_default();
             if other.name.is_empty() {
                 return Err(format!(
-                    "member {id}, which has never started, has the peer URL {url} already; if it is left over from an earlier try, \
-                     take it out first: etcdops remove-member {id}"
+                    "member {id}, which has never started, has the peer URL {url} already; if it is left over from an earlier attempt, remove it first: etcdops remove-member {id}"
                 ));
             }
             return Err(format!("member {id} ({}) has the peer URL {url} already", other.name));
@@ -130,7 +128,7 @@ pub(crate) fn check_can_add(model: &Model) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "etcd refuses to add a member while {} of {voters} voters are healthy (it wants {enough}); start, replace or remove the one that is down first",
+        "etcd refuses to add a member while {} of {voters} voters are healthy ({enough} needed). Start, replace or remove the failed member first",
         model.healthy_voters()
     ))
 }

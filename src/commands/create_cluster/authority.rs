@@ -46,10 +46,10 @@ pub(super) async fn prepare(
     if ca.exists() || args.ca_key.is_some() {
         let missing = if ca.exists() { cert } else { ca };
         return Err(Failure::usage(format!("{} does not exist", missing.display()))
-            .hint("a new authority is made only if neither `tls.ca` nor `tls.cert` of the inventory exists"));
+            .hint("a new CA is created only if neither `tls.ca` nor `tls.cert` of the inventory exists"));
     }
     if args.act.only_shows() && args.act.plan_out.is_none() {
-        context.ui.say(&format!("A new certificate authority will be made in {}.", ca.display()));
+        context.ui.say(&format!("A new CA will be created in {}.", ca.display()));
         let made = generate(context, settings, args)?;
         return Ok(ClusterAuthority { certificate: made[0].1.clone(), key: own.display().to_string(), written: false });
     }
@@ -58,7 +58,7 @@ pub(super) async fn prepare(
 
 /// The authority, its key, the client certificate, its key: whether each is secret, and its content.
 fn generate(context: &Context, settings: &Settings, args: &CreateClusterArgs) -> Result<[(bool, String); 4], Failure> {
-    let wrong = |why: String| Failure::new(Exit::Failed, format!("no certificate authority was made: {why}"));
+    let wrong = |why: String| Failure::new(Exit::Failed, format!("failed to create a CA: {why}"));
     let authority = new_authority(&format!("etcd {}", settings.cluster.name), context.now()).map_err(wrong)?;
     let terms = Terms { names: &[], now: context.now(), valid_for: args.valid_for };
     let issuing = Authority::of(authority.key.as_bytes(), &all(&authority.certificate)).map_err(wrong)?;
@@ -77,7 +77,7 @@ async fn write(
         return Err(Failure::refused(format!("{} exists already", there.display())).cause("nothing was changed"));
     }
     let list: Vec<String> = places.iter().map(|path| path.display().to_string()).collect();
-    let question = "Make a new certificate authority on this machine?".to_owned();
+    let question = "Create a new CA on this machine?".to_owned();
     let detail = vec![
         format!("It gets the files {}.", list.join(", ")),
         "Anyone with its key can sign certificates that the cluster accepts.".to_owned(),
@@ -93,7 +93,7 @@ async fn write(
         let written = if *secret { write_private } else { write_public }(path, content.as_bytes());
         written.map_err(|error| Failure::of(Exit::Refused, &error))?;
     }
-    context.ui.say(&format!("The new certificate authority is {}.", places[0].display()));
+    context.ui.say(&format!("Created the CA {}.", places[0].display()));
     Ok(ClusterAuthority {
         certificate: contents[0].1.clone(),
         key: key_location(&places[1].display().to_string())?,

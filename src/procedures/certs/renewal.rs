@@ -82,7 +82,7 @@ impl HostAccess<'_> {
 
     /// The CA that a key belongs to. `client` is the certificate file of a client, which may contain an intermediate CA.
     async fn signer(&self, wanted: &AuthorityKey, client: &str) -> Result<Signer, CallError> {
-        let what = "read the key of the certificate authority";
+        let what = "read the CA key";
         let files = self.ask(op::Certificates).await?.files;
         let (trusted, own): (Vec<_>, Vec<_>) = files.iter().partition(|file| file.setting.ends_with("trusted-ca-file"));
         let among = issuers(
@@ -102,7 +102,7 @@ impl HostAccess<'_> {
                 return Ok(signer);
             }
         }
-        let why = "no key is next to the authorities that etcd trusts there";
+        let why = "no key was found next to the CA certificates that etcd trusts";
         Err(CallError::new(Fault::Missing, what, self.host, why))
     }
 
@@ -114,7 +114,7 @@ impl HostAccess<'_> {
     }
 
     async fn key(&self, place: &str) -> Result<Vec<u8>, CallError> {
-        let what = "read the key of the certificate authority";
+        let what = "read the CA key";
         let on_host = place.split_once(':').filter(|(_, path)| path.starts_with('/'));
         let Some((host, path)) = on_host else {
             let read = std::fs::read(place);
@@ -144,7 +144,7 @@ impl HostAccess<'_> {
             return Ok(());
         };
         self.put_back(renewal, tag).await?;
-        let why = format!("{why}; the old certificates are back in their places");
+        let why = format!("{why}; the old certificates were restored");
         Err(self.refused("renew etcd's certificates", why))
     }
 
@@ -192,12 +192,12 @@ impl HostAccess<'_> {
                 match renewal.files.iter().find(|file| is_old(file, &seen)) {
                     None => return Ok(()),
                     Some(file) => {
-                        format!("the command ended well, but {} holds the same certificate as before", file.path)
+                        format!("the command succeeded, but {} holds the same certificate as before", file.path)
                     }
                 }
             }
             HostAnswer::Ran(ran) => ran.failure(),
-            _ => "the host gave another answer".to_owned(),
+            _ => "unexpected reply from the host".to_owned(),
         };
         self.put_back(renewal, tag).await?;
         Err(self.refused("renew etcd's certificates", why))

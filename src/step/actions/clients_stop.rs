@@ -44,8 +44,8 @@ impl ClientsGoal {
         };
         match &site.cluster.clients {
             // The command is not shown, because it may contain a password.
-            Some(_) => format!("{verb} the clients, on the bastion: with the inventory's `clients.{verb}`"),
-            None => format!("{verb} the clients: the inventory names no commands for that"),
+            Some(_) => format!("{verb} the clients with the inventory's `clients.{verb}` command"),
+            None => format!("{verb} the clients (skipped: no `clients` commands in the inventory)"),
         }
     }
 
@@ -80,9 +80,7 @@ macro_rules! clients {
 
             fn nothing_to_do(&self, site: &Site<'_>) -> Option<&'static str> {
                 let none = site.cluster.clients.is_none();
-                none.then_some(
-                    "clients are neither stopped nor started: the inventory has no `clients` commands for it",
-                )
+                none.then_some("Clients are not stopped or restarted, because the inventory has no `clients` commands.")
             }
 
             fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

@@ -44,7 +44,7 @@ fn commands<'a>(site: &Site<'a>) -> Option<&'a FreezeCommands> {
 
 fn described(site: &Site<'_>, verb: &str, more: &str) -> String {
     if commands(site).is_none() {
-        return format!("{verb} configuration management: the inventory names no commands for that");
+        return format!("{verb} configuration management (skipped: no `freeze` commands in the inventory)");
     }
     format!("{verb} configuration management{more}")
 }
@@ -103,7 +103,7 @@ impl Action for ConfigFreeze {
     fn describe(&self, site: &Site<'_>) -> String {
         let limit = self.at_most.map(|span| format!(", for at most {span}")).unwrap_or_default();
         let waits = commands(site).is_some_and(|freeze| freeze.busy_command().is_some());
-        let waits = if waits { "; wait for the end of a run of it" } else { "" };
+        let waits = if waits { ", and wait for its current run to finish" } else { "" };
         described(site, "freeze", &format!("{limit}{waits}"))
     }
 

@@ -80,7 +80,7 @@ impl EtcdConfigure {
 
 fn summary(edits: &[Edit]) -> String {
     if edits.is_empty() {
-        return "the settings are already as wanted".to_owned();
+        return "the settings are already up to date".to_owned();
     }
     let says: Vec<String> = edits.iter().map(|edit| format!("{}: {}", edit.path, edit.says)).collect();
     says.join("; ")
@@ -96,7 +96,7 @@ impl Action for EtcdConfigure {
         let mut parts = Vec::new();
         if let Some(state) = self.state {
             parts.push(match state {
-                ClusterState::New => "begin a cluster".to_owned(),
+                ClusterState::New => "bootstrap a cluster".to_owned(),
                 ClusterState::Existing => "join the cluster".to_owned(),
             });
         }
@@ -106,7 +106,7 @@ impl Action for EtcdConfigure {
                 .filter(|_| !self.settings.contains_key(wanted::BY_DNS))
                 .map(|members| format!("initial-cluster {members}")),
         );
-        parts.extend(self.for_version.iter().map(|version| format!("as etcd {version} knows it")));
+        parts.extend(self.for_version.iter().map(|version| format!("for etcd {version}")));
         parts.extend(self.name.iter().map(|name| format!("name {name}")));
         parts.extend(self.settings.iter().map(|(name, value)| format!("{name} {value}")));
         parts.extend(self.ready_within.map(|seconds| format!("{seconds} s to be ready")));
@@ -128,7 +128,7 @@ impl Action for EtcdConfigure {
         }
         // The next start uses new settings only after systemd has read them.
         if config.stale {
-            return not_yet("systemd has not read the files of the unit as they are now");
+            return not_yet("systemd has not reloaded the unit yet");
         }
         match self.edits(site, config) {
             Err(why) => conflict(why),

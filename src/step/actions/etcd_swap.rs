@@ -133,7 +133,7 @@ impl Action for EtcdSwap {
         // The swap starts only with the proof of a restore. The proof of version 1 no longer counts.
         let begun = site.attempts > 0 && swapped.as_ref().is_ok_and(|all| all.iter().all(|done| *done));
         if proof.kind.is_none() && !begun {
-            return conflict(format!("{} was not made by a whole restore", self.new));
+            return conflict(format!("{} is not the result of a complete restore", self.new));
         }
         if !swapped?.iter().all(|done| *done) {
             return not_yet("the restored directory is not in its place yet");

@@ -35,7 +35,7 @@ impl FileCarry {
 impl Action for FileCarry {
     fn describe(&self, _site: &Site<'_>) -> String {
         let file = self.file.named("file");
-        format!("carry {file} over from {}, through this machine", self.from)
+        format!("copy {file} from {} through this machine", self.from)
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -44,7 +44,7 @@ impl Action for FileCarry {
         };
         let there = seen.stat(site.host_name(), &path)?;
         if there.kind.as_deref() == Some("dir") {
-            return conflict("there is a folder of that name");
+            return conflict("the path is a directory");
         }
         if there.sha256.is_some() && there.sha256.as_ref() == self.sha256.known() {
             return Ok(json!({ "path": path, "sha256": there.sha256 }));

@@ -19,7 +19,7 @@ pub const KIND: ActionKind =
 
 impl Action for FileDiscard {
     fn describe(&self, _site: &Site<'_>) -> String {
-        format!("remove {}, which this run no longer needs", self.path.named("file"))
+        format!("clean up {}", self.path.named("file"))
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

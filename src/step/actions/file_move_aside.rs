@@ -68,7 +68,7 @@ impl Action for FileMoveAside {
         }
         // The empty folder is created before the rename: the step is done only when it is in its place.
         if empty.is_ok_and(|empty| empty.kind.is_some()) {
-            return not_yet("the empty folder is not at its place yet");
+            return not_yet("the empty directory does not exist yet");
         }
         let emptied = path.kind.as_deref() == Some("dir") && path.empty;
         match (path.kind.is_some() && !(emptied && to.kind.is_some()), to.kind.is_some()) {

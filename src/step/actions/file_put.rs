@@ -104,7 +104,7 @@ impl Action for FilePut {
         let there = there?;
         let (_, sha256) = source.map_err(Undone::Conflict)?;
         if there.kind.as_deref() == Some("dir") {
-            return conflict("there is a folder of that name");
+            return conflict("the path is a directory");
         }
         if there.sha256.as_ref() != Some(&sha256) {
             return not_yet("not there");

@@ -38,7 +38,7 @@ impl Action for FileWrite {
         };
         let there = seen.stat(site.host_name(), path)?;
         match there.kind.as_deref() {
-            Some("dir") => return conflict(format!("{path} is a folder")),
+            Some("dir") => return conflict(format!("{path} is a directory")),
             None => return not_yet("not there"),
             _ => {}
         }

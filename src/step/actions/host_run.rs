@@ -156,9 +156,9 @@ impl HostRun {
             DetachedState::Ended(ran) if ran.code == 0 => Ok(output(ran)),
             DetachedState::Ended(ran) => not_yet(ran.failure()),
             DetachedState::Absent => not_yet("it was never started"),
-            DetachedState::Running { seconds } => unknown(format!("it runs since {seconds} s")),
-            DetachedState::Vanished if self.repeatable => not_yet("it broke off"),
-            DetachedState::Vanished => unknown("it broke off, and may have done a part"),
+            DetachedState::Running { seconds } => unknown(format!("running for {seconds} s")),
+            DetachedState::Vanished if self.repeatable => not_yet("the command was interrupted"),
+            DetachedState::Vanished => unknown("the command was interrupted and may be partly done"),
         }
     }
 }

@@ -72,7 +72,7 @@ impl Action for ServiceInspect {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        "look at the service".to_owned()
+        "inspect the service".to_owned()
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -211,7 +211,7 @@ fn summary(service: &ServiceSeen, host: &str, level: &str) -> String {
     for (name, ends) in &service.leases {
         text.push_str(&match service.leases_given_up.get(name) {
             Some(since) => format!("; {} (etcdops debug-log off {})", gave_up(name, ends, since), quote(host)),
-            None => format!("; {name} taken back by the host at {ends}"),
+            None => format!("; the host reverts {name} at {ends}"),
         });
     }
     if service.fenced {

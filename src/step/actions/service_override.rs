@@ -50,10 +50,10 @@ pub(crate) fn arm_lease(site: &Site<'_>, name: &str, after: Span) -> HostOp {
 impl Action for ServiceOverride {
     fn describe(&self, _site: &Site<'_>) -> String {
         if self.off {
-            return format!("take the override {} away", self.name);
+            return format!("remove the override {}", self.name);
         }
         let settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let lease = self.lease.map(|span| format!(", taken back by the host itself after {span}"));
+        let lease = self.lease.map(|span| format!(", which the host reverts after {span}"));
         format!("override {} under /run{}", settings.join(" "), lease.unwrap_or_default())
     }
 

@@ -37,7 +37,7 @@ impl Action for ServiceRestart {
     fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let service = observation::unit(site, seen)?;
         if service.fenced {
-            return conflict("etcd is fenced here; a restart would leave it stopped");
+            return conflict("etcd is fenced on this host, so a restart would leave it stopped");
         }
         let Some(first) = before.and_then(|before| before.get("invocation")) else {
             return not_yet("not restarted yet");

@@ -34,10 +34,10 @@ impl Action for ServiceStart {
     fn describe(&self, _site: &Site<'_>) -> String {
         let mut text = "start etcd".to_owned();
         if self.unfence {
-            text = "lift the fence, start etcd".to_owned();
+            text = "unfence and start etcd".to_owned();
         }
         if self.enable {
-            text.push_str(", also at boot");
+            text.push_str(", and enable it at boot");
         }
         text
     }
@@ -54,7 +54,7 @@ impl Action for ServiceStart {
         let service = observation::unit(site, seen)?;
         if service.fenced && !self.unfence {
             return conflict(
-                "etcd is fenced here by a run that is unfinished or abandoned: etcdops recover --start lifts the fence if that loses nothing",
+                "etcd is fenced by an unfinished or abandoned run. To unfence it if no data would be lost: etcdops recover --start",
             );
         }
         if service.fenced {
@@ -91,5 +91,5 @@ pub(crate) fn check_not_ended(service: &ServiceSeen, before: Option<&Value>, hos
     if service.is_active() || !before.is_some_and(is_new) {
         return Ok(());
     }
-    Err(Undone::Conflict(format!("etcd started and ended again{}", how_it_ended(service, host))))
+    Err(Undone::Conflict(format!("etcd exited after it started{}", how_it_ended(service, host))))
 }

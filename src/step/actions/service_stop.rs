@@ -69,16 +69,14 @@ impl ServiceStop {
 impl Action for ServiceStop {
     fn describe(&self, _site: &Site<'_>) -> String {
         if let Some(after) = self.timer().filter(|_| !self.fence) {
-            return format!(
-                "stop etcd, prove it stopped; if this machine is lost, the host starts etcd again after {after}"
-            );
+            return format!("stop etcd (if this machine is lost, the host starts it again after {after})");
         }
         match (self.fence, self.disable) {
-            (true, true) => "stop etcd, prove it stopped, fence and disable it".to_owned(),
-            (true, false) => "stop etcd, prove it stopped, fence it".to_owned(),
-            (false, true) => "stop etcd, prove it stopped, disable it".to_owned(),
+            (true, true) => "stop, fence and disable etcd".to_owned(),
+            (true, false) => "stop and fence etcd".to_owned(),
+            (false, true) => "stop and disable etcd".to_owned(),
             (false, false) if self.keep_stopped => "stop etcd and leave it stopped".to_owned(),
-            (false, false) => "stop etcd, prove it stopped".to_owned(),
+            (false, false) => "stop etcd".to_owned(),
         }
     }
 
@@ -89,7 +87,7 @@ impl Action for ServiceStop {
     /// An etcd that was stopped before stays stopped: the end of this hold must not start it.
     fn already_holds(&self, service: &ServiceSeen) -> Option<&'static str> {
         let stays = if self.fence { service.fenced } else { !service.starts_again };
-        (service.exists && service.proved_stopped() && stays).then_some("etcd is stopped already, and stays so")
+        (service.exists && service.proved_stopped() && stays).then_some("etcd is already stopped and stays stopped")
     }
 
     fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
@@ -109,7 +107,7 @@ impl Action for ServiceStop {
             return not_yet("stopped, not fenced yet");
         }
         if self.must_disable(service) {
-            return not_yet("stopped, still started at boot");
+            return not_yet("stopped, but still enabled at boot");
         }
         if self.would_restart(service) {
             return not_yet("stopped, but the host is about to restart it");

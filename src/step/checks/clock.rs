@@ -32,7 +32,7 @@ fn minute() -> Span {
 
 impl Condition for ClocksAgree {
     fn text(&self, site: &Site<'_>) -> String {
-        format!("the clock of {} is right within {}", hosts(&self.of, site).join(", "), self.within)
+        format!("the clock of {} is accurate to within {}", hosts(&self.of, site).join(", "), self.within)
     }
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
@@ -46,7 +46,7 @@ impl Condition for ClocksAgree {
             let text = format!("{host} is {:.1} s off (± {:.1} s)", clock.offset_ms / 1000.0, error / 1000.0);
             // A difference within the measurement error refuses nothing.
             if off - error > allowed {
-                return refuse(text, "set the clock that is wrong, there or on this machine, for example with chrony");
+                return refuse(text, "synchronize the clocks of the host and this machine, for example with chrony");
             }
             if off > WORTH_SAYING_MS {
                 said.push(text);

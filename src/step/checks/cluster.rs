@@ -26,10 +26,10 @@ impl Condition for ClusterIs {
     fn text(&self, _site: &Site<'_>) -> String {
         let parts = words_of(&[
             (self.healthy, "every voter is healthy"),
-            (self.quorum, "quorum is proved by a read"),
+            (self.quorum, "the cluster has quorum"),
             (self.leader, "a leader is known"),
         ]);
-        if parts.is_empty() { "the cluster answers".to_owned() } else { parts.join(", ") }
+        if parts.is_empty() { "the cluster responds".to_owned() } else { parts.join(", ") }
     }
 
     fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
@@ -40,7 +40,7 @@ impl Condition for ClusterIs {
             return refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health");
         }
         if (self.quorum || self.healthy) && !observed.quorum_proved {
-            return refuse("no linearizable read was answered", RECOVER);
+            return refuse("no linearizable read succeeded", RECOVER);
         }
         if self.leader && observed.leader.is_none() {
             return refuse("no member knows a leader", RECOVER);

@@ -76,7 +76,7 @@ impl Condition for MemberIs {
     fn judge(&self, _site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict {
         let observed = seen.cluster()?;
         if !observed.member_list_known {
-            return Err(Unmet::Unknown("no member gave the member list".to_owned()));
+            return Err(Unmet::Unknown("no member returned the member list".to_owned()));
         }
         let found = observation::member(observed, self.is.known_text()).map_err(|twice| twice.to_string())?;
         let Some(found) = found else {
@@ -90,7 +90,7 @@ impl Condition for MemberIs {
         }
         let leader_before = earlier.and_then(|earlier| leader_index(earlier.cluster().ok()?));
         match self.missing(who, found, leader_before) {
-            Some(saw) => refuse(saw, "look at it (etcdops health), then try again"),
+            Some(saw) => refuse(saw, "check it with etcdops health, then try again"),
             None => Ok(format!("{who} {}", describe(found))),
         }
     }
@@ -154,8 +154,8 @@ fn describe(seen: &MemberSeen) -> String {
     match (seen.standing, &seen.cause) {
         (Standing::Healthy, _) => "is healthy".to_owned(),
         (Standing::Unhealthy, Some(cause)) => format!("is unhealthy: {}", cause.message),
-        (Standing::Unreachable, Some(cause)) => format!("cannot be reached: {}", cause.message),
+        (Standing::Unreachable, Some(cause)) => format!("is unreachable: {}", cause.message),
         (Standing::Unhealthy, None) => "is unhealthy".to_owned(),
-        (Standing::Unreachable, None) => "cannot be reached".to_owned(),
+        (Standing::Unreachable, None) => "is unreachable".to_owned(),
     }
 }

@@ -92,7 +92,7 @@ impl Condition for NextStartContinues {
             if let Some(trouble) = refused(service, &around(observed, host), self.prepared) {
                 return refuse(
                     format!("{host}: {trouble}"),
-                    format!("on {host}: {}; then type the command again", trouble.remedy),
+                    format!("on {host}: {}; then run the command again", trouble.remedy),
                 );
             }
         }

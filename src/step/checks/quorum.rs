@@ -47,7 +47,7 @@ impl QuorumSurvives {
     fn on(&self, site: &Site<'_>, model: &Model) -> Verdict {
         if model.is_out_of_sight() {
             return refuse(
-                format!("a read proves a quorum, whose members do not all answer here: {}", model.strip()),
+                format!("the cluster has quorum, but some of its members are unreachable from here: {}", model.strip()),
                 ELSEWHERE,
             );
         }

@@ -57,7 +57,7 @@ impl Condition for ServiceIs {
         let mut parts = Vec::new();
         for (wanted, yes, no) in [
             (self.exists, "has the unit", "has no such unit"),
-            (self.running, "runs etcd", "is proved stopped"),
+            (self.running, "runs etcd", "is stopped"),
             (self.data_dir_empty, "has an empty data directory", "has data"),
             (self.fenced, "is fenced", "is not fenced"),
         ] {
@@ -72,7 +72,7 @@ impl Condition for ServiceIs {
         parts.extend(as_configured.map(|name| format!("runs with {name} as its unit configures it")));
         parts.extend(self.with_override.iter().map(|name| format!("has the override {name}")));
         parts.extend(self.no_override.iter().map(|name| format!("has no override {name}")));
-        parts.extend(self.may_override.iter().map(|name| format!("would heed the override {name}")));
+        parts.extend(self.may_override.iter().map(|name| format!("would apply the override {name}")));
         format!("{} {}", self.host(site), parts.join(", "))
     }
 
@@ -93,7 +93,7 @@ impl Condition for ServiceIs {
         }
         match (self.running, service.why_not_stopped()) {
             (Some(true), _) if !service.is_active() => return not(format!("unit is {}", service.active)),
-            (Some(false), Some(why)) => return not(format!("not proved stopped: {why}")),
+            (Some(false), Some(why)) => return not(format!("may still be running: {why}")),
             _ => {}
         }
         let empty = service.data_dir_empty || !service.data_dir_exists;
@@ -107,7 +107,7 @@ impl Condition for ServiceIs {
                 match &service.data_dir {
                     None => format!("{host}: etcd's data directory is unknown"),
                     Some(path) => {
-                        format!("{host}: its data directory is {path}, and from where that counts is not known")
+                        format!("{host}: the data directory {path} is relative to an unknown directory")
                     }
                 },
                 format!(
@@ -118,7 +118,7 @@ impl Condition for ServiceIs {
         if let Some(why) = service.cannot_begin.as_ref().filter(|_| self.may_begin) {
             return refuse(
                 format!("{host}: {why}"),
-                "give etcd's user a folder of its own there, and let the setting name a folder inside it",
+                "create a directory there that etcd's user owns, and point the setting at a subdirectory of it",
             );
         }
         if self.fenced.is_some_and(|wanted| wanted != service.fenced) {
@@ -129,10 +129,7 @@ impl Condition for ServiceIs {
         }
         let why = |name: &String| override_conflict(&service.overrides, name);
         if let Some(why) = self.may_override.as_ref().and_then(why) {
-            return refuse(
-                format!("{host}: {why}"),
-                "`etcdops runs list` names the run that set it: resume it, or give it up",
-            );
+            return refuse(format!("{host}: {why}"), "resume or abandon the run that fenced it: etcdops runs list");
         }
         if let Some(why) = service.process_unread.as_ref().filter(|_| self.is_about_process()) {
             return Err(Unmet::Unknown(format!("{host}: {why}")));
@@ -198,7 +195,7 @@ impl ServiceIs {
             return Some(format!("the override {name} is still in place"));
         }
         if self.is_about_process() && service.main_pid.is_none() {
-            return Some("etcd does not run".to_owned());
+            return Some("etcd is not running".to_owned());
         }
         if service.process_unread.is_some() {
             return None;

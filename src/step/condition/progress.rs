@@ -52,7 +52,7 @@ impl WaitProgress {
 }
 
 fn ended(site: &Site<'_>, host: &str, unit: &ServiceSeen) -> (String, String) {
-    let state = if unit.is_restarting() { "started again and again, and ended" } else { unit.active.as_str() };
+    let state = if unit.is_restarting() { "crash-looping" } else { unit.active.as_str() };
     let why = format!("etcd on {host} is {state}{}", how_it_ended(unit, host));
     let first = explain::cure(unit, host);
     let first = first.unwrap_or_else(|| match site.cluster.host(host) {

@@ -54,7 +54,7 @@ impl Condition for CertificatesValid {
             };
             if self.needed && seen.files.is_empty() && site.cluster.host(host).is_some_and(is_secure) {
                 return refuse(
-                    format!("{host}: its URLs begin with https:, and etcd there is set to use no certificate"),
+                    format!("{host}: its URLs begin with https:, but etcd has no certificate configured"),
                     "etcdops create-cluster --tls makes them; or name yours in etcd's settings first",
                 );
             }
@@ -69,8 +69,8 @@ impl Condition for CertificatesValid {
             );
         }
         Ok(match ends.iter().min() {
-            Some((until, host, path)) => format!("the first to end is {path} on {host}, at {}", rfc3339(*until)),
-            None => "etcd is set to use none".to_owned(),
+            Some((until, host, path)) => format!("the first to expire is {path} on {host}, at {}", rfc3339(*until)),
+            None => "no certificates are configured".to_owned(),
         })
     }
 }
@@ -108,7 +108,7 @@ mod tests {
         let Ok(saw) = judged("2025-06-01T00:00:00Z", None) else {
             panic!("it is valid");
         };
-        assert_eq!(saw, "the first to end is /etc/etcd/peer.pem on etcd-1, at 2026-01-01T00:00:00Z");
+        assert_eq!(saw, "the first to expire is /etc/etcd/peer.pem on etcd-1, at 2026-01-01T00:00:00Z");
         for (now, trouble, expected) in [
             ("2026-01-02T03:04:05Z", None, "was valid until 2026-01-01T00:00:00Z; there it is 2026-01-02T03:04:05Z"),
             (

@@ -63,7 +63,7 @@ fn too_few(observed: &Observed, units: &HostUnits<'_>) -> Option<String> {
 impl Condition for Served {
     fn text(&self, _site: &Site<'_>) -> String {
         let by = self.by.join(", ");
-        format!("{by}: healthy, with a quorum that is proved by a read (as far as enough members run)")
+        format!("{by}: healthy, with quorum once enough members are running")
     }
 
     fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
@@ -94,7 +94,7 @@ impl Condition for Served {
             (true, true) => Ok("they serve".to_owned()),
             (true, false) => refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health"),
             (false, _) => refuse(
-                format!("enough members run, and no read through a quorum is answered: {}", unhealthy.join(", ")),
+                format!("enough members are running, but no linearizable read succeeds: {}", unhealthy.join(", ")),
                 "etcdops health",
             ),
         }
@@ -113,7 +113,7 @@ impl Served {
         let known = ours.filter_map(|(host, unit)| Some((*host, (*unit)?)));
         let mut found = known.filter_map(|(host, unit)| {
             if !unit.is_active() || unit.is_restarting() {
-                return Some(format!("etcd on {host} has ended again{}", how_it_ended(unit, host)));
+                return Some(format!("etcd on {host} has exited{}", how_it_ended(unit, host)));
             }
             let proves_nothing = unit.sub != "running" || may_be_removed(host);
             let is_new = proves_nothing && unit.age.is_some_and(|age| age < SETTLED);
@@ -196,6 +196,6 @@ mod tests {
         let healthy = [true, false, true, true];
         assert_eq!(judged([true; 4], true, healthy), "not: not healthy: etcd-2");
         let ended = judged([true, false, true, true], true, healthy);
-        assert!(ended.starts_with("not: etcd on etcd-2 has ended again"), "{ended}");
+        assert!(ended.starts_with("not: etcd on etcd-2 has exited"), "{ended}");
     }
 }

@@ -76,7 +76,7 @@ impl AuthoritiesInspect {
             if self.clients.iter().any(|client| chains_to(client, authority, authorities)) {
                 users.push("a client");
             }
-            Some(format!("{} has issued those of {}", Certificate::read(authority)?.subject, users.join(", ")))
+            Some(format!("{} issued the certificates of {}", Certificate::read(authority)?.subject, users.join(", ")))
         });
         let mut each: Vec<String> = each.collect();
         each.sort();
@@ -117,7 +117,7 @@ impl Action for AuthoritiesInspect {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        "look at the certificate authorities that etcd trusts".to_owned()
+        "inspect the CAs that etcd trusts".to_owned()
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -126,12 +126,12 @@ impl Action for AuthoritiesInspect {
             files.push(&certificates?.files);
         }
         let Some(own) = files.first() else {
-            return unknown("no certificates were looked at");
+            return unknown("no certificates were inspected");
         };
         let trouble = trouble(site.host_name(), own);
         let ready = trouble.is_none() && own.iter().any(|file| file.setting.ends_with("cert-file"));
         if self.spare && !ready {
-            let says = trouble.clone().unwrap_or_else(|| "etcd is set to use no certificate".to_owned());
+            let says = trouble.clone().unwrap_or_else(|| "etcd has no certificate configured".to_owned());
             return Ok(json!({
                 "changes": [], "changed": false, "trusts": [], "dropped": "", "uses": "",
                 "ready": false, "trouble": trouble, SAYS: says,
@@ -153,7 +153,7 @@ impl Action for AuthoritiesInspect {
             trusts.extend(subjects(after.iter()));
             dropped.extend(subjects(before.iter().filter(|one| !after.contains(one))));
             if after.is_empty() {
-                return conflict(format!("none of the authorities in {} has issued a certificate in use", file.path));
+                return conflict(format!("none of the CAs in {} has issued a certificate in use", file.path));
             }
             kept.extend(after.iter().filter(|one| !kept.contains(one)).cloned().collect::<Vec<_>>());
             if before != after && !changes.iter().any(|known| known.path == file.path) {

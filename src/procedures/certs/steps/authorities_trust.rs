@@ -47,13 +47,13 @@ impl Action for AuthoritiesTrust {
             let names: Vec<String> = Certificate::all(&bundle.content).into_iter().map(|one| one.subject).collect();
             format!("{} holds {}", bundle.path, names.join(" and "))
         });
-        format!("trusted authorities: {}", each.collect::<Vec<_>>().join("; "))
+        format!("trusted CAs: {}", each.collect::<Vec<_>>().join("; "))
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         match self.next_file(site, seen)? {
             Some((bundle, _)) => not_yet(format!("{} has other content", bundle.path)),
-            None => Ok(json!({ SAYS: "in force from the next start on" })),
+            None => Ok(json!({ SAYS: "takes effect at the next start" })),
         }
     }
 

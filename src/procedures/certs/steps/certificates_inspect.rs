@@ -105,7 +105,7 @@ impl CertificatesInspect {
         let authority = Certificate::first(&authority.pem)?;
         let until = rfc3339(authority.not_after);
         (now.saturating_add(length).ok()? > authority.not_after).then(|| {
-            format!("no certificate lasts longer than its authority, {}, which ends at {until}", authority.subject)
+            format!("The new certificates expire early, together with their CA {} at {until}.", authority.subject)
         })
     }
 
@@ -141,7 +141,7 @@ impl Action for CertificatesInspect {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        "look at etcd's certificates".to_owned()
+        "inspect etcd's certificates".to_owned()
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -155,7 +155,7 @@ impl Action for CertificatesInspect {
         let key = authority.map(|authority| &authority.key);
         let short = authority.and_then(|authority| self.cut_short(authority, found.now));
         let says = if due.is_empty() && made.is_none() && left.is_empty() {
-            "etcd is set to use no certificates".to_owned()
+            "etcd has no certificates configured".to_owned()
         } else {
             left.join("; ")
         };

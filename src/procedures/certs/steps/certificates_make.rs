@@ -38,7 +38,7 @@ fn names(site: &Site<'_>) -> Vec<String> {
 impl Action for CertificatesMake {
     fn describe(&self, site: &Site<'_>) -> String {
         format!(
-            "make a private key and {}, signed with {}, for {}",
+            "generate a private key and {}, signed with {}, for {}",
             op::MakeCertificates::CERTIFICATE,
             self.ca_key,
             names(site).join(", ")
@@ -58,7 +58,7 @@ impl Action for CertificatesMake {
                 let until = rfc3339(own.not_after);
                 Ok(json!({ "until": until, SAYS: format!("valid until {until}") }))
             }
-            None => not_yet(format!("{} is not a certificate of this authority", op::MakeCertificates::CERTIFICATE)),
+            None => not_yet(format!("{} was not issued by this CA", op::MakeCertificates::CERTIFICATE)),
         }
     }
 

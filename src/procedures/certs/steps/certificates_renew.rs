@@ -48,10 +48,10 @@ impl Action for CertificatesRenew {
         match (&self.command, &self.ca_key) {
             (Some(command), _) => format!("renew {} by running: {command}", self.paths()),
             (None, key) => format!(
-                "renew {} for {}, signed with {}; names, private key and usage stay",
+                "renew {} for {}, signed with {} (same names, private key and usage)",
                 self.paths(),
                 days(self.valid_for),
-                key.as_deref().unwrap_or("the authority's key")
+                key.as_deref().unwrap_or("the CA key")
             ),
         }
     }
@@ -67,7 +67,7 @@ impl Action for CertificatesRenew {
                 return conflict(format!("{} holds no certificate", renewed.path));
             };
             if now.fingerprint == renewed.fingerprint {
-                return not_yet(format!("{} ends at {}", renewed.path, rfc3339(now.not_after)));
+                return not_yet(format!("{} expires at {}", renewed.path, rfc3339(now.not_after)));
             }
             until = Some(until.map_or(now.not_after, |until: jiff::Timestamp| until.min(now.not_after)));
         }

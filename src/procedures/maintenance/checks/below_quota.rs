@@ -49,12 +49,12 @@ impl<'a> Quotas<'a> {
 
 impl Condition for BelowQuota {
     fn text(&self, _site: &Site<'_>) -> String {
-        "every database has room below its quota".to_owned()
+        "every database is below its quota".to_owned()
     }
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if !self.needed {
-            return Ok("it does not matter here".to_owned());
+            return Ok("not applicable".to_owned());
         }
         let (observed, quotas) = (seen.cluster(), Quotas::ask(site, seen));
         let observed = observed?;
@@ -73,7 +73,8 @@ impl Condition for BelowQuota {
                 )));
             }
             let quota = known.unwrap_or(DEFAULT);
-            let assumed = if known.is_none() { ", etcd's default, for it does not report its own" } else { "" };
+            let assumed =
+                if known.is_none() { " (etcd's default, because the member does not report its quota)" } else { "" };
             if taken >= quota {
                 return refuse(
                     format!(

@@ -32,15 +32,15 @@ fn needed(seen: &MemberSeen) -> Option<u64> {
 impl Condition for DefragRoom {
     fn text(&self, _site: &Site<'_>) -> String {
         if self.on.is_empty() {
-            return "the disk has room for a second copy of the database, which cannot be checked here".to_owned();
+            return "the disk has space for a second copy of the database, which cannot be checked here".to_owned();
         }
         let have = if self.on.len() == 1 { "has" } else { "have" };
-        format!("{} {have} room for a second copy of the database", self.on.join(", "))
+        format!("{} {have} space for a second copy of the database", self.on.join(", "))
     }
 
     fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if self.on.is_empty() {
-            return Ok("no host is asked".to_owned());
+            return Ok("no host to check".to_owned());
         }
         let (observed, services) = (seen.cluster(), seen.ask_each(&self.on, &op::InspectService));
         let observed = observed?;
@@ -66,8 +66,8 @@ impl Condition for DefragRoom {
             return Ok(known.join(", "));
         }
         refuse(
-            format!("{}: etcd would fill the disk with a part of its new database", short.join("; ")),
-            "make room there, then try again; a defragmentation needs it only while it runs",
+            format!("{}: defragmentation would fill the disk", short.join("; ")),
+            "free disk space on the host, then try again. The space is needed only during defragmentation",
         )
     }
 }

@@ -49,7 +49,8 @@ impl Condition for Room {
             let own = quotas.of(member).or(known);
             let quota = own.unwrap_or(DEFAULT);
             if after >= quota {
-                let assumed = if own.is_none() { ", etcd's default, for it does not report its own" } else { "" };
+                let assumed =
+                    if own.is_none() { " (etcd's default, because the member does not report its quota)" } else { "" };
                 return refuse(
                     format!(
                         "the database of {} would grow to {}, and its quota is {}{assumed}: etcd would refuse every write (NOSPACE)",
@@ -57,7 +58,7 @@ impl Condition for Room {
                         bytes(after),
                         bytes(quota)
                     ),
-                    "write fewer keys, make room with etcdops defrag --compact, or raise quota-backend-bytes",
+                    "write fewer keys, free space with etcdops defrag --compact, or raise quota-backend-bytes",
                 );
             }
             least = Some(least.map_or(quota - after, |least| least.min(quota - after)));

@@ -29,7 +29,7 @@ fn missing(host: Option<&Host>, service: &ServiceSeen) -> Option<(&'static str, 
         return None;
     }
     if known_by_key(&service.settings, "") || known_by_key(&service.settings, "peer-") {
-        return Some(("no curl (etcd's certificate has no authority, and only curl can recognise its key)", "curl"));
+        return Some(("no curl (etcd's certificate is self-signed, and only curl can pin its key)", "curl"));
     }
     if version.log_level_needs_restart() {
         let found = service.tools.contains_key("etcdctl");
@@ -48,7 +48,7 @@ fn missing(host: Option<&Host>, service: &ServiceSeen) -> Option<(&'static str, 
 impl Condition for WayBack {
     fn text(&self, site: &Site<'_>) -> String {
         let of = hosts(&self.of, site).join(", ");
-        format!("{of} can take debug logging back without us")
+        format!("{of} can turn debug logging off without this machine")
     }
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
@@ -74,11 +74,11 @@ impl Condition for WayBack {
                     format!(
                         "{host} has {lacks}: its timer could not reset the level, and etcd would log at debug level until it is reset by hand"
                     ),
-                    format!("install {wants} on {host}, then type the command again"),
+                    format!("install {wants} on {host}, then run the command again"),
                 );
             }
         }
-        Ok("they have what that takes".to_owned())
+        Ok("the required tools are installed".to_owned())
     }
 }
 

@@ -51,7 +51,7 @@ impl AlarmDisarm {
                 let members: Vec<_> = observed.members.iter().filter(|seen| seen.member.is_some()).collect();
                 // Without any answer, it is unknown whether there is an alarm.
                 if members.is_empty() {
-                    return Err("no member answers".to_owned());
+                    return Err("no member responds".to_owned());
                 }
                 Ok(members)
             }
@@ -78,7 +78,7 @@ impl Action for AlarmDisarm {
 
     fn loses(&self, _site: &Site<'_>) -> Option<String> {
         (self.alarm == AlarmName::Corrupt)
-            .then(|| "etcd no longer refuses requests although members may hold different data".to_owned())
+            .then(|| "etcd accepts requests again, even if members hold different data".to_owned())
     }
 
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

@@ -23,10 +23,9 @@ pub const KIND: ActionKind = ActionKind::of::<EtcdCompact>("etcd.compact");
 impl Action for EtcdCompact {
     fn describe(&self, _site: &Site<'_>) -> String {
         match &self.member {
-            Some(member) => format!("drop the history of all keys, and wait until {member} has freed its space"),
+            Some(member) => format!("compact the key history, and wait until {member} has freed its space"),
             None => {
-                "drop the history of all keys up to now; keys and values stay, watches that are behind must start over"
-                    .to_owned()
+                "compact the key history (current values stay; watches on older revisions must start over)".to_owned()
             }
         }
     }

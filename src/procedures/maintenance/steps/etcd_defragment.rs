@@ -35,7 +35,7 @@ pub const KIND: ActionKind = ActionKind::of::<EtcdDefragment>("etcd.defragment")
 
 impl Action for EtcdDefragment {
     fn describe(&self, _site: &Site<'_>) -> String {
-        format!("defragment the database of {}; this member answers no client meanwhile", self.member)
+        format!("defragment the database of {}, which blocks its clients meanwhile", self.member)
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

@@ -84,7 +84,7 @@ fn level_set_since(service: &ServiceSeen, before: Option<&Value>, log: &LogSeen)
 
 impl Action for EtcdLogLevel {
     fn describe(&self, _site: &Site<'_>) -> String {
-        let lasts = self.lasts.map(|span| format!(", set back by the host itself after {span}"));
+        let lasts = self.lasts.map(|span| format!(", which the host reverts after {span}"));
         format!("set the log level to {}{}", self.level, lasts.unwrap_or_default())
     }
 
@@ -101,14 +101,12 @@ impl Action for EtcdLogLevel {
                 let lack = format!("the unit logs no change of the level; it is {level}");
                 (Some(level), lack)
             }
-            Level::Doubtful(why) => {
-                (level_set_since(service, before, log), format!("which level etcd has is not known: {why}"))
-            }
+            Level::Doubtful(why) => (level_set_since(service, before, log), format!("the log level is unknown: {why}")),
         };
         let Some(current) = current.filter(|current| *current == self.wanted(service)) else {
             if client_url_of(site, service).is_none() {
                 return conflict(format!(
-                    "etcd on {} advertises no client URL that leads there from elsewhere, and the inventory gives none: write `client_url:` for the host there",
+                    "etcd on {} advertises no client URL that is reachable from other hosts. Set `client_url:` for the host in the inventory",
                     site.host_name()
                 ));
             }

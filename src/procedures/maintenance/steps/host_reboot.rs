@@ -76,7 +76,7 @@ impl Action for HostReboot {
             (_, Some(Ok(request))) if is_accepted(request) => {
                 not_yet(format!("{host} has not come back yet: it accepted the reboot and is still shutting down"))
             }
-            _ => not_yet(format!("{host} still runs since its last boot")),
+            _ => not_yet(format!("{host} has not rebooted yet")),
         }
     }
 

@@ -54,7 +54,7 @@ impl Action for LeaderMove {
         let observed = seen.cluster()?;
         let Some(leader) = observed.leader else {
             return match self.to {
-                Some(_) => not_yet("no member leads: an election is under way"),
+                Some(_) => not_yet("there is no leader: an election is in progress"),
                 // There is no leadership to move. The guard decides whether the next step may stop the member.
                 None => Ok(json!({ "leader": null })),
             };
@@ -93,7 +93,7 @@ impl Action for LeaderMove {
 }
 
 fn cannot_lead(word: &str) -> String {
-    format!("{word} cannot lead: only a healthy voter can")
+    format!("{word} cannot become leader: it is not a healthy voter")
 }
 
 fn no_member(word: &str) -> String {

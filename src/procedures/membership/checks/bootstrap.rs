@@ -37,7 +37,7 @@ impl Condition for Bootstrap {
             let is_new = observed.is_ok_and(|observed| observed.is_new_on(host));
             if let Some(directory) = missing_data_dir(service, is_new) {
                 lost |= !is_new;
-                let would = if is_to_join(service) { "vote and know nothing" } else { "found an empty cluster" };
+                let would = if is_to_join(service) { "vote without any data" } else { "bootstrap an empty cluster" };
                 found.push(format!("{host} has no data in {directory}: etcd there would {would}"));
                 let others = service.ground.elsewhere.iter();
                 misplaced.extend(others.map(|there| {
@@ -49,13 +49,12 @@ impl Condition for Bootstrap {
             return Ok("data on each, or a new member that is set to join".to_owned());
         }
         if !lost {
-            return refuse(found.join("; "), "the cluster has no member there: etcdops add-member makes one");
+            return refuse(found.join("; "), "the host has no member. To add one: etcdops add-member");
         }
         refuse(
             found.join("; "),
             misplaced.concat()
-                + "mount its disk if that is missing; if the data is gone: if the other members have a quorum, etcdops replace-member, \
-                       where they have not, etcdops recover",
+                + "mount the disk if it is missing. If the data is gone, run etcdops replace-member, or without quorum etcdops recover",
         )
     }
 }
@@ -115,7 +114,7 @@ mod tests {
         let unstarted = vec![member(1, "etcd-1", false), member(2, "", true)];
         assert!(judged(joining(), unstarted).is_ok());
         for (lost, would) in
-            [(joining(), "vote and know nothing"), (service(true, true, "new"), "found an empty cluster")]
+            [(joining(), "vote without any data"), (service(true, true, "new"), "bootstrap an empty cluster")]
         {
             let Err(Unmet::No { saw, hint }) = judged(lost, three()) else {
                 panic!("it would {would}");
@@ -129,7 +128,7 @@ mod tests {
         assert!(matches!(judged(joining(), somewhere.clone()), Err(Unmet::No { .. })), "it may be that one");
         somewhere[1].host = Some("etcd-3".to_owned());
         let Err(Unmet::No { hint, .. }) = judged(service(true, true, "new"), somewhere) else {
-            panic!("it would found an empty cluster");
+            panic!("it would bootstrap an empty cluster");
         };
         assert!(hint.unwrap().contains("etcdops add-member"), "it was removed");
         let nowhere = ServiceSeen { data_dir: None, ..service(false, true, "new") };

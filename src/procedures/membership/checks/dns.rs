@@ -82,7 +82,7 @@ impl Condition for Dns {
     fn text(&self, _site: &Site<'_>) -> String {
         match self.domain {
             Some(_) => format!("{} names the members, as {} see it", self.records(), self.seen_from.join(", ")),
-            None => "no records of DNS are needed".to_owned(),
+            None => "no DNS records are needed".to_owned(),
         }
     }
 

@@ -54,7 +54,7 @@ impl Condition for Listens {
             return refuse(
                 format!("{host}: {}", saw.join("; ")),
                 format!(
-                    "on {host} set {}, in whichever way that is set there; if the listener there forwards to it: --accept listens",
+                    "on {host} set {}. If a proxy forwards the port to etcd: --accept listens",
                     lines.join(" and ")
                 ),
             );

@@ -45,7 +45,7 @@ fn learner(member: &ModelMember) -> (String, String) {
     let place = host.map(|host| format!(" on {host}")).unwrap_or_default();
     (
         format!("{} ({id}){place} is a learner", member.name),
-        format!("etcdops promote-member {id}; or take it out: etcdops remove-member {id}"),
+        format!("etcdops promote-member {id}; or remove it: etcdops remove-member {id}"),
     )
 }
 
@@ -106,7 +106,7 @@ fn disagreement(observed: &Observed) -> Option<String> {
     let answering = || observed.members.iter().filter(answer);
     let views: BTreeSet<_> = answering().map(|seen| (seen.leader, seen.cluster_id)).collect();
     if views.len() > 1 {
-        return Some("members name different leaders or clusters".to_owned());
+        return Some("members report different leaders or clusters".to_owned());
     }
     if views.iter().any(|(leader, _)| leader.is_none()) {
         return Some("the members know no leader".to_owned());
@@ -115,7 +115,7 @@ fn disagreement(observed: &Observed) -> Option<String> {
         let member = seen.member.as_ref()?;
         let whose = seen.host.as_ref().unwrap_or(&member.name);
         match &seen.own_list {
-            OwnList::Other(words) => Some(format!("the member list of {whose} is another one: {words}")),
+            OwnList::Other(words) => Some(format!("the member list of {whose} differs: {words}")),
             // Older versions have no list from a learner.
             OwnList::Unknown if !member.learner => Some(format!("{whose} does not report its own member list")),
             OwnList::Unknown | OwnList::Same => None,
@@ -133,7 +133,7 @@ impl Condition for Members {
         let texts = words_of(&[
             (self.distinct, "no two members have one name"),
             (self.no_learner, "there is no learner"),
-            (self.agree, "all members name one leader, one cluster and the same members"),
+            (self.agree, "all members agree on the leader, the cluster ID and the member list"),
         ]);
         parts.extend(texts.into_iter().map(str::to_owned));
         if !self.include.is_empty() {

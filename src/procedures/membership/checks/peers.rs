@@ -112,7 +112,7 @@ impl Peers {
         let urls: Vec<String> = self.strangers.iter().map(|urls| urls.join(", ")).collect();
         (!urls.is_empty()).then(|| {
             format!(
-                "whether the member at {} reaches {} cannot be proved: the inventory has no host for it",
+                "cannot verify that the member at {} reaches {}: the inventory has no host for it",
                 urls.join(" and the one at "),
                 self.and
             )
@@ -121,12 +121,12 @@ impl Peers {
 
     /// How the connections were proved, for the message.
     fn proof(&self, listening: &PeerSeen, reached: &[(&PeerPath<'_>, &PeerSeen)]) -> String {
-        let all = format!("{} ways are open", reached.len());
+        let all = format!("{} connections work", reached.len());
         let weak: Vec<&str> =
             reached.iter().filter(|(_, seen)| seen.proof != PeerProof::Tls).map(|(path, _)| path.from).collect();
         let listens = match listening.proof {
             PeerProof::None => {
-                format!("; {} has no openssl to listen with: its port is proved by its refusals alone", self.and)
+                format!("; {} has no openssl, so only refused connections show that its port is reachable", self.and)
             }
             PeerProof::There => format!("; on {} something listens on the peer port already", self.and),
             _ => String::new(),
@@ -207,8 +207,8 @@ impl Condition for Peers {
             };
         }
         let says = |words: &str| closed.iter().any(|one| one.contains(words));
-        let hint = if says("its own etcd answers there") {
-            "the peer URL leads to another member: name the address at which the others reach this one"
+        let hint = if says("its own etcd responds there") {
+            "the peer URL points to another member. Use the address at which the others reach this member"
         } else if says("certificate") {
             "the peer certificates need the names of the peer URLs, and one CA that all members trust"
         } else {
@@ -300,7 +300,7 @@ mod tests {
         };
         assert_eq!(saw, "etcd-1 does not reach etcd-4 on etcd-4:2380: no answer in time");
         let there = seen(PeerProof::There, None);
-        let Err(Unmet::No { hint, .. }) = judged(&[there, good(), seen(Nothing, Some("its own etcd answers there"))])
+        let Err(Unmet::No { hint, .. }) = judged(&[there, good(), seen(Nothing, Some("its own etcd responds there"))])
         else {
             panic!("another member answers at the URL");
         };

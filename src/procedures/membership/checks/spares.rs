@@ -37,7 +37,7 @@ impl Condition for Spares {
         if let Some(learner) = self.silent.first().filter(|_| self.needed > 0) {
             return refuse(
                 format!(
-                    "{learner} is a learner that has started and does not answer: it cannot be promoted, and is in the way of another one"
+                    "{learner} is an unreachable learner. It cannot be promoted, and it blocks the addition of another learner"
                 ),
                 format!(
                     "etcdops health says why; when it is healthy, run this again; to continue without it: etcdops remove-member {learner}"
@@ -45,17 +45,16 @@ impl Condition for Spares {
             );
         }
         if self.free.len() >= self.needed {
-            return Ok(format!("hosts that can take one: {}", self.free.len()));
+            return Ok(format!("spare hosts: {}", self.free.len()));
         }
-        let saw =
-            format!("new members needed: {}; hosts without one in the inventory: {}", self.needed, self.free.len());
+        let saw = format!("new members needed: {}; spare hosts in the inventory: {}", self.needed, self.free.len());
         let another = "install etcd on another host, and add it under `hosts:` with its `peer_url`";
         if self.unreachable.is_empty() {
             return refuse(saw, another);
         }
         let hosts = self.unreachable.join(", ");
         refuse(
-            format!("{saw}; that do not answer: {hosts}"),
+            format!("{saw}; unreachable: {hosts}"),
             format!("make {hosts} reachable again (etcdops config check), or {another}"),
         )
     }

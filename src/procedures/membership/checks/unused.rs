@@ -40,11 +40,11 @@ impl HostData {
         if self.empty {
             None
         } else if !self.read || !why.is_empty() {
-            Some(format!("the data on {host} could not be judged: {why}"))
+            Some(format!("the data on {host} could not be checked: {why}"))
         } else if self.reaches > 1 {
-            Some(format!("{host} holds data of clients, up to revision {}", self.reaches))
+            Some(format!("{host} holds client data, up to revision {}", self.reaches))
         } else if self.v2_data {
-            Some(format!("{host} holds data of clients, in the v2 API"))
+            Some(format!("{host} holds client data, in the v2 API"))
         } else if self.members.len() > 1 {
             Some(format!("{host} is a member of a cluster with {} members", self.members.len()))
         } else {
@@ -56,7 +56,7 @@ impl HostData {
 impl Condition for Unused {
     fn text(&self, _site: &Site<'_>) -> String {
         let hosts: Vec<&str> = self.found.iter().map(|found| found.host.as_str()).collect();
-        format!("{} hold no data of clients", hosts.join(", "))
+        format!("{} hold no client data", hosts.join(", "))
     }
 
     fn judge(&self, _site: &Site<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {

@@ -100,7 +100,7 @@ impl Action for MemberAdd {
         }
         membership::check_urls(&urls, None, model)?;
         if !name.is_empty() && model.members.iter().any(|member| member.name == name) {
-            return Err(format!("another member is already called {name}; two with one name cannot be distinguished"));
+            return Err(format!("another member is already called {name}, and names must be unique"));
         }
         let learners = model.members.iter().filter(|member| member.learner);
         let most = self.most_learners.unwrap_or(1);

@@ -72,7 +72,7 @@ impl MemberOrder {
         let name = if old.name.is_empty() { &self.member } else { &old.name };
         let before = model.voter_count();
         if old.learner {
-            let why = format!("{name} leaves first: it does not vote, and etcd takes one learner at a time");
+            let why = format!("{name} is removed first, because it is a learner and etcd allows one learner at a time");
             return Ok(Order { add_first: false, why });
         }
         let rest = without(model, old);
@@ -83,29 +83,30 @@ impl MemberOrder {
         let down = format!("{before}→{}→{before}", before.saturating_sub(1));
         let up = format!("{before}→{}→{before}", before + 1);
         if old.host.as_deref() == Some(&self.host) {
-            let why = format!("{name} leaves first ({down}): on one host there is room for one member");
+            let why = format!("{name} is removed first ({down}), because one host can run only one member");
             return Ok(Order { add_first: false, why });
         }
         if let Err(why) = membership::check_can_add(model) {
-            let why = format!("{name} leaves first ({down}): {why}");
+            let why = format!("{name} is removed first ({down}): {why}");
             return Ok(Order { add_first: false, why });
         }
         let in_words = |tolerance: Option<usize>| match tolerance {
-            None => "the quorum would be lost".to_owned(),
-            Some(0) => "none may fail".to_owned(),
-            Some(count) => format!("{count} may fail"),
+            None => "loses quorum".to_owned(),
+            Some(0) => "tolerates no failure".to_owned(),
+            Some(1) => "tolerates 1 failure".to_owned(),
+            Some(count) => format!("tolerates {count} failures"),
         };
         if old.up && add_first >= remove_first || add_first > remove_first {
             let why = format!(
-                "the new one joins first ({up}): on the way {}; the other way round {}",
+                "The new member joins first ({up}). This order {}, and the opposite order {}",
                 in_words(add_first),
                 in_words(remove_first)
             );
             return Ok(Order { add_first: true, why });
         }
-        let reason = if old.up { "runs" } else { "is down and of no use" };
+        let reason = if old.up { "is running" } else { "is down" };
         let why = format!(
-            "{name} leaves first ({down}): it {reason}; on the way {}; the other way round {}",
+            "{name} {reason} and is removed first ({down}). This order {}, and the opposite order {}",
             in_words(remove_first),
             in_words(add_first)
         );
@@ -132,7 +133,11 @@ impl MemberOrder {
         let Order { add_first, why } = match outsider {
             Some((old, majority)) => Order {
                 add_first: false,
-                why: format!("{}. {} leaves first, so that its data cannot be copied.", majority.summary(), old.name),
+                why: format!(
+                    "{}. {} is removed first, so that its data cannot be copied.",
+                    majority.summary(),
+                    old.name
+                ),
             },
             None => self.order(&model)?,
         };
@@ -148,7 +153,7 @@ impl Action for MemberOrder {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        format!("find the order in which {} is replaced", self.member)
+        format!("choose the order for replacing {}", self.member)
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -182,7 +187,9 @@ mod tests {
         assert!(!first && why.contains("3→2→3") && why.contains("etcd refuses"), "{why}");
         let (first, why) = joins_first(3, true, new, "etcd-9");
         assert!(
-            first && why.contains("3→4→3") && why.contains("on the way 1 may fail; the other way round none may fail"),
+            first
+                && why.contains("3→4→3")
+                && why.contains("tolerates 1 failure, and the opposite order tolerates no failure"),
             "{why}"
         );
         // With five and one down newer versions would take a learner; the dead one gains nothing from waiting.

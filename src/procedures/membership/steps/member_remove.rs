@@ -48,7 +48,7 @@ impl Action for MemberRemove {
     }
 
     fn loses(&self, _site: &Site<'_>) -> Option<String> {
-        Some(format!("member {} never takes part again with its data", self.member))
+        Some(format!("{} cannot rejoin with its current data", self.member))
     }
 
     fn effect(&self, _site: &Site<'_>, model: &mut Model) -> Result<(), String> {
@@ -58,7 +58,7 @@ impl Action for MemberRemove {
         };
         if !place.learner && model.voter_count() == 1 {
             return Err(format!(
-                "{0} is the only voter; without it there is no cluster. To move it to another host: etcdops replace-member {0} --host HOST",
+                "{0} is the only voter and cannot be removed. To move it to another host: etcdops replace-member {0} --host HOST",
                 self.member
             ));
         }
@@ -69,8 +69,8 @@ impl Action for MemberRemove {
     fn remark(&self, model: &Model) -> Option<String> {
         let version = model.any_version(Version::keeps_zombies)?;
         Some(format!(
-            "etcd {version} may keep a removed member in the store that 3.6 reads: after an upgrade to 3.6 it may be back. Upgrade \
-             every member to the newest 3.5 (3.5.32 or newer) before 3.6; for now nothing is amiss"
+            "With etcd {version}, a removed member may reappear after an upgrade to 3.6. Upgrade \
+             every member to the newest 3.5 (3.5.32 or newer) before 3.6. No action is needed until then."
         ))
     }
 

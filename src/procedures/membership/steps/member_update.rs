@@ -41,7 +41,7 @@ fn promotes_learners(version: Version) -> bool {
 
 fn refusal(learner: bool, version: Option<Version>) -> Option<String> {
     (learner && version.is_none_or(promotes_learners)).then(|| {
-        "it is a learner, and etcd before 3.5.31 and 3.6.12 would make it a voter in silence; promote it first, or remove and add it".to_owned()
+        "it is a learner, and etcd before 3.5.31 and 3.6.12 would silently make it a voter. Promote it first, or remove and add it".to_owned()
     })
 }
 

@@ -83,7 +83,7 @@ fn updates(before: &MembersTell, clients: &[String], peers: &[String], cluster: 
     if was.0 != clients {
         let all = UrlPolicy::of(cluster).to_contact(clients).join(",");
         lines.push(format!("clients, such as kube-apiserver: --etcd-servers={all}"));
-        lines.push("  nothing for a kube-apiserver that uses the etcd of its own host, as kubeadm makes it".to_owned());
+        lines.push("  not needed if kube-apiserver uses only its local etcd, as with kubeadm".to_owned());
     }
     let records = match discovery {
         Some(_) => "discovery records:",
@@ -118,7 +118,7 @@ impl Action for MembersTell {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        "show what to update in clients, load balancers, firewalls and discovery records".to_owned()
+        "list what to update in clients, load balancers, firewalls and discovery records".to_owned()
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

@@ -20,7 +20,7 @@ pub const KIND: ConditionKind = ConditionKind::of::<MemberStore>("member_store")
 
 impl Condition for MemberStore {
     fn text(&self, _site: &Site<'_>) -> String {
-        "the data notes no present member as removed: 3.6 would put it out".to_owned()
+        "no current member is marked as removed in the data (3.6 would expel it)".to_owned()
     }
 
     fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {

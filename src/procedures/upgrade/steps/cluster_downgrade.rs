@@ -26,7 +26,7 @@ impl ClusterDowngrade {
 
 impl Action for ClusterDowngrade {
     fn describe(&self, _site: &Site<'_>) -> String {
-        format!("have etcd bring its data into the form of {}, which ends what only newer versions can do", self.to)
+        format!("convert the data to the format of {}, which disables newer features", self.to)
     }
 
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -41,7 +41,7 @@ impl Action for ClusterDowngrade {
         if is_requested || is_over {
             return Ok(json!({}));
         }
-        not_yet("not asked for yet")
+        not_yet("not requested yet")
     }
 
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
@@ -86,9 +86,9 @@ impl Action for CancelDowngrade {
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = seen.cluster()?;
         match (observed.downgrade_to, reporting(observed)) {
-            (Some(to), _) => not_yet(format!("a downgrade to {}.{} is under way", to.major, to.minor)),
+            (Some(to), _) => not_yet(format!("a downgrade to {}.{} is in progress", to.major, to.minor)),
             (None, Some(_)) => Ok(json!({})),
-            (None, None) => unknown("no member of 3.6 or newer answers"),
+            (None, None) => unknown("no member of 3.6 or newer responds"),
         }
     }
 

@@ -24,8 +24,7 @@ const ENTRIES: u32 = 30;
 
 impl Action for RaftSnapshot {
     fn describe(&self, _site: &Site<'_>) -> String {
-        "restart etcd so that it writes a raft snapshot now: the next version cannot read older entries of the log"
-            .to_owned()
+        "restart etcd to write a raft snapshot, because the next version cannot read older WAL entries".to_owned()
     }
 
     fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {

@@ -61,7 +61,7 @@ struct ProgramToSend {
 impl SendPrograms {
     fn programs(&self, site: &Site<'_>, seen: &Observations) -> Result<Vec<ProgramToSend>, String> {
         let Install::Binaries(folder) = install(self.from.as_ref(), site)? else {
-            return Err("no folder with programs is named".to_owned());
+            return Err("no directory with binaries was given".to_owned());
         };
         let mut lines = seen.bastion(digest_command(folder, &self.version), true)?.stdout.lines();
         let folder = lines.next().unwrap_or_default();
@@ -74,7 +74,7 @@ impl SendPrograms {
             })
             .collect();
         if found.is_empty() {
-            return Err(format!("the programs of etcd {} are not on this machine any more", self.version));
+            return Err(format!("the binaries of etcd {} are no longer on this machine", self.version));
         }
         Ok(found)
     }
@@ -104,7 +104,7 @@ impl SendPrograms {
 
 impl Action for SendPrograms {
     fn describe(&self, _site: &Site<'_>) -> String {
-        format!("send the programs of etcd {}, and try them; nothing uses them yet", self.version)
+        format!("upload and test the binaries of etcd {}", self.version)
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
@@ -117,7 +117,7 @@ impl Action for SendPrograms {
             return not_yet(format!("{} is not there", program.name));
         }
         let Ok(said) = said else {
-            return unknown("the program was not tried");
+            return unknown("the binary was not tested");
         };
         let is_wanted = |version| self.version.parse().is_ok_and(|wanted: WantedVersion| wanted.is(version));
         let found = match FlagReport::parse(&said.stdout) {
@@ -126,7 +126,7 @@ impl Action for SendPrograms {
             Err(output) => output,
         };
         conflict(format!(
-            "the program that was sent is not etcd {} or does not run on {}: {found}",
+            "the uploaded binary is not etcd {} or does not run on {}: {found}",
             self.version,
             site.host_name()
         ))

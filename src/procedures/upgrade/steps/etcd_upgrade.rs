@@ -112,7 +112,7 @@ impl Action for EtcdUpgrade {
         self.settings(site, seen)?;
         not_yet(match running {
             Some(running) => format!("etcd {running} runs"),
-            None => "etcd does not answer".to_owned(),
+            None => "etcd does not respond".to_owned(),
         })
     }
 

@@ -57,7 +57,7 @@ const OUTPUT: &[Output] = &[
 /// The way to install versions on hosts, from the step or else from the inventory.
 pub(super) fn install<'a>(given: Option<&'a Install>, site: &Site<'a>) -> Result<&'a Install, String> {
     given.or(site.cluster.install.as_ref()).ok_or_else(|| {
-        "how does the new version get onto the hosts? Give --binaries FOLDER, --package NAME or --command COMMAND (to `etcdops run`: --set \
+        "no source for the new version is configured. Give --binaries FOLDER, --package NAME or --command COMMAND (to `etcdops run`: --set \
          binaries=FOLDER, …), or write `install: {binaries: FOLDER}` under the cluster in the inventory"
             .to_owned()
     })
@@ -103,7 +103,7 @@ impl UpgradePath {
                 if found.is_empty() && room::is_bare(&programs, folder) {
                     if to.patch.is_none() {
                         return Err(format!(
-                            "which version is in {folder}? Name it whole, such as --to {}",
+                            "cannot tell which version is in {folder}. Give the full version, such as --to {}",
                             to.version()
                         ));
                     }
@@ -111,7 +111,7 @@ impl UpgradePath {
                 }
                 if found.is_empty() {
                     return Err(format!(
-                        "{folder} has no program `etcd`, and no folder with one that is named after its version, such as {}",
+                        "{folder} has no `etcd` binary and no subdirectory named after a version, such as {}",
                         to.version()
                     ));
                 }
@@ -123,7 +123,7 @@ impl UpgradePath {
                     let offered = versions_of_apt(&offer?.stdout);
                     if offered.is_empty() {
                         return Err(format!(
-                            "apt does not offer a package {name} on {host}; to read its sources again, there: apt-get update"
+                            "apt does not offer a package {name} on {host}. To refresh the package lists, run there: apt-get update"
                         ));
                     }
                     common = Some(match common {
@@ -239,7 +239,7 @@ impl Action for UpgradePath {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        format!("find the way to etcd {}", self.to)
+        format!("find the upgrade path to etcd {}", self.to)
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

@@ -256,8 +256,8 @@ impl<'a> PlannedHost<'a> {
 /// The message about a present member that the data lists as removed.
 pub fn why_wrong(id: Id) -> String {
     format!(
-        "the data notes member {id} as removed although it belongs to the cluster (etcd 3.5.26 and later do that after an upgrade from 3.4), \
-         and 3.6 would put it out. A member that is replaced gets another ID, so replace each one first: etcdops replace-member"
+        "member {id} is marked as removed in the data although it belongs to the cluster (etcd 3.5.26 and later do that after an upgrade from 3.4), \
+         and 3.6 would expel it. A member that is replaced gets another ID, so replace each one first: etcdops replace-member"
     )
 }
 
