@@ -11,6 +11,7 @@ use crate::procedures::backup::store::Library;
 use crate::session::act::{carry_out, given, make_plan, show};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::closing::Inventory;
+use crate::session::inventory_change::Update;
 use crate::session::restored_keys::write_action;
 use crate::session::{Context, Exit, Failure, run_retention};
 use crate::ui::text;
@@ -74,7 +75,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         }
         return Ok(Exit::Done);
     }
-    let inventory = Inventory { settings: &settings, write: false };
+    let inventory = Inventory { settings: &settings, update: Update::Suggest };
     let ended = carry_out(context, args.act.yes, &plan, &transport, begin, inventory).await;
     run_retention::prune(context, &settings);
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);

@@ -15,6 +15,7 @@ use crate::engine::run::store::Stored;
 use crate::engine::run::{left, operator};
 use crate::session::adopt::{self, AdoptedRun};
 use crate::session::closing::{Inventory, conclude};
+use crate::session::inventory_change::Update;
 use crate::session::{Context, Exit, Failure, act, inventory_change, secrets};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -53,7 +54,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         if args.write_inventory {
             let settings = context.settings_of(&stored.plan.cluster).await?;
             let transport = context.connect(&settings).await?;
-            inventory_change::after(context, &settings, &transport, &stored.plan, true).await?;
+            inventory_change::after(context, &settings, &transport, &stored.plan, Update::Write).await?;
         }
         return Ok(Exit::Done);
     }
@@ -74,7 +75,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     {
         context.ui.say(&adopt::end_in_words(&later));
         if args.write_inventory {
-            inventory_change::after(context, &settings, &transport, &later.plan, true).await?;
+            inventory_change::after(context, &settings, &transport, &later.plan, Update::Write).await?;
         }
         return Ok(Exit::Done);
     }
@@ -109,7 +110,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     let records: Result<Vec<Record>, _> = stored.events.iter().cloned().map(Record::of).collect();
     let records = records.map_err(|error| Failure::of(Exit::Refused, &error))?;
     let ending = begin::resume(&consent, &records, args.from.clone(), run_context).await;
-    let inventory = Inventory { settings: &settings, write: args.write_inventory };
+    let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
     conclude(context, &stored.plan, &transport, ending, inventory).await?;
     Ok(Exit::Done)
 }

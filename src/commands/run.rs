@@ -12,6 +12,7 @@ use crate::engine::run::other::EarlierRun;
 use crate::session::act::{self, act};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::closing::Inventory;
+use crate::session::inventory_change::Update;
 use crate::session::{Context, Exit, Failure, choose, run_retention};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -96,7 +97,7 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
     if !context.ui.is_json() {
         act::show_before_consent(context, &plan, (&[], None), args.yes);
     }
-    let inventory = Inventory { settings: &settings, write: args.write_inventory };
+    let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
     let ended = act::carry_out(context, args.yes, &plan, &transport, begin_kept, inventory).await;
     run_retention::prune(context, &settings);
     ended?;

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::act_options::{ActOptions, Parameters};
 use super::closing::{Inventory, conclude};
 use super::confirm::no_terminal;
+use super::inventory_change::Update;
 use super::manual::{manual, units};
 use super::refusal::{check_names, refusals_failure};
 use super::remembered::last_record;
@@ -67,7 +68,7 @@ pub(crate) async fn act_on(
     context.ui.status(None);
     show(context, options, &plan, transport).await?;
     if !options.only_shows() {
-        let inventory = Inventory { settings, write: options.write_inventory };
+        let inventory = Inventory { settings, update: Update::of(options.write_inventory, options.yes) };
         let ended = carry_out(context, options.yes, &plan, transport, begin, inventory).await;
         run_retention::prune(context, settings);
         ended?;

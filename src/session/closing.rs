@@ -20,8 +20,7 @@ const BRIEF: Span = Span::seconds(2);
 #[derive(Clone, Copy)]
 pub(crate) struct Inventory<'a> {
     pub settings: &'a Settings,
-    /// `--write-inventory` was given.
-    pub write: bool,
+    pub update: inventory_change::Update,
 }
 
 /// Prints the closing screen of a successful run, or returns the failure of any other run.
@@ -68,15 +67,20 @@ pub(crate) async fn conclude(
     if let Some(observed) = &observed {
         warn_if_unhealthy(ui, observed, health.as_deref().filter(|_| !is_full));
     }
-    let updated = inventory_change::after(context, inventory.settings, transport, plan, inventory.write).await;
+    let updated = inventory_change::after(context, inventory.settings, transport, plan, inventory.update).await;
+    let mut amended = plan.clone();
+    if let Ok(Some(step)) = &updated {
+        amended.summary.next_steps.insert(0, step.clone());
+    }
+    let screen = Closing { plan: &amended, ..screen };
     if is_full {
         if let Some(tail) = screen.tail(ui) {
             ui.event(&tail);
         }
-    } else if let Some(next_steps) = closing::next_steps(plan, ui) {
+    } else if let Some(next_steps) = closing::next_steps(&amended, ui) {
         ui.talk(&next_steps);
     }
-    updated
+    updated.map(|_| ())
 }
 
 /// The run still counts as successful. `health` is the state of the cluster, if it has not been printed.

@@ -1,20 +1,25 @@
-//! The changed endpoints of the inventory after a change of members: a diff, written only on request.
+//! Updates the inventory after a membership change, if the operator requests or confirms it.
 
 use std::path::Path;
 
 use futures_util::future::join_all;
 
 use super::settings::Settings;
+use super::unfenced::removal;
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
-use crate::cluster::host::ClusterConfig;
+use crate::base::hint::etcdops;
+use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::edit;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::url_policy::UrlPolicy;
+use crate::engine::plan::summary::NextStep;
 use crate::engine::plan::types::Plan;
 use crate::observe::{Depth, observe, see};
 use crate::op::{Look, Observation};
 use crate::transport::Transport;
+use crate::ui::can_ask;
+use crate::ui::prompt::Prompt;
 
 /// Short: the run has just found out that these hosts do not answer.
 const BRIEF: Span = Span::seconds(2);
@@ -32,6 +37,30 @@ struct InventoryChange {
     peers: Vec<(String, String)>,
     /// Hosts that are permanently lost.
     lost: Vec<String>,
+    /// Hosts that must stay in the inventory, even without an endpoint.
+    kept: Vec<Host>,
+}
+
+/// How an outdated inventory is handled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Update {
+    Write,
+    Ask,
+    /// Show the diff and leave the update as a next step.
+    Suggest,
+}
+
+impl Update {
+    /// The mode for `--write-inventory` and `--yes`.
+    pub(crate) fn of(write: bool, yes: bool) -> Self {
+        if write {
+            Self::Write
+        } else if yes || !can_ask() {
+            Self::Suggest
+        } else {
+            Self::Ask
+        }
+    }
 }
 
 /// Whether the plan is one of the membership commands, or a runbook that reports the new members at its end.
@@ -40,87 +69,118 @@ fn changes_members(plan: &Plan) -> bool {
     COMMANDS.contains(&plan.runbook.as_str()) || plan.calls().any(|(_, call)| call.action.name == "members.tell")
 }
 
-/// After a run that ended well: shows what the inventory should say now; with `write`, writes it.
+/// Brings the inventory in line with the member list after a successful run. Returns the next step if it stays outdated.
 pub(crate) async fn after(
     context: &Context,
     settings: &Settings,
     transport: &dyn Transport,
     plan: &Plan,
-    write: bool,
-) -> Result<(), Failure> {
-    let ui = &context.ui;
+    update: Update,
+) -> Result<Option<NextStep>, Failure> {
+    let (ui, cluster, write) = (&context.ui, &plan.cluster, update == Update::Write);
     if !changes_members(plan) {
         if write {
-            ui.talk("The run changed no members: the inventory is as it was.");
+            ui.talk("The run changed no members, so the inventory is unchanged.");
         }
-        return Ok(());
+        return Ok(None);
     }
+    let (seen, ()) =
+        tokio::join!(observe(cluster, transport, cluster.call_timeout, Depth::Brief), removal::settle(plan, transport));
     let Some(file) = &settings.file else {
-        return if write { unknown(context, "the inventory", write, "it has no file".to_owned()) } else { Ok(()) };
+        return if write { by_hand("the inventory", write, "there is no inventory file") } else { Ok(None) };
     };
-    let cluster = &plan.cluster;
-    let seen = observe(cluster, transport, cluster.call_timeout, Depth::Brief).await;
     if !seen.member_list_known {
-        return unknown(context, file, write, "no member gives the member list".to_owned());
+        return by_hand(file, write, "no member returned the member list");
     }
+    let text = match std::fs::read_to_string(file) {
+        Ok(text) => text,
+        Err(error) => return by_hand(file, write, &format!("failed to read it: {error}")),
+    };
     let after = seen.model();
+    let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
     let change = InventoryChange {
         lost: lost_hosts(plan, &after, transport).await,
-        ..change(cluster, &UrlPolicy::of(&settings.cluster), &plan.baseline.model, &after)
+        kept: kept_hosts(&written, cluster, &after, &removal::hosts(&cluster.name)),
+        ..change(cluster, &UrlPolicy::of(&settings.cluster), &written.endpoints, &plan.baseline.model, &after)
     };
     for member in &change.without_tls {
         ui.warn(&format!("{member} advertises no https:// client URL, so it is not added to the endpoints in {file}"));
     }
-    let text = match std::fs::read_to_string(file) {
-        Ok(text) => text,
-        Err(error) => return unknown(context, file, write, format!("{file} cannot be read: {error}")),
+    let edited = match edited(&text, &cluster.name, &change) {
+        Ok(edited) => edited,
+        Err(why) => return by_hand(file, write, &why),
     };
-    let edited = edited(&text, &cluster.name, &change).map_err(|why| {
-        Failure::new(Exit::Failed, format!("the run is done, but {file} cannot be edited safely"))
-            .cause(why)
-            .hint("change the list of endpoints there by hand")
-    })?;
     if edited == text {
         if write {
             ui.talk(&nothing_to_write(cluster, file));
         }
-        return Ok(());
+        return Ok(None);
     }
-    ui.talk(&edit::diff(file, &text, &edited));
-    if !write {
-        let write = format!("etcdops resume {} --write-inventory", plan.run);
-        let text = format!("{file} is unchanged: edit it as shown, or run: {write}");
-        ui.talk(&ui.with_cluster_flags(&text));
-        return Ok(());
+    if update != Update::Ask || ui.manner.verbose > 0 {
+        ui.talk(&format!("\n{}", edit::diff(file, &text, &edited)));
     }
-    crate::base::files::replace(Path::new(file), edited.as_bytes())
-        .map_err(|error| Failure::of(Exit::Failed, &error).hint("the run is done; edit the file as shown"))?;
-    ui.talk(&format!("{file} is written."));
-    Ok(())
+    let command = etcdops("resume").args([plan.run.as_str(), "--write-inventory"]).to_string();
+    if update == Update::Suggest || update == Update::Ask && !confirms(context, file).await {
+        return Ok(Some(NextStep { text: "Update the inventory to match".to_owned(), command: Some(command) }));
+    }
+    // The operator may have taken minutes to answer.
+    if std::fs::read_to_string(file).ok().as_ref() != Some(&text) {
+        return Ok(Some(NextStep { text: format!("{file} changed meanwhile. Update it"), command: Some(command) }));
+    }
+    crate::base::files::replace(Path::new(file), edited.as_bytes()).map_err(|error| {
+        Failure::of(Exit::Failed, &error)
+            .cause("The run itself succeeded.")
+            .hint(format!("fix the cause, then run: {command}"))
+    })?;
+    if write {
+        ui.talk(&format!("Updated {file}."));
+    }
+    Ok(None)
+}
+
+/// Asks whether to update the file. The default is yes. An interrupt or a timeout means no.
+async fn confirms(context: &Context, file: &str) -> bool {
+    const TRIES: usize = 3;
+    let prompt = Prompt::new(&context.ui);
+    context.ui.talk("");
+    for _ in 0..TRIES {
+        let Ok(Some(answer)) = prompt.text(&format!("Update {file} to match? [Y/n] ")).await else { break };
+        match answer.trim().to_lowercase().as_str() {
+            "" | "y" | "yes" => return true,
+            "n" | "no" => break,
+            _ => context.ui.talk("Type y or n."),
+        }
+    }
+    false
 }
 
 /// Why a requested write was not made.
 fn nothing_to_write(cluster: &ClusterConfig, file: &str) -> String {
     match &cluster.discovery {
-        None => format!("{file} is right as it is: nothing to write."),
-        Some(_) => {
-            format!(
-                "{file} finds the members by DNS and lists no endpoints: the records above must change, not the file."
-            )
-        }
+        None => format!("{file} is already up to date."),
+        Some(_) => format!("{file} finds the members by DNS. Update the SRV records instead."),
     }
 }
 
-/// The new endpoints are unknown. A requested write must not appear successful.
-fn unknown(context: &Context, file: &str, write: bool, why: String) -> Result<(), Failure> {
-    const HINT: &str = "etcdops members shows the list; change the endpoints of the inventory by hand";
+/// The file cannot be updated automatically. A requested write must not appear successful.
+fn by_hand(file: &str, write: bool, why: &str) -> Result<Option<NextStep>, Failure> {
+    let members = etcdops("members").to_string();
     if write {
-        let what = format!("the run is done, but {file} is not written");
-        return Err(Failure::new(Exit::Failed, what).cause(why).hint(HINT));
+        let failure = Failure::new(Exit::Failed, format!("cannot update {file}: {why}"));
+        return Err(failure.cause("The run itself succeeded.").hint(format!("edit the endpoints to match: {members}")));
     }
-    let text = format!("The new contents of {file} are unknown: {why}. {HINT}.");
-    context.ui.talk(&context.ui.with_cluster_flags(&text));
-    Ok(())
+    let text = format!("{file} cannot be updated automatically ({why}). Edit its endpoints to match");
+    Ok(Some(NextStep { text, command: Some(members) }))
+}
+
+/// The hosts of the file that must stay known while one is still to be fenced: those hosts and the hosts of all members.
+fn kept_hosts(written: &ClusterConfig, planned: &ClusterConfig, after: &Model, unfenced: &[String]) -> Vec<Host> {
+    let (waiting, others): (Vec<&Host>, Vec<&Host>) =
+        written.hosts.iter().partition(|host| unfenced.contains(&host.name));
+    let members = others.into_iter().filter(|host| !waiting.is_empty() && after.on_host(&host.name).is_some());
+    // The plan has the URLs that the file leaves out.
+    let complete = |host: &Host| planned.host(&host.name).unwrap_or(host).clone();
+    waiting.iter().copied().chain(members).map(complete).collect()
 }
 
 /// The text of the inventory with all changes.
@@ -132,7 +192,7 @@ fn edited(text: &str, cluster: &str, change: &InventoryChange) -> Result<String,
     for host in &change.lost {
         text = edit::without_host(&text, cluster, host)?;
     }
-    Ok(text)
+    if change.kept.is_empty() { Ok(text) } else { edit::with_hosts(&text, cluster, &change.kept) }
 }
 
 /// Hosts that the operator declared dead, that carry no member, and that do not answer.
@@ -152,14 +212,25 @@ fn urls(cluster: &ClusterConfig, member: &ModelMember) -> Vec<String> {
     written.into_iter().chain(member.client_urls.clone()).collect()
 }
 
-fn change(cluster: &ClusterConfig, policy: &UrlPolicy, before: &Model, after: &Model) -> InventoryChange {
+/// `listed` are the endpoints in the file.
+fn change(
+    cluster: &ClusterConfig,
+    policy: &UrlPolicy,
+    listed: &[String],
+    before: &Model,
+    after: &Model,
+) -> InventoryChange {
     let all =
         |model: &Model| -> Vec<String> { model.members.iter().flat_map(|member| urls(cluster, member)).collect() };
     let (was, is) = (all(before), all(after));
     // A learner serves no clients: it comes in when it votes.
     let voted: Vec<String> = before.voters().flat_map(|member| urls(cluster, member)).collect();
     let (mut new, mut without_tls) = (Vec::new(), Vec::new());
-    for member in after.voters().filter(|member| !urls(cluster, member).iter().any(|url| voted.contains(url))) {
+    let is_among = |member: &ModelMember, known: &[String]| urls(cluster, member).iter().any(|url| known.contains(url));
+    // An earlier run may have added a voter without updating the file. A file that lists only a load balancer lacks no voter.
+    let lists_members = before.members.iter().any(|member| is_among(member, listed));
+    let is_missing = |member: &ModelMember| lists_members && member.host.is_some() && !is_among(member, listed);
+    for member in after.voters().filter(|member| !is_among(member, &voted) || is_missing(member)) {
         let host = member.host.as_deref().and_then(|name| cluster.host(name));
         let written = policy.pick(host.and_then(|host| host.client_url.as_ref()));
         match written.or_else(|| policy.pick(&member.client_urls)) {
@@ -183,6 +254,7 @@ fn change(cluster: &ClusterConfig, policy: &UrlPolicy, before: &Model, after: &M
         without_tls,
         gone,
         lost: Vec::new(),
+        kept: Vec::new(),
         peers: after.members.iter().filter_map(|member| peer(cluster, member)).collect(),
     }
 }
@@ -204,7 +276,7 @@ mod tests {
     use crate::cluster::model::{Model, ModelMember};
 
     fn change(cluster: &ClusterConfig, before: &Model, after: &Model) -> InventoryChange {
-        super::change(cluster, &UrlPolicy::of(cluster), before, after)
+        super::change(cluster, &UrlPolicy::of(cluster), &[], before, after)
     }
 
     fn cluster() -> ClusterConfig {
@@ -236,7 +308,7 @@ mod tests {
     fn a_requested_write_that_is_not_needed_is_explained() {
         let mut cluster = cluster();
         let said = |cluster: &ClusterConfig| nothing_to_write(cluster, "f.yaml");
-        assert_eq!(said(&cluster), "f.yaml is right as it is: nothing to write.");
+        assert_eq!(said(&cluster), "f.yaml is already up to date.");
         cluster.discovery = Some(Discovery { domain: "example.org".to_owned(), name: None });
         assert!(said(&cluster).contains("by DNS"), "{}", said(&cluster));
     }
@@ -278,13 +350,39 @@ mod tests {
     }
 
     #[test]
+    fn a_voter_that_an_earlier_run_added_is_written_too() {
+        let cluster = cluster();
+        let new = |listed: &[&str]| {
+            let listed: Vec<String> = listed.iter().map(|host| format!("http://{host}:2379")).collect();
+            super::change(&cluster, &UrlPolicy::of(&cluster), &listed, &model(&[1, 2, 3, 4]), &model(&[1, 2, 4])).new
+        };
+        assert_eq!(new(&["etcd-1", "10.0.0.2", "etcd-3"]), ["http://etcd-4:2379"]);
+        assert_eq!(new(&["load-balancer"]), [""; 0]);
+    }
+
+    #[test]
+    fn an_unfenced_host_moves_from_the_endpoints_to_the_hosts() {
+        let text = "clusters:\n  c:\n    endpoints: [http://etcd-1:2379, http://etcd-2:2379, http://etcd-3:2379]\n";
+        let written = super::edit::read_cluster(text, "c").unwrap();
+        let after = |unfenced: &[String]| {
+            let kept = super::kept_hosts(&written, &cluster(), &model(&[1, 2]), unfenced);
+            let change = InventoryChange { kept, ..change(&cluster(), &model(&[1, 2, 3]), &model(&[1, 2])) };
+            edited(text, "c", &change).unwrap()
+        };
+        let without = text.replace(", http://etcd-3:2379", "");
+        assert_eq!(after(&[]), without);
+        let entry = r#"etcd-3: {peer_url: "http://etcd-3:2380", client_url: "http://etcd-3:2379"}"#;
+        assert_eq!(after(&["etcd-3".to_owned()]), format!("{without}    hosts:\n      {entry}\n"));
+    }
+
+    #[test]
     fn a_tls_inventory_gets_no_plain_endpoint() {
         let own = ClusterConfig { endpoints: vec!["https://etcd-1:2379".to_owned()], ..ClusterConfig::default() };
         let mut after = model(&[1, 2, 3]);
         after.members[1].client_urls.push("https://10.0.0.2:2379".to_owned());
         // The cluster of a saved plan may have the advertised http:// URLs as those of its hosts.
         for planned in [own.clone(), cluster()] {
-            let found = super::change(&planned, &UrlPolicy::of(&own), &model(&[1]), &after);
+            let found = super::change(&planned, &UrlPolicy::of(&own), &[], &model(&[1]), &after);
             assert_eq!(found.new, ["https://10.0.0.2:2379"]);
             assert_eq!(found.without_tls, ["etcd-3"]);
         }

@@ -1,5 +1,7 @@
 //! Hosts that a recovery on this machine assumed dead on the operator's word, and did not fence. `health` warns about each until it is fenced,
-//! or carries a new member of the cluster.
+//! or carries a new member of the cluster. The same applies to a host that was unreachable when its member was removed.
+
+pub(super) mod removal;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -28,6 +30,9 @@ struct Unfenced {
     run: String,
     /// The members that it carried. If it serves as one of them, it has its old data.
     members: BTreeSet<Id>,
+    /// Its member was removed while the host was unreachable. Otherwise a recovery declared the host dead.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    removed: bool,
 }
 
 impl Unfenced {
@@ -75,6 +80,7 @@ fn write(cluster: &str, hosts: &BTreeMap<String, Unfenced>) {
 
 /// Adds the dead hosts of a recovery that is about to be carried out.
 pub(crate) fn add(plan: &Plan) {
+    removal::add(plan);
     if !RECOVERIES.contains(&plan.runbook.as_str()) || plan.dead.is_empty() {
         return;
     }
@@ -82,9 +88,8 @@ pub(crate) fn add(plan: &Plan) {
     let known = last_record(&plan.cluster.name).map(|record| record.members);
     for host in &plan.dead {
         // A host keeps the first run that left it unfenced.
-        let entry = hosts
-            .entry(host.clone())
-            .or_insert_with(|| Unfenced { run: plan.run.to_string(), members: BTreeSet::new() });
+        let entry =
+            hosts.entry(host.clone()).or_insert_with(|| Unfenced { run: plan.run.to_string(), ..Unfenced::default() });
         let there = |member: &&Member| plan.cluster.host_of_member(member).is_some_and(|home| home.name == *host);
         let planned = plan.baseline.model.members.iter();
         let planned = planned.filter(|member| member.host.as_ref() == Some(host));
@@ -114,6 +119,9 @@ pub(crate) fn problems(settings: &Settings, observed: &Observed, left: &[LeftOnH
     let whole = is_whole(observed);
     let settled = |host: &String, unfenced: &Unfenced| {
         let fenced = left.iter().any(|(name, left)| name == host && left.as_ref().is_ok_and(|left| left.fenced));
+        if unfenced.removed {
+            return fenced || removal::is_obsolete(host, unfenced, observed);
+        }
         let serves = serving(host, observed).is_some();
         fenced || serves && (whole || !unfenced.is_back(host, observed) || has_replaced_nothing(&unfenced.run))
     };
@@ -136,22 +144,26 @@ fn has_replaced_nothing(run: &str) -> bool {
 
 fn warnings(open: &BTreeMap<String, Unfenced>, observed: &Observed) -> Vec<Problem> {
     let split = is_split(observed);
-    let (back, away): (Vec<_>, Vec<_>) =
-        open.iter().partition(|(host, unfenced)| split && unfenced.is_back(host, observed));
+    let removed = open.iter().filter(|(_, unfenced)| unfenced.removed);
+    let removed = removed.filter_map(|(host, unfenced)| removal::warning(host, unfenced, observed));
+    let (back, away): (Vec<_>, Vec<_>) = open
+        .iter()
+        .filter(|(_, unfenced)| !unfenced.removed)
+        .partition(|(host, unfenced)| split && unfenced.is_back(host, observed));
     let away = away.iter().map(|(host, unfenced)| absent_warning(host, &unfenced.run));
     let returned = back.first().map(|(_, first)| {
         let hosts: Vec<&str> = back.iter().map(|(host, _)| host.as_str()).collect();
         Problem {
             severity: Severity::Critical, code: Code::DeadHostServing,
             text: format!(
-                "{}: declared dead in run {}, and serving again with old data: this is the cluster from before that recovery, not what it brought back",
+                "{}: declared dead in run {}, but serving again with old data. This is the old cluster, not the recovered one.",
                 hosts.join(", "),
                 first.run
             ),
-            hint: Hint::text("before anything else: ") + etcdops("stop").args(&hosts).args(["--accept", "quorum"]) + ", then " + etcdops("health"),
+            hint: Hint::text("Stop it now: ") + etcdops("stop").args(&hosts).args(["--accept", "quorum"]) + ", then " + etcdops("health"),
         }
     });
-    returned.into_iter().chain(away).collect()
+    returned.into_iter().chain(away).chain(removed).collect()
 }
 
 fn absent_warning(host: &str, run: &str) -> Problem {
@@ -159,13 +171,12 @@ fn absent_warning(host: &str, run: &str) -> Problem {
         severity: Severity::Warning,
         code: Code::DeadHostUnfenced,
         text: format!(
-            "{host} was declared dead in run {run} and is not fenced: with others of its kind it may serve clients with old data when it returns"
+            "{host} was declared dead in run {run} and is not fenced. If it comes back with other old members, they form a second cluster with stale data."
         ),
-        hint: Hint::text("keep it off the network; when it is back: ")
+        hint: Hint::text("Keep it off the network. If it comes back: ")
             + etcdops("stop").arg(host)
             + ", then "
-            + etcdops("add-member").arg(host)
-            + ", which keeps its old data next to the new",
+            + etcdops("add-member").arg(host),
     }
 }
 
@@ -195,7 +206,8 @@ mod tests {
     #[test]
     fn returned_old_members_are_distinguished_from_new_ones() {
         use Standing::{Healthy, Unhealthy, Unreachable};
-        let unfenced = Unfenced { run: "2026-11-20-1304-k3f9".to_owned(), members: BTreeSet::from([Id(2)]) };
+        let unfenced =
+            Unfenced { run: "2026-11-20-1304-k3f9".to_owned(), members: BTreeSet::from([Id(2)]), removed: false };
         let open = BTreeMap::from([("etcd-2".to_owned(), unfenced)]);
         let seen = |members| Observed { quorum_proved: true, members, ..Observed::default() };
         let old =

@@ -76,6 +76,35 @@ fn add(text: &str, pointer: &str, new: Value, spellings: &[String]) -> Option<St
     }
 }
 
+/// The document with one more entry in a mapping that is not empty. `body` is its value, as YAML on one line.
+/// If `inner` names a key, the value is a mapping with that key alone.
+pub fn add_entry(text: &str, mapping: &str, key: &str, inner: Option<&str>, body: &str) -> Option<String> {
+    let spelled = |key: &str| {
+        let is_plain = serde_yaml::from_str::<Value>(key).is_ok_and(|read| read == key) && !key.contains(':');
+        if is_plain { key.to_owned() } else { Value::from(key).to_string() }
+    };
+    let name = spelled(key);
+    let flow = inner.map_or_else(|| body.to_owned(), |inner| format!("{{{}: {body}}}", spelled(inner)));
+    let mut wanted = read(text)?;
+    let entries = wanted.pointer_mut(mapping)?.as_object_mut()?;
+    let positions = positions(text)?;
+    let starts = entries.keys().filter_map(|key| positions.key(&format!("{mapping}{}", pointer([key.as_str()]))));
+    let starts: Vec<usize> = starts.map(|place| place.start).collect();
+    let (first, last) = (*starts.iter().min()?, *starts.iter().max()?);
+    entries.insert(key.to_owned(), serde_yaml::from_str(&flow).ok()?);
+    if is_in_brackets(text, mapping)? {
+        return proved(text, &(first..first), [format!("{name}: {flow}, ")], &wanted);
+    }
+    let indent = &text[lines(text, &(first..first)).start..first];
+    let entry = match inner {
+        Some(inner) => format!("{indent}{name}:\n{indent}  {}: {body}\n", spelled(inner)),
+        None => format!("{indent}{name}: {body}\n"),
+    };
+    // After the last entry if that has only one line, otherwise before the first.
+    let (end, start) = (lines(text, &(last..last)).end, lines(text, &(first..first)).start);
+    proved(text, &(end..end), [entry.clone()], &wanted).or_else(|| proved(text, &(start..start), [entry], &wanted))
+}
+
 /// The document with one more item behind this one.
 pub fn add_behind(text: &str, pointer: &str, value: &str) -> Option<String> {
     let mut wanted = read(text)?;

@@ -2,7 +2,11 @@
 
 use serde_json::Value;
 
-use crate::base::yaml::edit::{add_behind, pointer, remove, set};
+use super::Inventory;
+use super::address::address;
+use crate::base::yaml::SourceFile;
+use crate::base::yaml::edit::{add_behind, add_entry, pointer, remove, set};
+use crate::cluster::host::{ClusterConfig, Host, Shell};
 
 /// The text with other endpoints of a cluster: `old` URLs leave their list, and `new` ones join it. Without a list nothing changes.
 ///
@@ -86,17 +90,57 @@ pub fn without_host(text: &str, cluster: &str, host: &str) -> Result<String, Str
     remove(text, &place).ok_or_else(|| unclear(host))
 }
 
+/// The text in which each of these hosts is known. A host that cannot be derived from `endpoints` is added to `hosts:`.
+///
+/// # Errors
+/// Why it cannot be edited safely.
+pub fn with_hosts(text: &str, cluster: &str, hosts: &[Host]) -> Result<String, String> {
+    let mut text = text.to_owned();
+    // Listing one host can change which others are derived from the endpoints, so the result is read again each time.
+    for _ in 0..=hosts.len() {
+        let known = read_cluster(&text, cluster).ok_or("the edited inventory would be invalid")?;
+        let Some(missing) = hosts.iter().find(|host| known.host(&host.name).is_none()) else { break };
+        text = with_host(&text, cluster, missing).ok_or_else(|| unclear(&missing.name))?;
+    }
+    Ok(text)
+}
+
+fn with_host(text: &str, cluster: &str, host: &Host) -> Option<String> {
+    let destination = match &host.shell {
+        Shell::Ssh { destination, .. } if *destination != host.name => Some(destination),
+        _ => None,
+    };
+    let keys = [("peer_url", host.peer_url.as_ref()), ("client_url", host.client_url.as_ref()), ("ssh", destination)];
+    let fields = keys.into_iter().filter_map(|(key, value)| Some(format!("{key}: {}", Value::from(value?.as_str()))));
+    let body = format!("{{{}}}", fields.collect::<Vec<_>>().join(", "));
+    let hosts = pointer(["clusters", cluster, "hosts"]);
+    match value(text, &hosts) {
+        Some(_) => add_entry(text, &hosts, &host.name, None, &body),
+        None => add_entry(text, &pointer(["clusters", cluster]), "hosts", Some(&host.name), &body),
+    }
+}
+
+/// A cluster as the text defines it, or `None` if the text is invalid or lacks the cluster.
+pub fn read_cluster(text: &str, cluster: &str) -> Option<ClusterConfig> {
+    let inventory = Inventory::load(&SourceFile::new("", text)).ok()?;
+    Some(inventory.cluster(cluster)?.config.clone())
+}
+
 fn value(text: &str, pointer: &str) -> Option<Value> {
     let mut document: Value = serde_yaml::from_str(text).ok()?;
     document.pointer_mut(pointer).map(Value::take)
 }
 
 fn same(one: &str, other: &str) -> bool {
+    // The file may leave out the scheme or the port.
+    let place = |url: &str| address(url, false).ok().map(|at| at.host_and_port());
+    let is_short = !one.contains("://") || !other.contains("://");
     one.trim_end_matches('/').eq_ignore_ascii_case(other.trim_end_matches('/'))
+        || is_short && place(one).is_some() && place(one) == place(other)
 }
 
 fn unclear(what: &str) -> String {
-    format!("the place of {what} is not clear")
+    format!("cannot locate {what} in the file")
 }
 
 /// One hunk, as `diff -u` shows it: from the first line that differs to the last, with three lines around it.
@@ -138,6 +182,27 @@ mod tests {
     const FLOW: &str =
         "clusters:\n  c: # ours\n    endpoints: [\"https://a:2379\", \"https://b:2379\"] # two\n    api: direct\n";
     const BLOCK: &str = "clusters:\n  c:\n    endpoints:\n      # first floor\n      - https://a:2379   # oldest\n      - 'https://b:2379/' # upstairs\n    api: direct\n";
+
+    #[test]
+    fn a_host_that_left_the_endpoints_is_listed_under_hosts() {
+        for hosts in [
+            "",
+            "    hosts:\n      s: {peer_url: 'http://10.0.0.4:2380'}\n",
+            "    hosts: {s: {peer_url: 'http://10.0.0.4:2380'}}\n",
+        ] {
+            let text = format!(
+                "clusters:\n  c:\n    endpoints: [http://10.0.0.1:2379, 10.0.0.2, 10.0.0.3:2379] # ours\n{hosts}"
+            );
+            let before = read_cluster(&text, "c").unwrap().hosts;
+            assert_eq!(with_hosts(&text, "c", &before).unwrap(), text);
+            let left = endpoints(&text, "c", &["http://10.0.0.3:2379".to_owned()], &[]).unwrap();
+            assert!(read_cluster(&left, "c").unwrap().host("10.0.0.3").is_none(), "{left}");
+            let kept = with_hosts(&left, "c", &before).unwrap();
+            let after = read_cluster(&kept, "c").unwrap();
+            assert_eq!(after.endpoints, ["http://10.0.0.1:2379", "http://10.0.0.2:2379"]);
+            assert!(before.iter().all(|host| after.hosts.contains(host)) && kept.contains("# ours"), "{kept}");
+        }
+    }
 
     #[test]
     fn an_edit_changes_only_the_necessary_bytes() {
