@@ -207,7 +207,7 @@ impl Condition for Peers {
             };
         }
         let says = |words: &str| closed.iter().any(|one| one.contains(words));
-        let hint = if says("its own etcd responds there") {
+        let hint = if says("its own etcd answers there") {
             "the peer URL points to another member. Use the address at which the others reach this member"
         } else if says("certificate") {
             "the peer certificates need the names of the peer URLs, and one CA that all members trust"
@@ -300,7 +300,7 @@ mod tests {
         };
         assert_eq!(saw, "etcd-1 does not reach etcd-4 on etcd-4:2380: no answer in time");
         let there = seen(PeerProof::There, None);
-        let Err(Unmet::No { hint, .. }) = judged(&[there, good(), seen(Nothing, Some("its own etcd responds there"))])
+        let Err(Unmet::No { hint, .. }) = judged(&[there, good(), seen(Nothing, Some("its own etcd answers there"))])
         else {
             panic!("another member answers at the URL");
         };
