@@ -19,7 +19,7 @@ pub(crate) mod manual;
 pub(crate) mod marked_runs;
 pub(crate) mod misplaced;
 mod private_key;
-mod refusal;
+pub mod refusal;
 pub(crate) mod remembered;
 pub mod restored_keys;
 pub(super) mod run_retention;

@@ -26,7 +26,7 @@ pub(super) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Resu
 }
 
 /// The error for a runbook that cannot be planned, with all reasons at once.
-pub(super) fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
+pub fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
     let exit = if refusals.iter().all(|refusal| refusal.usage) { Exit::Usage } else { Exit::Refused };
     let goal = goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
     let reasons = distinct(refusals.iter().map(|refusal| reason(runbook, refusal)));

@@ -77,7 +77,7 @@ fn pruning_is_shown_and_agreed_to_and_the_newest_verified_backup_stays() {
     inventory(&cli, &etcds, "{store: library, keep: {last: 2}}");
     let shown = cli.run(["backups", "prune", "--plan"]).code(0).stdout;
     assert!(shown.contains(&all[2]) && shown.contains("no rule keeps it"), "{shown}");
-    let _ = cli.run(["backups", "prune"]).code(3).says(&["no terminal to ask on", "nothing was removed", "--yes"]);
+    let _ = cli.run(["backups", "prune"]).code(3).says(&["not a terminal", "nothing was removed", "--yes"]);
     declined(&cli);
     assert_eq!(names(&cli), all);
     let _ = cli.run(["backups", "prune", "--yes"]).code(0).says(&["2 backups removed"]);

@@ -99,7 +99,7 @@ fn a_full_cluster_comes_back_from_its_backup_with_room_and_without_the_alarm() {
     assert_eq!(world.health(), (10, true));
 
     world.set_quota(64 << 20);
-    let plan = cli.run(["recover", "--from-backup", "--plan"]).code(0);
+    let plan = cli.run(["recover", "--from-backup", "--plan", "-v"]).code(0);
     let shown = format!("{}{}", plan.stdout, plan.stderr);
     assert!(shown.contains("disarm the NOSPACE alarm of every member"), "{shown}");
     let _ = cli.run(["recover", "--from-backup", "--yes"]).code(0);

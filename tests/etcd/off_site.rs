@@ -82,7 +82,8 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     let cli = &world.cli;
     let _ = cli.run(["config", "check"]).shows(&["s3://etcd-backups/etcd is readable and writable"]);
     assert_eq!(entries(&world.storage.copies("c")), [""; 0], "the trial leaves nothing");
-    let _ = cli.run(["backup", "--plan"]).code(0).shows(&["copy new backups, encrypted, to s3://etcd-backups/etcd"]);
+    let _ =
+        cli.run(["backup", "--plan", "-v"]).code(0).shows(&["copy new backups, encrypted, to s3://etcd-backups/etcd"]);
     world.backup();
     let [name] = world.copies().try_into().unwrap();
     let folder = world.storage.copies("c").join(&name);

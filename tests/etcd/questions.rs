@@ -9,7 +9,7 @@ use etcdops::ui::{OutputOptions, Ui};
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::terminal::{ESC, MENU, Terminal, screen};
+use crate::support::terminal::{ESC, MENU, PROCEED, Terminal, screen};
 use crate::support::{etcd, hostile};
 
 /// Changes something, then waits for what never comes.
@@ -86,14 +86,14 @@ impl Drop for World {
 #[test]
 fn only_a_clear_yes_begins_a_run() {
     let world = World::new();
-    let question = "Carry out this plan on cluster playground? [y/N, p: full plan] ";
+    let question = PROCEED;
 
     let mut unclear = world.terminal("restart etcd-1");
     let plan = unclear.sees(question);
-    assert!(plan.contains("etcd-1: move the leadership away, restart etcd"), "{plan}");
-    assert!(!plan.contains("Observed"), "the short plan: {plan}");
+    assert!(plan.contains("  1. Restart") && plan.contains("  Downtime   none"), "{plan}");
+    assert!(!plan.contains("Members"), "the short plan: {plan}");
     unclear.types("p\r");
-    unclear.sees("Observed");
+    unclear.sees("Members");
     let plan = unclear.sees(question);
     assert!(plan.contains("etcd-1: restart etcd"), "{plan}");
     unclear.types("perhaps\r");
@@ -114,7 +114,7 @@ fn only_a_clear_yes_begins_a_run() {
     piped.sees(question);
     piped.types("n\r");
     piped.ends(4);
-    let _ = world.0.run(["restart", "etcd-1"]).code(3).says(&["no terminal", "--yes"]);
+    let _ = world.0.run(["restart", "etcd-1"]).code(3).says(&["not a terminal", "--yes"]);
     assert_eq!(world.runs(), [Value::Null; 0], "nothing was agreed to");
 
     for (settings, coloured, drawn) in
@@ -379,7 +379,7 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
         assert_eq!(event["run"], id);
     }
     let _ = world.0.run(["runs", "show", "zzzz"]).code(2).says(&["no run is called `zzzz`"]);
-    let _ = world.0.run(["runs", "abandon", id]).code(3).says(&["no terminal", "--yes"]);
+    let _ = world.0.run(["runs", "abandon", id]).code(3).says(&["not a terminal", "--yes"]);
 
     // The run knows its cluster, also if there are several.
     world.0.write(
@@ -392,7 +392,7 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
     let mut asked = world.terminal(&format!("runs abandon {id}"));
     asked.sees("Type playground: ");
     asked.types("yes\r");
-    asked.sees("`yes` is not it.");
+    asked.sees("Type `playground` to proceed");
     // Input before the question appears again does not count.
     asked.sees("Type playground: ");
     asked.types("playground\r");

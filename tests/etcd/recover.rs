@@ -109,7 +109,7 @@ impl Drop for Play {
     }
 }
 
-const PLAN: &str = "Carry out this plan on cluster playground? [y/N, p: full plan] ";
+const PLAN: &str = crate::support::terminal::PROCEED;
 
 #[test]
 fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done() {

@@ -73,7 +73,7 @@ Keys
         let plan = plan.shows(&["add 2 keys, change 1 key", "loses: the present values of 1 key", keys]);
         assert!(plan.stdout.contains("deletes an object whose owner"), "{}", plan.stdout);
         let refused = cli.run(words).code(3);
-        let _ = refused.says(&["there is no terminal to ask on"]);
+        let _ = refused.says(&["not a terminal"]);
         assert_eq!(value(&etcds, "/registry/namespaces/shop"), "");
         let done = cli.run(words.iter().chain(&["--yes"])).code(0);
         for (key, expected) in &SHOP[..4] {
@@ -257,7 +257,7 @@ fn cold_copies_and_encrypted_backups_are_read_as_well() {
     let mut asked = cli.program();
     asked.args(words);
     let mut terminal = Terminal::of(asked);
-    let shown = terminal.sees("Carry out this plan on cluster c? [y/N, p: full plan] ");
+    let shown = terminal.sees(crate::support::terminal::PROCEED);
     assert!(shown.contains("+ /app/a"), "{shown}");
     terminal.types("n\r");
     let shown = terminal.rest();

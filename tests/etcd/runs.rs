@@ -114,13 +114,13 @@ fn resume_shows_what_remains_and_what_is_in_doubt_and_asks() {
     let before = std::fs::read(&record).unwrap();
 
     let mut asked = slow.0.terminal(&format!("resume {run}"));
-    let shown = asked.sees("Carry out this plan on cluster playground? [y/N, p: full plan] ");
+    let shown = asked.sees(crate::support::terminal::PROCEED);
     for words in ["2 of 2 steps remain", "in doubt: slow on etcd-1", "its end is not known", "run: touch"] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
     asked.types("n\r");
     asked.ends(4);
-    let _ = slow.0.0.run(["resume", &run]).code(3).says(&["no terminal", "--yes"]);
+    let _ = slow.0.0.run(["resume", &run]).code(3).says(&["not a terminal", "--yes"]);
     assert_eq!(std::fs::read(&record).unwrap(), before, "nothing was agreed to");
 
     slow.let_go();
@@ -157,7 +157,7 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     for file in ["one.plan", "two.plan"] {
         let _ = run(&["plan", "restart", "--set", "hosts=etcd-1", "--plan-out", file]).code(0);
     }
-    let _ = run(&["apply", "one.plan"]).code(3).says(&["no terminal", "--yes"]);
+    let _ = run(&["apply", "one.plan"]).code(3).says(&["not a terminal", "--yes"]);
     // A cluster of one's own precedes the playground: a plan knows its own, and the suggested commands name it.
     world.0.write("etcdops.yaml", "clusters: {own: {endpoints: ['http://127.0.0.1:1']}}\n");
     let told = run(&["stop", "etcd-1", "etcd-2", "--cluster", "playground"]).code(3);

@@ -63,7 +63,7 @@ fn renewed(version: &str) {
     let renew = ["certs", "renew", "--ca-key", &key, "--valid-for", "100d"];
     let asked = lab.etcdops(&renew);
     assert_eq!(asked.code, Some(3), "nobody agreed: {asked:#?}");
-    answering(lab.bastion(), &renew.join(" "), &[("[y/N", "n")], 4);
+    answering(lab.bastion(), &renew.join(" "), &[("p: full plan", "")], 4);
     assert_eq!(own(&lab), before);
     let renew = [&renew[..], &["--yes"]].concat();
     let run = begun(lab.bastion(), &renew, "each[etcd-2]/renew");
@@ -186,12 +186,12 @@ fn another_authority(version: &str, carry_out: fn(&Lab, &[&str])) {
     let wrong = lab.etcdops(&["certs", "replace-ca", "--ca", &ca, "--ca-key", &old_key, "--yes"]);
     let why = wrong.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(wrong.code == Some(3) && why.contains("cannot sign for"), "{wrong:#?}");
-    answering(lab.bastion(), &declined.join(" "), &[("[y/N", "n")], 4);
+    answering(lab.bastion(), &declined.join(" "), &[("p: full plan", "")], 4);
     assert_eq!(own(&lab), before);
     carry_out(&lab, &replace);
     assert!(own(&lab).iter().all(|(issuer, _)| issuer == "new authority"), "{:?}", own(&lab));
     lab.etcdops(&["certs", "renew", "--client", "--ca-key", &key, "--yes"]).good();
-    answering(lab.bastion(), "certs retire-ca", &[("[y/N", "n")], 4);
+    answering(lab.bastion(), "certs retire-ca", &[("p: full plan", "")], 4);
     carry_out(&lab, &["certs", "retire-ca", "--yes"]);
     let (accepted, gap) = writer.end(&lab);
     println!("another authority under a writer: {accepted} writes, longest gap {gap:?}");

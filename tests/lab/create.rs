@@ -32,7 +32,7 @@ fn settled(lab: &Lab) {
 #[test]
 fn a_cluster_is_created_where_a_package_has_started_etcd_and_never_over_data() {
     let Some(lab) = installed("3.5") else { return };
-    answering(lab.bastion(), "create-cluster", &[("[y/N", "n")], 4);
+    answering(lab.bastion(), "create-cluster", &[("p: full plan", "")], 4);
     killed_at(lab.bastion(), &["create-cluster", "--yes"], 12);
     let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
     assert_eq!(resumed.code, Some(0), "{resumed:#?}");
@@ -65,7 +65,7 @@ fn certificates_are_made_with_the_cluster() {
     let planned = with(&["create-cluster", "--tls", "--plan"]);
     assert_eq!(planned.code, Some(0), "{planned:#?}");
     let declined = format!("--config {config} create-cluster --tls");
-    answering(lab.bastion(), &declined, &[("[y/N", "n")], 4);
+    answering(lab.bastion(), &declined, &[("p: full plan", "")], 4);
     assert!(!lab.bastion().home().join("pki").exists());
 
     let words = ["--config", &config, "create-cluster", "--tls", "--yes"];

@@ -117,7 +117,7 @@ fn promoted(lab: &Lab) {
     assert!(members(lab).iter().any(|(_, votes, _)| !votes), "{:?}", members(lab));
     // It has only just been started: until it answers, a plan is refused.
     wait_until("the learner answers", || lab.etcdops(&["promote-member", "etcd-4", "--plan"]).code == Some(0));
-    let question = "Carry out this plan on cluster lab? [y/N, p: full plan] ";
+    let question = crate::support::terminal::PROCEED;
     answering(lab.bastion(), "promote-member etcd-4", &[(question, "n")], 4);
     assert!(members(lab).iter().any(|(_, votes, _)| !votes), "declined, and promoted");
     let promote = ["promote-member", "etcd-4", "--yes"];

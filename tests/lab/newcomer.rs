@@ -74,7 +74,7 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
     assert!(text.contains("  etcd:\n") && text.contains("etcd-4: {peer_url:"), "{text}");
     lab.kill("etcd-3");
     newcomer.types("health", &[], 10);
-    let answers = [(MENU, "3"), (MENU, "4"), ("p: full plan] ", "y"), ("Agree? [y/N] ", "y")];
+    let answers = [(MENU, "3"), (MENU, "4"), ("p: full plan] ", "y")];
     let shown = newcomer.types("replace-member --write-inventory", &answers, 0);
     assert!(shown.contains("etcd-4"), "{shown}");
     newcomer.types("health", &[], 0);

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::support::lab::{Finished, Lab};
 use crate::support::runs::{answering, begun, killed, killed_at, run_id, stilled};
+use crate::support::terminal::TYPE_NAME;
 use crate::support::{soak, wait_until};
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -95,16 +96,9 @@ fn plan_of(lab: &Lab, arguments: &[&str]) -> Value {
     serde_json::json!([plan["runbook"], plan["parameters"], plan["steps"]])
 }
 
-const PLAN: &str = "Carry out this plan on cluster lab? [y/N, p: full plan] ";
-
-/// The operator says no at each question; a host lacks what a restore needs, or its certificates have ended: etcd runs on everywhere.
+/// The operator does not type the name; a host lacks what a restore needs, or its certificates have ended: etcd runs on everywhere.
 fn nothing_is_touched(lab: &Lab) {
-    let scripts: [&[(&str, &str)]; 4] = [
-        &[(PLAN, "n")],
-        &[(PLAN, "y"), ("[y/N] ", "n")],
-        &[(PLAN, "y"), ("[y/N] ", "y"), ("etcd-3? [y/N] ", "")],
-        &[(PLAN, "y"), ("[y/N] ", "y"), ("etcd-3? [y/N] ", "y"), ("Type lab: ", "")],
-    ];
+    let scripts: [&[(&str, &str)]; 2] = [&[(TYPE_NAME, "")], &[(TYPE_NAME, "y"), (TYPE_NAME, "")]];
     for answers in scripts {
         answering(lab.bastion(), "recover --from-backup", answers, 4);
         assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
@@ -162,7 +156,7 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
     untouched(&lab, &lab.etcdops(&foreign), "is of cluster");
     // Accepted beforehand, the cluster's name must still be typed.
     let asked = format!("recover --from-backup {backup} --accept backup");
-    let until_typed = [(PLAN, "y"), ("[y/N] ", "y"), ("etcd-3? [y/N] ", "y"), ("Type lab: ", "")];
+    let until_typed = [(TYPE_NAME, "")];
     answering(lab.bastion(), &asked, &until_typed, 4);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
 

@@ -8,7 +8,7 @@ use etcdops::engine::plan::types::Plan;
 use crate::support::lab::Lab;
 use crate::support::membership::{healthy_with, serves};
 use crate::support::runs::{answering, journal};
-use crate::support::terminal::{ESC, MENU};
+use crate::support::terminal::{ESC, MENU, PROCEED};
 use crate::support::wait_until;
 
 /// Refused: exit 3, these words, no member more or less.
@@ -52,9 +52,6 @@ fn doors_are_their_runbooks(lab: &Lab) {
     }
 }
 
-const PLAN: &str = "Carry out this plan on cluster lab? [y/N, p: full plan] ";
-const YES_NO: &str = "Agree? [y/N] ";
-
 /// Each script is answered to its end, which is a "no": declined, and everything is as it was.
 fn declined(lab: &Lab, scripts: &[(&str, &[(&str, &str)])]) {
     let before = standing(lab);
@@ -72,22 +69,16 @@ fn standing(lab: &Lab) -> String {
 }
 
 fn declined_while_all_are_well(lab: &Lab) {
-    let (typed, name) = ("Type lab: ", "Type etcd-2: ");
     let remove = "remove-member etcd-3 --no-backup";
     let add = "add-member etcd-4 --no-backup";
     let living = "replace-member etcd-2 --host etcd-4 --no-backup";
     declined(
         lab,
         &[
-            (add, &[(PLAN, "n")]),
-            (add, &[(PLAN, "y"), (typed, "")]),
-            (remove, &[(PLAN, "n")]),
-            (remove, &[(PLAN, "y"), (YES_NO, "n")]),
-            (remove, &[(PLAN, "y"), (YES_NO, "y"), (typed, "")]),
-            ("update-member etcd-2 --peer-url http://etcd-2:2390 --no-backup", &[(PLAN, "n")]),
-            (living, &[(PLAN, "n")]),
-            (living, &[(PLAN, "y"), (name, "")]),
-            (living, &[(PLAN, "y"), (name, "etcd-2"), (YES_NO, "n")]),
+            (add, &[(PROCEED, "n")]),
+            (remove, &[(PROCEED, "n")]),
+            ("update-member etcd-2 --peer-url http://etcd-2:2390 --no-backup", &[(PROCEED, "n")]),
+            (living, &[(PROCEED, "n")]),
         ],
     );
 }
@@ -99,14 +90,13 @@ fn declined_while_one_is_dead(lab: &Lab) {
         lab,
         &[
             (bare, &[(MENU, ESC)]),
-            (bare, &[(MENU, ""), (PLAN, "")]),
-            (bare, &[(MENU, ""), (PLAN, "y"), (YES_NO, "n")]),
-            ("replace-member --host etcd-4 --no-backup", &[(MENU, ""), (PLAN, "n")]),
+            (bare, &[(MENU, ""), (PROCEED, "")]),
+            ("replace-member --host etcd-4 --no-backup", &[(MENU, ""), (PROCEED, "n")]),
         ],
     );
 }
 
-/// Three answers later there are three members again, and a verified backup from before.
+/// Two answers later there are three members again, and a verified backup from before.
 fn agreed_to_while_one_is_dead(lab: &Lab) {
     let id = || {
         let list = lab.etcdctl(&["member", "list"]);
@@ -114,7 +104,7 @@ fn agreed_to_while_one_is_dead(lab: &Lab) {
         line.unwrap().split(',').next().unwrap().to_owned()
     };
     let before = id();
-    let answers = [(MENU, ""), (PLAN, "y"), (YES_NO, "y")];
+    let answers = [(MENU, ""), (PROCEED, "y")];
     answering(lab.bastion(), "replace-member", &answers, 0);
     healthy_with(lab, &["etcd-1", "etcd-2", "etcd-3"]);
     assert_ne!(id(), before, "the dead one was replaced");
@@ -131,7 +121,7 @@ fn agreed_to_while_one_is_dead(lab: &Lab) {
 /// If the host is lost as well, the new member's host is asked for.
 fn elsewhere(lab: &Lab) {
     declined(lab, &[("replace-member", &[(MENU, ""), (MENU, ESC)])]);
-    declined(lab, &[("replace-member etcd-3", &[(MENU, "etcd-4"), (PLAN, "n")])]);
+    declined(lab, &[("replace-member etcd-3", &[(MENU, "etcd-4"), (PROCEED, "n")])]);
 }
 
 /// Two members of one name, and an inventory that gives one name twice.
@@ -220,7 +210,7 @@ fn what_would_hurt_is_refused_and_changes_nothing() {
     refused(&lab, &["add-member", "etcd-4"], "etcd refuses to add a member while 2 of 3 voters are healthy");
     elsewhere(&lab);
     refused(&lab, &["remove-member", "etcd-2"], "quorum");
-    refused(&lab, &["replace-member", "etcd-3"], "run the same command with another host: --host etcd-4");
+    refused(&lab, &["replace-member", "etcd-3"], "use another host: --host etcd-4");
     lab.kill("etcd-2");
     let lost = lab.etcdops(&["replace-member", "etcd-3", "--host", "etcd-4", "--no-backup", "--yes"]);
     assert_eq!(lost.code, Some(3), "{}", lost.stderr);

@@ -78,12 +78,15 @@ fn confirmed<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn plan_of(lab: &Lab, arguments: &[&str]) -> String {
-    lab.etcdops(&[arguments, &["--plan"]].concat()).good()
+    lab.etcdops(&[arguments, &["--plan", "-v"]].concat()).good()
 }
 
 /// The hosts in the order in which a plan changes their version.
-fn order_in(plan: &str) -> Vec<&str> {
-    let mut hosts: Vec<&str> = plan.split("each[").skip(1).filter_map(|rest| rest.split(']').next()).collect();
+fn order_of(lab: &Lab, arguments: &[&str]) -> Vec<String> {
+    let plan = lab.etcdops(&[arguments, &["--plan", "-o", "json"]].concat()).good();
+    let plan: etcdops::engine::plan::types::Plan = serde_json::from_str(&plan).unwrap();
+    let keys = plan.steps.iter().filter_map(|step| step.path.split("each[").nth(1)?.split(']').next());
+    let mut hosts: Vec<String> = keys.map(str::to_owned).collect();
     hosts.dedup();
     hosts
 }
@@ -161,7 +164,7 @@ fn an_unsupported_setting_stops_the_upgrade(lab: &Lab) {
     let refused = lab.etcdops(&confirmed(&change("upgrade", "3.5.36", ["--binaries", &directory])));
     let setting = format!("etcd-2: --cert-file ({ENV_FILE} line");
     assert!(refused.code == Some(3) && said(&refused).contains(&setting), "{refused:#?}");
-    let question = "Carry out this plan on cluster lab? [y/N, p: full plan] ";
+    let question = crate::support::terminal::PROCEED;
     answering(lab.bastion(), &format!("upgrade --to 3.5.35 --no-backup --command '{LINKS}'"), &[(question, "n")], 4);
     assert_eq!(invocations(lab), before);
 
@@ -213,8 +216,8 @@ fn a_package_is_upgraded_one_host_at_a_time(lab: &Lab) {
 fn an_upgrade_continues_when_a_lost_host_is_back(lab: &Lab) {
     let directory = programs();
     let upgrade = change("upgrade", "3.6", ["--binaries", &directory]);
-    let plan = plan_of(lab, &upgrade);
-    let first = order_in(&plan)[0];
+    let order = order_of(lab, &upgrade);
+    let first = order[0].as_str();
     let mut run = begun(lab.bastion(), &confirmed(&upgrade), &format!("work/to[3.6.16]/each[{first}]/upgrade"));
     lab.kill(first);
     let code = run.wait().unwrap().code();
@@ -244,8 +247,8 @@ fn a_failed_start_restores_binaries_and_settings(lab: &Lab) {
 /// Otherwise the members never agree on the newer version again.
 fn an_upgrade_cancels_a_stopped_downgrade(lab: &Lab) {
     let downgrade = change("downgrade", "3.5.35", ["--command", LINKS]);
-    let plan = plan_of(lab, &downgrade);
-    killed(begun(lab.bastion(), &confirmed(&downgrade), &format!("each[{}]/away", order_in(&plan)[1])));
+    let order = order_of(lab, &downgrade);
+    killed(begun(lab.bastion(), &confirmed(&downgrade), &format!("each[{}]/away", order[1])));
     abandon(lab);
     let mixed = versions(lab);
     assert!(mixed.iter().any(|version| version == "3.5.35"), "{mixed:?}");
@@ -260,12 +263,12 @@ fn an_upgrade_cancels_a_stopped_downgrade(lab: &Lab) {
 fn an_upgrade_renames_settings_and_survives_a_kill(lab: &Lab) {
     add_setting(lab, "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true");
     let upgrade = change("upgrade", "3.7.3", ["--command", LINKS]);
-    let plan = plan_of(lab, &upgrade);
+    let (plan, order) = (plan_of(lab, &upgrade), order_of(lab, &upgrade));
     assert!(plan.contains("-ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK"), "{plan}");
     assert!(plan.contains("+ETCD_FEATURE_GATES=InitialCorruptCheck=true"), "{plan}");
     killed(begun(lab.bastion(), &confirmed(&upgrade), "/upgrade"));
-    lab.kill(order_in(&plan)[0]);
-    lab.start(order_in(&plan)[0]);
+    lab.kill(&order[0]);
+    lab.start(&order[0]);
     resume(lab);
     assert_eq!(versions(lab), ["3.7.3"; 3]);
     for running in running_settings(lab) {

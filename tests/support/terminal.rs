@@ -11,6 +11,10 @@ const PATIENCE: Duration = Duration::from_mins(3);
 /// Looking for text without a pause would keep one core busy.
 const PAUSE: Duration = Duration::from_millis(10);
 
+/// The question before a plan.
+pub const PROCEED: &str = "Proceed? [y/N, p: full plan] ";
+/// The question before a plan that loses data or stops the cluster.
+pub const TYPE_NAME: &str = "Type the cluster name to proceed (p: full plan): ";
 /// Leaves a menu.
 pub const ESC: &str = "\x1b";
 /// Follows the question of a menu until something is typed.

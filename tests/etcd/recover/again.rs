@@ -137,7 +137,7 @@ fn a_way_has_one_number() {
     let _ = play.run(&["backup", "--yes"]).code(0);
     play.crash();
     wiped(&play, &MEMBERS[1..]);
-    let shown = play.answering("recover", &[(MENU, "2"), (PLAN, "n")], 4);
+    let shown = play.answering("recover", &[(MENU, "2"), (crate::support::terminal::TYPE_NAME, "")], 4);
     assert!(shown.contains("- start what is stopped") && shown.contains("1. survivor etcd-1"), "{shown}");
     let (_, of_two) = shown.split_once("2. backup ").expect("the second way is the backup");
     let backup = of_two.split(' ').next().unwrap();

@@ -28,7 +28,7 @@ pub fn give_back(lab: &Lab, taken: &[(&str, String)]) {
 pub fn come_back_through_another_host(lab: &Lab) {
     let taken = take(lab, &["etcd-1", "etcd-3"]);
     destroyed(lab, &HOSTS);
-    let planned = lab.etcdops(&["recover", "--from-backup", "--plan"]).good();
+    let planned = lab.etcdops(&["recover", "--from-backup", "--plan", "-v"]).good();
     let flat = planned.split_whitespace().collect::<Vec<_>>().join(" ");
     for words in ["etcd-1: etcd-2 restores for it", "for etcd-3, which lacks the tool"] {
         assert!(flat.contains(words), "{words}\n{planned}");

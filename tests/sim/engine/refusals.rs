@@ -477,7 +477,7 @@ fn a_quorum_that_is_out_of_sight_is_neither_taken_for_lost_nor_put_at_stake() {
     }
     for name in ["restart", "stop"] {
         let prepared = planned(&world, &cluster, name, &with(&[("hosts", "etcd-1")]));
-        let refusals = refused(&world, prepared, &["not all who make the quorum answer here", "api: ssh"]);
+        let refusals = refused(&world, prepared, &["voters are reachable from this machine", "api: ssh"]);
         assert_eq!(refusals[0].accept.as_deref(), Some("quorum"));
     }
     let mut leaving = with(&[("member", "etcd-3")]);
@@ -494,7 +494,7 @@ fn an_etcd_that_may_be_any_member_is_not_stopped_unasked() {
         host.client_url = None;
     }
     let stop = with(&[("hosts", "etcd-1")]);
-    let words = ["any member whose host is not known: m1, m2, m3", "`client_url`"];
+    let words = ["without a known host: m1, m2, m3", "`client_url`"];
     let refusals = refused(&world, planned(&world, &cluster, "stop", &stop), &words);
     assert_eq!(refusals.len(), 1, "{refusals:#?}");
     let accepted = ["quorum".to_owned()];

@@ -98,9 +98,11 @@ fn what_an_adopted_record_hides_is_asked_all_the_same() {
         step.outage = None;
         step.model_after.clone_from(&step.model_before);
     }
+    copy.summary.downtime = Some("none".to_owned());
+    copy.summary.phases.iter_mut().for_each(|phase| phase.title = "Have a look".to_owned());
     assert!(honest.steps.iter().any(|step| step.outage.is_some()));
     assert_eq!(copy.redescribed(), honest.redescribed());
     let asked = questions(&copy.redescribed().unwrap(), &State::default());
-    let typed = QuestionKind::Typed(cluster.name.clone());
+    let typed = QuestionKind::TypedPlan(cluster.name.clone());
     assert!(asked.iter().any(|question| question.kind == typed), "{asked:#?}");
 }

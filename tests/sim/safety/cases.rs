@@ -9,11 +9,14 @@ use std::time::Duration;
 
 use crate::world::{Ending as End, Mishap, When, World};
 use etcdops::engine::event::RunOutcome;
-use etcdops::engine::run::consent::questions;
+use etcdops::engine::run::consent::{QuestionKind, questions};
 use etcdops::engine::run::driver::Ending;
 use etcdops::engine::run::state::State;
 
 use self::left::Left;
+use etcdops::ui::paint::Paint;
+use etcdops::ui::plan_view::{View, short};
+
 use super::harness::{Fate, Moment, Record, agreed, before, declined, is_done, live, live_on};
 use super::{REST, Sweep};
 
@@ -319,11 +322,11 @@ impl Sweep<'_> {
         *self.tally.returned.lock().unwrap().entry(how).or_default() += 1;
         if world.dead_served() {
             let questions = questions(self.plan, &State::default());
-            let asked = |host: &String| {
-                let said = format!("{host} is taken for dead on your word");
-                questions.iter().any(|question| question.detail.contains(&said))
-            };
-            if dead.is_empty() || !dead.iter().all(asked) {
+            let is_typed = questions.iter().any(|question| matches!(question.kind, QuestionKind::TypedPlan(_)));
+            let text = short::render(self.plan, &View::new(1000, Paint::PLAIN), true);
+            let is_told =
+                |host: &String| text.lines().any(|line| line.contains("You declare") && line.contains(host.as_str()));
+            if dead.is_empty() || !is_typed || !dead.iter().all(is_told) {
                 wrong.push("two clusters take writes, and nobody was told".to_owned());
             }
             let warned =

@@ -73,18 +73,15 @@ fn offline() -> Vec<Scenario> {
     all
 }
 
-/// Of one of two that are left: the cluster's name is typed; of the only member it is asked.
+/// The cluster stops serving if the member is one of two that are left, or the only one.
 #[test]
 fn a_cold_copy_that_costs_the_quorum_is_agreed_to_by_name() {
     for scenario in offline() {
         let plan = scenario.job().plan(&scenario.world, 1).unwrap();
         let questions = questions(&plan, &State::default());
-        let typed = |question: &Question| matches!(question.kind, QuestionKind::Typed(_));
-        let costs_quorum = scenario.label == "while another one is down";
+        let typed = |question: &Question| matches!(question.kind, QuestionKind::TypedPlan(_));
+        let costs_quorum = scenario.label == "while another one is down" || scenario.size == 1;
         assert_eq!(questions.iter().any(typed), costs_quorum, "{scenario}");
-        // Of a single voter it is clear without a name; it is asked all the same.
-        let asked = questions.iter().any(|question| question.text.contains("has a single voter and does not serve"));
-        assert_eq!(asked, scenario.size == 1, "{scenario}");
     }
 }
 

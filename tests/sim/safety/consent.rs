@@ -1,90 +1,75 @@
-//! The questions before the first change: if the final number of voters is even, or leaves none to spare, the cluster's name must be typed.
+//! The one question before the first change, and the warnings that precede it.
 
 use crate::world::World;
 use etcdops::cluster::version::Version;
-use etcdops::engine::run::consent::{Question, QuestionKind, questions};
+use etcdops::engine::run::consent::{QuestionKind, questions};
 use etcdops::engine::run::state::State;
+use etcdops::ui::paint::Paint;
+use etcdops::ui::plan_view::{View, short};
 use serde_json::{Value, json};
 
 use super::members::plan;
 
 const VERSION: Version = Version::new(3, 5, 35);
+const EVEN: &str = "4 voters tolerate no more failures than 3";
+const BARE: &str = "loses quorum if any voter fails";
 
-fn asked(size: usize, prepare: impl FnOnce(&World), runbook: &str, parameters: Value) -> Vec<Question> {
+/// The short plan, and the kind of the only question.
+fn asked(size: usize, prepare: impl FnOnce(&World), runbook: &str, parameters: Value) -> (String, QuestionKind) {
     let (world, cluster) = World::of(VERSION, size).spare(1).build();
     prepare(&world);
     let plan = plan(&world, &cluster, runbook, parameters).unwrap();
-    questions(&plan, &State::default())
+    let [question] = questions(&plan, &State::default()).try_into().unwrap();
+    (short::render(&plan, &View::new(200, Paint::PLAIN), true), question.kind)
 }
 
-/// The subject of the typed question.
-fn typed(questions: &[Question]) -> Option<String> {
-    let typed = |question: &&Question| question.kind == QuestionKind::Typed("sim".to_owned());
-    questions.iter().find(typed).map(|question| question.detail.join("\n"))
+/// The short plan of a command for which `y` is enough.
+fn shown(size: usize, prepare: impl FnOnce(&World), runbook: &str, parameters: Value) -> String {
+    let (text, kind) = asked(size, prepare, runbook, parameters);
+    assert_eq!(kind, QuestionKind::Plan, "{text}");
+    text
 }
 
-fn removal(size: usize, prepare: impl FnOnce(&World)) -> Option<String> {
-    let parameters = json!({ "member": format!("etcd-{size}"), "take_backup": false });
-    typed(&asked(size, prepare, "remove-member", parameters))
+fn removal(size: usize, prepare: impl FnOnce(&World)) -> String {
+    shown(size, prepare, "remove-member", json!({ "member": format!("etcd-{size}"), "take_backup": false }))
 }
 
 #[test]
-fn an_even_end_is_typed_and_an_odd_one_with_tolerance_is_not() {
-    let even = removal(3, |_| {}).unwrap();
-    assert!(even.contains("it ends with 2 voters"), "{even}");
-    assert_eq!(even.lines().count(), 1, "one reason is enough: {even}");
-    let grown = asked(3, |_| {}, "add-member", json!({ "host": "etcd-4", "take_backup": false }));
-    assert!(typed(&grown).unwrap().contains("it ends with 4 voters"));
-    assert_eq!(removal(4, |_| {}), None);
+fn the_plan_warns_about_an_even_number_of_voters() {
+    let grown = shown(3, |_| {}, "add-member", json!({ "host": "etcd-4", "take_backup": false }));
+    assert!(grown.contains(EVEN), "{grown}");
     let dead = json!({ "member": "etcd-3", "host": "etcd-4", "take_backup": false });
-    let replaced = asked(3, |world| world.scrap("etcd-3"), "replace-member", dead);
-    assert_eq!(typed(&replaced), None, "{replaced:#?}");
+    for text in [removal(4, |_| {}), shown(3, |world| world.scrap("etcd-3"), "replace-member", dead)] {
+        assert!(!text.contains("tolerate no more") && !text.contains(BARE), "{text}");
+    }
 }
 
 #[test]
-fn an_odd_end_where_none_may_fail_is_typed() {
-    let living = removal(4, |world| world.scrap("etcd-1")).unwrap();
-    assert!(living.contains("with no voter to spare"), "{living}");
-    assert!(living.contains("voters 3, up 2"), "{living}");
-    let stopped = asked(3, |_| {}, "stop", json!({ "hosts": "etcd-3" }));
-    assert!(typed(&stopped).unwrap().contains("with no voter to spare"), "{stopped:#?}");
-    let restarted = asked(3, |_| {}, "restart", json!({ "hosts": "etcd-3" }));
-    assert_eq!(typed(&restarted), None, "{restarted:#?}");
-    // It was so before, and is not our doing.
-    let looked = asked(3, |world| world.scrap("etcd-3"), "backup", json!({}));
-    assert_eq!(typed(&looked), None, "{looked:#?}");
+fn the_plan_warns_if_it_leaves_no_voter_to_spare() {
+    let stopped = shown(3, |_| {}, "stop", json!({ "hosts": "etcd-3" }));
+    for text in [removal(3, |_| {}), removal(4, |world| world.scrap("etcd-1")), stopped] {
+        assert!(text.contains(BARE), "{text}");
+    }
+    let restarted = shown(3, |_| {}, "restart", json!({ "hosts": "etcd-3" }));
+    // The backup does not cause this state.
+    for text in [restarted, shown(3, |world| world.scrap("etcd-3"), "backup", json!({}))] {
+        assert!(!text.contains(BARE), "{text}");
+    }
 }
 
 #[test]
-fn the_outage_of_a_single_member_is_asked_once_and_not_typed() {
-    let restarted = asked(1, |_| {}, "restart", json!({ "hosts": "etcd-1" }));
-    assert_eq!(typed(&restarted), None, "{restarted:#?}");
-    let outages: Vec<_> = restarted.iter().filter(|question| question.text.contains("single voter")).collect();
-    let [outage] = outages.as_slice() else {
-        panic!("{restarted:#?}");
-    };
-    assert_eq!(outage.kind, QuestionKind::YesNo);
-    assert_eq!(restarted.len(), 2, "the plan, and the outage: {restarted:#?}");
+fn restarting_the_only_voter_needs_the_cluster_name() {
+    let (text, kind) = asked(1, |_| {}, "restart", json!({ "hosts": "etcd-1" }));
+    assert_eq!(kind, QuestionKind::TypedPlan("sim".to_owned()));
+    assert!(text.contains("Downtime   during step 1"), "{text}");
 }
 
 #[test]
-fn a_living_member_is_replaced_once_its_name_is_typed_or_that_of_its_host_if_others_share_the_name() {
-    let typed = |names: [&str; 3]| {
-        let rename = |world: &World| {
-            for (number, name) in names.iter().enumerate() {
-                world.call(&format!("etcd-{}", number + 1), name);
-            }
-        };
-        let questions = asked(3, rename, "replace-member", json!({ "member": "etcd-3", "take_backup": false }));
-        let words = questions.into_iter().filter_map(|question| match question.kind {
-            QuestionKind::Typed(word) => Some(word),
-            _ => None,
-        });
-        words.collect::<Vec<_>>()
-    };
-    assert!(typed(["first", "second", "third"]).contains(&"third".to_owned()));
-    let shared = typed(["default"; 3]);
-    assert!(shared.contains(&"etcd-3".to_owned()) && !shared.contains(&"default".to_owned()), "{shared:?}");
+fn a_healthy_member_is_identified_by_its_host_if_others_share_its_name() {
+    let rename = |world: &World| (1..=3).for_each(|number| world.call(&format!("etcd-{number}"), "default"));
+    let text = shown(3, rename, "replace-member", json!({ "member": "etcd-3", "take_backup": false }));
+    assert!(text.lines().next().unwrap().contains("etcd-3"), "{text}");
+    assert!(text.lines().any(|line| line.starts_with("  ! ") && line.contains("etcd-3")), "{text}");
 }
 
 /// The bastion reaches the hosts over ssh and no port of etcd: what it cannot see it does not stop.
@@ -100,7 +85,7 @@ fn a_running_etcd_is_not_stopped_without_a_member_list() {
     {
         let refusals = plan(&world, &cluster, runbook, parameters).unwrap_err();
         let [refusal] = refusals.as_slice() else { panic!("{runbook}: {refusals:#?}") };
-        assert!(refusal.why.contains("no member says who belongs to its cluster"), "{refusal:#?}");
+        assert!(refusal.why.contains("no member returned the member list"), "{refusal:#?}");
         assert_eq!(refusal.accept.as_deref(), Some("quorum"), "{refusal:#?}");
     }
     // Nothing is lost by the stop of what does not run.

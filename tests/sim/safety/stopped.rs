@@ -94,8 +94,8 @@ fn the_forecast_of_a_start_counts_a_member_that_only_lacks_a_quorum() {
     world.pass(Duration::from_secs(10));
     let plan = plan(&world, &cluster, "start", json!({ "hosts": "etcd-3" })).unwrap();
     let text = short::render(&plan, &View::new(200, Paint::PLAIN), true);
-    assert!(text.contains("none is known now; it is back after step 1"), "{text}");
-    assert!(text.contains("in the end ●●○ 2 of 3"), "{text}");
+    assert!(text.contains("Downtime   until step 1 is done"), "{text}");
+    assert!(text.contains("●●○ 2 of 3 afterwards"), "{text}");
     let after = plan.steps[0].model_after.as_ref().unwrap();
     assert!(!after.has_quorum(), "nothing but the forecast counts it: {after:?}");
     done(&world, &plan);
@@ -139,9 +139,9 @@ fn a_whole_cluster_is_stopped_by_those_who_type_its_name() {
         let plan = accepting(&world, &cluster, "stop", hosts, "quorum").unwrap();
         assert_eq!(plan.accepted, ["quorum"]);
         let asked = questions(&plan, &State::default());
-        let typed = asked.iter().find(|question| question.kind == QuestionKind::Typed("sim".to_owned()));
-        let about = &typed.expect("the name is typed").detail;
-        assert!(about.iter().any(|line| line.contains("no quorum")), "{about:?}");
+        assert_eq!(asked[0].kind, QuestionKind::TypedPlan("sim".to_owned()));
+        let text = short::render(&plan, &View::new(200, Paint::PLAIN), true);
+        assert!(text.contains("○○○ 0 of 3 afterwards"), "{text}");
         world.allow_quorum_loss();
         done(&world, &plan);
         assert_eq!(world.model().healthy_voters(), 0, "{version}");
@@ -176,7 +176,7 @@ fn an_absent_host_does_not_prevent_debug_logging_on_the_others() {
     world.scrap("etcd-2");
     let refusals = plan(&world, &cluster, "debug-log-on", json!({})).unwrap_err();
     let hint = refusals[0].hint.clone().unwrap_or_default();
-    assert!(hint.ends_with("to go without etcd-2, name only the others: etcd-1 etcd-3"), "{refusals:#?}");
+    assert!(hint.ends_with("to skip etcd-2, name only the other hosts: etcd-1 etcd-3"), "{refusals:#?}");
     let plan = plan(&world, &cluster, "debug-log-on", json!({ "hosts": "etcd-1,etcd-3" })).unwrap();
     done(&world, &plan);
 }

@@ -1,0 +1,159 @@
+//! Plans of users' runbooks, the full plan, a resumed plan, and refusals.
+
+use std::collections::BTreeMap;
+
+use etcdops::cluster::version::Version;
+use etcdops::engine::plan::request::Refusal;
+use etcdops::engine::plan::types::Plan;
+use etcdops::engine::run::consent::questions;
+use etcdops::engine::run::state::State;
+use etcdops::engine::runbook::catalogue::Catalogue;
+use etcdops::engine::runbook::types::Runbook;
+use etcdops::session::refusal::refusals_failure;
+use etcdops::ui::error_view::ErrorView;
+use etcdops::ui::paint::Paint;
+use etcdops::ui::plan_view::{self, View, short};
+use etcdops::ui::prompt::prompt_line;
+use etcdops::ui::screen::Screen;
+use etcdops::ui::{OutputOptions, Ui};
+use serde_json::{Value, json};
+
+use crate::sim::safety::harness::Job;
+use crate::support::cli::Cli;
+use crate::world::World;
+
+const WITHOUT_PHASES: &str = r#"
+title: Patch the hosts
+requires:
+  - cluster: {healthy: true}
+steps:
+  - id: each_host
+    for_each: cluster.hosts
+    steps:
+      - {id: step_down, do: {leader.move: {away_from: "${{ item }}"}}}
+      - {id: run_patch, title: install updates, hosts: "${{ item }}", do: {host.run: {argv: [patch], risk: change}}}
+      - {id: restart_it, hosts: "${{ item }}", do: {service.restart: {}}}
+  - {id: drop_third, do: {member.remove: {member: etcd-3}}}
+"#;
+
+const WITH_PHASES: &str = r#"
+title: Restart all members
+steps:
+  - {id: warn, do: {plan.warn: {text: [Watches reconnect., "", "${{ none }}", Watches reconnect.]}}}
+  - {id: early, do: {wait: {}}}
+  - {id: never, phase: Skipped, when: "false", do: {wait: {}}}
+  - id: first
+    phase: {title: Check the cluster, done: Checked the cluster}
+    steps:
+      - {id: inner, phase: Ignored, do: {wait: {}}, expect: [{cluster: {healthy: true}}]}
+  - id: each_host
+    for_each: cluster.hosts
+    steps:
+      - id: one
+        phase: {title: "Restart ${{ item }}", running: "Restarting ${{ item }}", done: "Restarted ${{ item }}"}
+        steps:
+          - {id: away, do: {leader.move: {away_from: "${{ item }}"}}}
+          - {id: restart, hosts: "${{ item }}", do: {service.restart: {}}}
+  - {id: result, do: {plan.result: {text: Restarted all members}}}
+  - {id: next, do: {plan.next_step: {text: Check the cluster, command: etcdops health}}}
+"#;
+
+/// Plans a built-in runbook, or the text of a user's runbook, on a cluster of this size.
+fn planned(size: usize, down: &[&str], runbook: &str, parameters: Value) -> Result<Plan, Vec<Refusal>> {
+    let (world, cluster) = World::of(Version::new(3, 5, 35), size).spare(1).build();
+    for host in down {
+        world.scrap(host);
+    }
+    let catalogue = Catalogue::embedded();
+    let includes = |name: &str| catalogue.load(name).map(|found| found.runbook.clone()).map_err(|why| why.to_string());
+    let (name, runbook): (&str, Runbook) = match includes(runbook) {
+        Ok(found) => (runbook, found),
+        Err(_) => ("mine", serde_yaml::from_str(runbook).unwrap()),
+    };
+    let parameters: BTreeMap<String, Value> = serde_json::from_value(parameters).unwrap();
+    Job { name, runbook: &runbook, includes: &includes, cluster: &cluster, parameters: &parameters, dead: &[] }
+        .plan(&world, 1)
+}
+
+fn own(size: usize, text: &str) -> Plan {
+    planned(size, &[], text, json!({})).unwrap()
+}
+
+fn screen(plan: &Plan, done: &[String]) -> String {
+    let [question] = questions(plan, &State::default()).try_into().unwrap();
+    let view = View { done, ..View::new(80, Paint::PLAIN) };
+    format!("{}\n\n{}", short::render(plan, &view, true), prompt_line(&question).trim_end())
+}
+
+#[test]
+fn without_phases() {
+    insta::assert_snapshot!(screen(&own(3, WITHOUT_PHASES), &[]));
+}
+
+#[test]
+fn with_phases() {
+    let plan = own(3, WITH_PHASES);
+    let ranges: Vec<_> = plan.summary.phases.iter().map(|phase| phase.steps.clone()).collect();
+    assert_eq!(ranges, [0..2, 2..4, 4..6, 6..8]);
+    assert_eq!(plan.summary.result.as_deref(), Some("Restarted all members"));
+    assert_eq!(plan.hash(), own(3, WITH_PHASES).hash());
+    let done: Vec<String> = plan.steps[..5].iter().map(|step| step.path.clone()).collect();
+    insta::assert_snapshot!("short", screen(&plan, &[]));
+    insta::assert_snapshot!("resumed", screen(&plan, &done));
+    insta::assert_snapshot!("full", plan_view::render(&plan, &View::new(80, Paint::PLAIN)));
+}
+
+#[test]
+fn a_long_loop_is_one_phase() {
+    let phases = own(7, WITH_PHASES).summary.phases;
+    assert_eq!(phases[1].title, "Restart etcd-1, etcd-2, etcd-3 and 4 more, one at a time");
+    assert_eq!(phases[1].done, "Restarted etcd-1, etcd-2, etcd-3 and 4 more");
+    assert_eq!((phases.len(), phases[1].steps.clone()), (2, 2..16));
+}
+
+#[test]
+fn a_hold_belongs_to_the_phases_inside_it() {
+    let text = "
+title: Hold
+steps:
+  - {id: away, phase: Prepare, do: {leader.move: {away_from: etcd-1}}}
+  - {id: held, hosts: etcd-1, hold: {service.stop: {}}, steps: [{id: work, phase: Work, do: {wait: {}}}]}
+  - {id: last, phase: Finish, do: {wait: {}}}
+";
+    let ranges: Vec<_> = own(3, text).summary.phases.into_iter().map(|phase| phase.steps).collect();
+    assert_eq!(ranges, [0..1, 1..4, 4..5]);
+}
+
+#[test]
+fn a_runbook_has_at_most_seven_markers() {
+    let cli = Cli::new();
+    for (count, code) in [(7, 0), (8, 2)] {
+        let steps = (0..count).map(|number| format!("  - {{id: s{number}, phase: Wait, do: {{wait: {{}}}}}}"));
+        cli.write("many.yaml", &format!("title: Many\nsteps:\n{}\n", steps.collect::<Vec<_>>().join("\n")));
+        let ran = cli.run(["runbooks", "check", "./many.yaml"]).code(code);
+        assert_eq!(format!("{}{}", ran.stdout, ran.stderr).contains("at most 7 `phase` markers"), code != 0);
+    }
+}
+
+#[test]
+fn refusals() {
+    let unsafe_restart = "{title: Restart, steps: [{id: restart, hosts: etcd-1, do: {service.restart: {}}}]}";
+    let cases: [(&str, &[&str], &str, Value); 7] = [
+        ("a healthy member while another is down", &["etcd-3"], "replace-member", json!({ "member": "etcd-1" })),
+        ("a restart while another member is down", &["etcd-3"], "restart", json!({ "hosts": "etcd-1" })),
+        ("an unreachable host", &["etcd-3"], "start", json!({ "hosts": "etcd-3" })),
+        ("a stop of all members", &[], "stop", json!({ "hosts": "etcd-1,etcd-2,etcd-3" })),
+        ("an unknown member", &[], "remove-member", json!({ "member": "etcd-7" })),
+        ("a recovery without a backup", &[], "recover-from-backup", json!({})),
+        ("an error in a user's runbook", &[], unsafe_restart, json!({})),
+    ];
+    let screens = cases.map(|(label, down, runbook, parameters)| {
+        let refusals = planned(3, down, runbook, parameters).unwrap_err();
+        let failure = refusals_failure(if runbook == unsafe_restart { "mine" } else { runbook }, &refusals);
+        let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
+        let hint = failure.hint.as_deref();
+        ui.error(ErrorView { what: &failure.what, causes: &failure.causes, hint, exhibit: None });
+        format!("# {label}\n{}", captured.talk())
+    });
+    insta::assert_snapshot!(screens.join("\n"));
+}
