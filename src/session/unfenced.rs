@@ -107,9 +107,10 @@ pub(super) fn forget(plan: &Plan) {
     write(&plan.cluster.name, &hosts);
 }
 
-/// The hosts to ask whether they have been fenced since.
+/// The hosts to ask whether they have been fenced since. Hosts of removed members are left out: they are probably still off, and would
+/// delay every `health`.
 pub(crate) fn hosts(cluster: &str) -> Vec<String> {
-    read(cluster).into_keys().collect()
+    read(cluster).into_iter().filter(|(_, unfenced)| !unfenced.removed).map(|(host, _)| host).collect()
 }
 
 /// The remaining warnings; settled ones are deleted. A host that was removed from the inventory is permanently lost.

@@ -91,7 +91,7 @@ fn what_manual_prints_can_be_typed(world: &World) {
         ("restart etcd-1", "# only if etcd-1 leads".to_owned()),
         ("debug-log on etcd-1", "# set the override debug-log".to_owned()),
         ("update-member etcd-2 --peer-url http://127.0.0.1:29999", "/etcd-2/env: ETCD_LISTEN_PEER_URLS=".to_owned()),
-        ("backup", "# verify backup (the name that step take gives)".to_owned()),
+        ("backup", "# verify backup <name>".to_owned()),
     ] {
         let shown = shown(words);
         assert!(shown.contains(&line), "{words}: no `{line}` in {shown}");
@@ -134,7 +134,7 @@ fn an_etcd_that_ends_at_its_start_is_told_at_once_and_started_at_resume() {
     assert!(begun.elapsed() < Duration::from_secs(60), "{:?}", begun.elapsed());
     let shown = failed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     // Noticed at once, or only during the wait: both messages contain the cause.
-    let (at_once, later) = ("etcd started and ended again", "etcd on etcd-3 is inactive");
+    let (at_once, later) = ("etcd exited after it started", "etcd on etcd-3 is inactive");
     let told = "another process is using an etcd port. Log: discovery failed: listen tcp";
     assert!([at_once, later].iter().any(|seen| shown.contains(&format!("{seen}: {told}"))), "{shown}");
     let _ = failed.says(&["etcdops resume"]);

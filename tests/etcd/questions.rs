@@ -143,7 +143,7 @@ fn a_member_is_chosen_with_the_arrow_keys_or_by_typing_and_a_menu_can_be_left() 
             menu.sees(MENU);
             menu.types(typed);
             let shown = menu.sees("p: full plan] ");
-            let plan = format!("Replace {member} by");
+            let plan = format!("Replace {member} with");
             assert!(shown.contains(&plan), "{settings} {typed:?}: {shown}");
             menu.types("n\r");
             menu.ends(4);
@@ -160,7 +160,7 @@ fn a_member_is_chosen_with_the_arrow_keys_or_by_typing_and_a_menu_can_be_left() 
     }
     // A plan is for scripts too: nothing is asked.
     let bare = world.terminal("replace-member --plan").ends(2);
-    assert!(bare.contains("the members: etcd-1, etcd-2, etcd-3"), "{bare}");
+    assert!(bare.contains("Members: etcd-1, etcd-2, etcd-3"), "{bare}");
     let bare = world.terminal("restart --plan").ends(2);
     assert!(bare.contains("etcdops restart etcd-1"), "{bare}");
     assert_eq!(world.runs(), [Value::Null; 0]);
@@ -171,7 +171,7 @@ fn a_command_without_its_host_asks_for_one() {
     let world = World::new();
     let mut menu = world.terminal("restart");
     let shown = menu.sees(MENU);
-    assert!(shown.contains("On which host?"), "{shown}");
+    assert!(shown.contains("Host to restart"), "{shown}");
     menu.types("cd-2\r");
     let shown = menu.sees("p: full plan] ");
     assert!(shown.contains("Restart etcd on etcd-2"), "{shown}");
@@ -197,13 +197,13 @@ fn a_digit_selects_the_member_whose_name_ends_with_it(world: &World) {
     for digit in ["1", "2", "3"] {
         let mut menu = world.terminal("replace-member --no-backup");
         menu.sees(MENU);
-        let first = menu.sees("etcd-3  cannot be reached");
+        let first = menu.sees("etcd-3  unreachable");
         assert_eq!(first.trim(), ">", "a row starts with its name");
         menu.types(&format!("{digit}\r"));
         menu.sees(&format!("{digit}|"));
         menu.sees(&format!(" etcd-{digit}\r\n"));
         if digit == "3" {
-            assert!(menu.sees("p: full plan] ").contains("Replace etcd-3 by"));
+            assert!(menu.sees("p: full plan] ").contains("Replace etcd-3 with"));
             menu.types("n\r");
         }
         // The quorum does not allow replacing a healthy member.
@@ -250,7 +250,7 @@ fn a_command_asks_for_everything_that_it_was_not_given() {
     size.sees(MENU);
     size.types("3\r");
     let shown = size.sees("playground has 3 members; nothing to do");
-    assert!(shown.contains("as now; can lose 1"), "{shown}");
+    assert!(shown.contains("current size; can lose 1"), "{shown}");
     size.ends(0);
     what_cannot_be_reached_differs_all_the_same(&world);
 

@@ -93,8 +93,9 @@ fn a_command_that_breaks_the_certificates_changes_nothing_in_the_end() {
     let foreign = "cd /etc/etcd/pki && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=x -keyout server.key -out server.crt";
     let failed = lab.etcdops(&["certs", "renew", "--command", foreign, "--yes"]);
     assert_eq!(failed.code, Some(1), "{failed:#?}");
-    let said = failed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("the old certificates are back"), "{said}");
+    let said = format!("{} {}", failed.stdout, failed.stderr);
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains("the old certificates were restored"), "{said}");
     assert_eq!(own(), before);
     lab.etcdops(&["health"]).good();
     client_under_an_intermediate(&lab);

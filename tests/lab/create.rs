@@ -40,7 +40,7 @@ fn a_cluster_is_created_where_a_package_has_started_etcd_and_never_over_data() {
     lab.etcdctl(&["put", "kept", "yes"]);
     settled(&lab);
     let refused = lab.etcdops(&["create-cluster", "--yes"]);
-    assert!(refused.code == Some(3) && refused.stderr.contains("data of clients"), "{refused:#?}");
+    assert!(refused.code == Some(3) && refused.stderr.contains("client data"), "{refused:#?}");
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "kept"]), "yes\n");
 }
 

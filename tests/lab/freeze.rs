@@ -69,7 +69,7 @@ fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
     let quiet = "test ! -e /run/agent.busy; n=$(wc -l </run/agent.runs); sleep 4; test $(wc -l </run/agent.runs) = $n; test $(systemctl is-active etcd) = inactive; grep 4321 /etc/default/etcd";
     let done = held(&format!("{write}{}", run(quiet)));
     assert_eq!(done.code, Some(0), "{done:#?}");
-    assert!(done.stdout.contains("wait for the end of a run of it"), "{}", done.stdout);
+    assert!(done.stdout.contains("its current run"), "{}", done.stdout);
     assert_eq!(is_off(), "", "thawed after success");
     wait_until("the agent comes round again", || lab.exec("etcd-3", "grep -c 4321 /etc/default/etcd; true") == "0\n");
     wait_until("the member that it started is well", || lab.etcdops(&["--config", &config, "health"]).code == Some(0));

@@ -25,6 +25,12 @@ fn tells(lab: &Lab, words: &[&str]) {
     }
 }
 
+#[track_caller]
+fn removed_first(progress: &str, old: &str, new: &str) {
+    let (removed, added) = (progress.find(&format!("Removed {old}")), progress.find(&format!("Added {new}")));
+    assert!(removed.is_some() && removed < added, "{progress}");
+}
+
 fn scheme(lab: &Lab) -> &'static str {
     if lab.folder().join("pki").exists() { "https" } else { "http" }
 }
@@ -35,8 +41,8 @@ fn what_others_must_do_is_told(lab: &Lab, told: &str) {
     let flat = told.split_whitespace().collect::<Vec<_>>().join(" ");
     let exactly = format!("--etcd-servers={}", servers.join(","));
     let ports = ["- etcd-3:2379 + etcd-4:2379", "- etcd-3:2380 + etcd-4:2380"];
-    let still_to_do = "when it answers again, type etcdops remove-member etcd-3";
-    for words in [exactly.as_str(), ports[0], ports[1], still_to_do] {
+    tells(lab, &[exactly.as_str(), ports[0], ports[1]]);
+    for words in ["at etcd-4:2379 instead of etcd-3:2379", "fence it: etcdops remove-member etcd-3"] {
         assert!(flat.contains(words), "{words}: {told}");
     }
 }
@@ -62,7 +68,7 @@ fn all_changes(version: &str, options: &[&str]) {
     let backups: Value = serde_json::from_str(&backups).unwrap();
     assert_eq!(backups["backups"].as_array().map(Vec::len), Some(1), "a backup was taken first: {backups}");
     healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
-    assert!(done.stdout.contains("3→2→3"), "{}", done.stdout);
+    removed_first(&done.stdout, "etcd-3", "etcd-4");
     what_others_must_do_is_told(&lab, &done.stdout);
     let text = fs::read_to_string(&inventory).unwrap();
     let endpoints = text.lines().find(|line| line.contains("endpoints:")).unwrap();
@@ -123,7 +129,7 @@ fn promoted(lab: &Lab) {
     let promote = ["promote-member", "etcd-4", "--yes"];
     lab.etcdops(&promote).good();
     healthy_with(lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
-    assert!(lab.etcdops(&promote).good().contains("a voter already"));
+    assert!(lab.etcdops(&promote).good().contains("already a voter"));
     change(lab, &["remove-member", "etcd-4"]);
 }
 
@@ -160,7 +166,7 @@ fn five_members_bear_the_loss_of_two() {
     }
     serves(&lab);
     let done = change(&lab, &["replace-member", "etcd-5", "--host", "etcd-6"]);
-    assert!(done.stdout.contains("5→4→5"), "{}", done.stdout);
+    removed_first(&done.stdout, "etcd-5", "etcd-6");
     lab.start("etcd-4");
     wait_until("five are healthy", || lab.etcdops(&["health"]).code == Some(0));
     healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4", "etcd-6"]);

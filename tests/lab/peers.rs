@@ -64,7 +64,7 @@ fn a_way_that_etcd_could_not_go_is_found_before_anything_changes() {
     lab.etcdctl(&["member", "add", "etcd-3", "--learner", "--peer-urls=https://etcd-3:2380"]);
     let (done, said) = added(&lab);
     assert_eq!(done.code, Some(0), "{done:#?}");
-    assert!(said.contains("4 ways are open, with the hosts' own peer certificates"), "{said}");
+    assert!(said.contains("4 connections work, with the hosts' own peer certificates"), "{said}");
     assert!(!said.contains("PRIVATE KEY"), "{said}");
     another_name(&lab);
     unseen_from_here(&lab);
@@ -97,7 +97,7 @@ fn unseen_from_here(lab: &Lab) {
     lab.heal("etcd-3");
     let all = format!("{} {}", plan.stdout, plan.stderr);
     let said = all.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("Its unit is active on etcd-3"), "{said}");
+    assert!(said.contains("but etcd is running on etcd-3"), "{said}");
 }
 
 /// Peers whose certificates etcd makes itself have nothing that could be proved beforehand but their ports.

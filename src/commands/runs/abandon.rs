@@ -290,7 +290,7 @@ mod tests {
         };
         let (left, hint) = told("", true).unwrap();
         assert_eq!(left, "member a4 on etcd-4, which the run has added, is a learner that has never started");
-        assert_eq!(hint, "etcdops add-member etcd-4 carries on with it; or take it out: etcdops remove-member a4");
+        assert_eq!(hint, "etcdops add-member etcd-4 completes the addition; or remove it: etcdops remove-member a4");
         assert!(told("", false).unwrap().0.contains("counts as one that is down"));
         assert!(told("etcd-4", true).unwrap().1.contains("promote-member a4"));
         assert_eq!(told("etcd-4", false), None);

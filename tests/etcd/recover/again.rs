@@ -151,7 +151,7 @@ fn a_cold_copy_of_a_stopped_member_starts_nothing() {
     play.control(&["put", "kept", "1"]);
     let _ = play.run(&["stop", "etcd-2", "--yes"]).code(0);
     let taken = play.run(&["backup", "--offline", "etcd-2", "--yes"]).code(0);
-    assert!(taken.stderr.contains("etcd-2: etcd is stopped already, and stays so"), "{taken:?}");
+    assert!(taken.stderr.contains("etcd-2: etcd is already stopped and stays stopped"), "{taken:?}");
     let standing = |host: usize| play.json(&["health"])["members"][host]["status"].clone();
     assert_eq!(standing(1), "unreachable", "nobody has started it");
     let copy = &play.json(&["backups", "list"])["backups"][0];

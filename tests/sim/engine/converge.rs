@@ -75,7 +75,7 @@ fn a_learner_that_has_stopped_is_not_judged_where_a_voter_is_missing() {
     let changes = world.changes();
     let refusals = planned_for(&world, &cluster, 4).unwrap_err();
     let [refusal] = refusals.as_slice() else { panic!("{refusals:#?}") };
-    assert!(refusal.why.contains("etcd-4 is a learner that has started and does not answer"), "{refusal:?}");
+    assert!(refusal.why.contains("etcd-4 is an unreachable learner"), "{refusal:?}");
     let hint = refusal.hint.as_deref().unwrap_or_default();
     assert!(hint.contains(&format!("etcdops remove-member {id}")), "{hint}");
     assert_eq!(world.changes(), changes);

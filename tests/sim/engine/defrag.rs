@@ -66,12 +66,11 @@ fn the_plan_names_the_members_that_are_skipped() {
     let noted = |least: u32| {
         let parameters = BTreeMap::from([("min_gain".to_owned(), json!(least))]);
         let plan = planned(&world, &cluster, "defrag", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
-        let step = plan.steps.iter().find(|step| step.path == "skipped")?;
-        Some(step.calls[0].action.with["text"].as_str().unwrap().to_owned())
+        plan.summary.warnings.into_iter().find(|warning| warning.contains("skipped"))
     };
     assert_eq!(noted(10), None);
-    let text = noted(50).expect("a note");
-    assert!(text.contains("less than 50 % of the database is free: etcd-1, etcd-2, etcd-3."), "{text}");
+    let text = noted(50).expect("a warning");
+    assert!(text.contains("50% reclaimable space are skipped: etcd-1, etcd-2, etcd-3."), "{text}");
 }
 
 #[test]
@@ -79,7 +78,7 @@ fn the_plan_says_where_the_disk_cannot_be_looked_at() {
     let (world, mut cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let noted = |cluster: &ClusterConfig| {
         let plan = planned(&world, cluster, "defrag", &all(false)).unwrap_or_else(|why| panic!("{why:#?}"));
-        plan.steps.iter().any(|step| step.path == "unmeasured")
+        plan.summary.warnings.iter().any(|warning| warning.contains("could not be checked"))
     };
     assert!(!noted(&cluster));
     cluster.hosts.clear();

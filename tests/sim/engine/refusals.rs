@@ -254,7 +254,7 @@ fn only_a_healthy_voter_is_planned_to_lead() {
     assert!(plan("etcd-2").is_ok());
     refused(&world, plan("etcd-4"), &["there is no member `etcd-4`"]);
     world.stop_etcd("etcd-2");
-    refused(&world, plan("etcd-2"), &["etcd-2 cannot lead: only a healthy voter can"]);
+    refused(&world, plan("etcd-2"), &["etcd-2 cannot become leader"]);
 }
 
 #[test]
@@ -265,7 +265,7 @@ fn a_member_on_an_unknown_host_is_named_and_must_be_accepted() {
     let refusals = refused(
         &world,
         prepared,
-        &["the member at http://etcd-2:2380 reaches etcd-4 cannot be proved", "--accept peers"],
+        &["cannot verify that the member at http://etcd-2:2380 reaches etcd-4", "--accept peers"],
     );
     assert_eq!(refusals.len(), 1, "{refusals:#?}");
     let plan = accepting(&world, &cluster, ("add-member", &adding()), &["peers".to_owned()]).unwrap();
@@ -320,15 +320,9 @@ fn a_member_that_only_this_machine_cannot_see_is_not_taken_for_dead() {
         let mut parameters = with(&[("member", "etcd-3"), ("host", "etcd-4")]);
         parameters.insert("take_backup".to_owned(), json!(false));
         let plan = planned(world, &cluster, "replace-member", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
-        let texts: Vec<String> = plan
-            .steps
-            .iter()
-            .filter(|step| ["alive", "running", "stopped"].contains(&step.path.as_str()))
-            .map(|step| format!("{}: {}", step.path, step.calls[0].action.with))
-            .collect();
-        texts.join("\n")
+        plan.summary.warnings.join("\n")
     };
-    assert!(replacing(&world.fork()).contains("It answers as healthy"));
+    assert!(replacing(&world.fork()).contains("etcd-3 is healthy"));
     // Its client port leads elsewhere; it votes all the same.
     let moved = world.fork();
     let text = moved.read_file("etcd-3", ENV).unwrap().replace("http://etcd-3:2379", "http://10.0.0.3:2379");
@@ -336,11 +330,11 @@ fn a_member_that_only_this_machine_cannot_see_is_not_taken_for_dead() {
     moved.kill_etcd("etcd-3");
     moved.pass(Duration::from_secs(30));
     let asked = replacing(&moved);
-    assert!(asked.contains("running: ") && asked.contains("\"typed\":\"etcd-3\""), "{asked}");
+    assert!(asked.contains("etcd-3 may still be alive"), "{asked}");
     world.stop_etcd("etcd-3");
     world.pass(Duration::from_secs(30));
     let told = replacing(&world);
-    assert!(told.contains("etcdops start etcd-3") && !told.contains("is not dead"), "{told}");
+    assert!(told.contains("etcdops start etcd-3") && !told.contains("alive"), "{told}");
 }
 
 #[test]
@@ -482,7 +476,11 @@ fn a_quorum_that_is_out_of_sight_is_neither_taken_for_lost_nor_put_at_stake() {
     }
     let mut leaving = with(&[("member", "etcd-3")]);
     leaving.insert("take_backup".to_owned(), json!(false));
-    let refusals = refused(&world, planned(&world, &cluster, "remove-member", &leaving), &["a read proves a quorum"]);
+    let refusals = refused(
+        &world,
+        planned(&world, &cluster, "remove-member", &leaving),
+        &["some of its members are unreachable from here"],
+    );
     let hints = refusals.iter().filter_map(|one| one.hint.as_deref());
     assert!(!hints.into_iter().any(|hint| hint.contains("etcdops recover")), "{refusals:#?}");
 }

@@ -133,7 +133,7 @@ fn a_removal_is_done_when_every_member_knows_of_it() {
     assert!(is_done(ending.as_ref()), "{ending:?}\n{text}");
     let (ending, text) = behind(3600);
     assert!(!is_done(ending.as_ref()), "{text}");
-    assert!(text.contains("the member list of etcd-2 is another one"), "{text}");
+    assert!(text.contains("the member list of etcd-2 differs"), "{text}");
 }
 
 /// When the removal begins, another member leads.

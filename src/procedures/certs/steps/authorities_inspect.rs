@@ -248,7 +248,10 @@ mod tests {
             panic!("both are in use");
         };
         assert_eq!((&found["changed"], &found["dropped"]), (&json!(false), &json!("")));
-        assert_eq!(found["uses"], "new has issued those of etcd-1, a client; old has issued those of etcd-2");
+        assert_eq!(
+            found["uses"],
+            "new issued the certificates of etcd-1, a client; old issued the certificates of etcd-2"
+        );
         let Ok(found) = probed(&action, &[host(new.issue("etcd-1")), host(new.issue("etcd-2"))]) else {
             panic!("one is in use");
         };
@@ -287,7 +290,7 @@ mod tests {
         };
         let of_client = found(new.issue("etcd-1"), lower.issue("client") + &intermediates, &roots);
         assert_eq!(of_client["changed"], false);
-        assert_eq!(of_client["uses"], "new has issued those of etcd-1; old has issued those of a client");
+        assert_eq!(of_client["uses"], "new issued the certificates of etcd-1; old issued the certificates of a client");
         let of_host = found(lower.issue("etcd-1") + &intermediates, new.issue("client"), &roots);
         assert_eq!(of_host["changed"], false);
         let in_bundle = found(new.issue("etcd-1"), lower.issue("client"), &(roots.clone() + &intermediates));

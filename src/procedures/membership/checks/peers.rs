@@ -284,7 +284,7 @@ mod tests {
         let Ok(saw) = judged(&[good(), good(), good()]) else {
             panic!("all is well");
         };
-        assert_eq!(saw, "2 ways are open, with the hosts' own peer certificates");
+        assert_eq!(saw, "2 connections work, with the hosts' own peer certificates");
         assert!(matches!(judged(&[good(), refused(), good()]), Err(Unmet::No { .. })));
         assert!(matches!(judged(&[good(), good(), refused()]), Err(Unmet::No { .. })), "it listened");
         let Ok(saw) = judged(&[seen(Nothing, None), good(), refused()]) else {

@@ -62,10 +62,7 @@ fn a_lease_that_the_host_gave_up_is_not_told_as_one_that_will_end() {
     };
     let summary_of = |service: &ServiceSeen| summary(service, "etcd-1", "debug");
     assert!(service.lease_is_armed("debug-log"));
-    assert_eq!(
-        summary_of(&service),
-        "active, log level debug; debug-log taken back by the host at 2026-11-20T13:30:00Z"
-    );
+    assert_eq!(summary_of(&service), "active, log level debug; the host reverts debug-log at 2026-11-20T13:30:00Z");
     let since = "2026-11-20T19:30:30Z".to_owned();
     service.leases_given_up.insert("debug-log".to_owned(), since);
     assert!(!service.lease_is_armed("debug-log"));

@@ -121,7 +121,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 label: "that is alive, on its own host",
                 sizes: &[1, 2, 3, 4, 5, 6, 7],
                 refused: |size, _| size == 1,
-                refusal: "is the only voter; without it there is no cluster",
+                refusal: "is the only voter and cannot be removed",
                 parameters: |size| json!({ "member": host(size), "take_backup": false }),
                 ..PLAIN
             },
