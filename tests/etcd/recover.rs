@@ -117,7 +117,7 @@ fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done
     for number in 0..20 {
         play.control(&["put", &format!("key{number}"), "value"]);
     }
-    let _ = play.run(&["recover"]).code(0).says(&["The cluster is healthy: there is nothing to recover."]);
+    let _ = play.run(&["recover"]).code(0).says(&["playground is healthy. There is nothing to recover."]);
     let _ = play.run(&["recover", "--yes"]).code(0);
     assert_eq!(play.runs(), 0, "nothing was begun");
 
@@ -126,23 +126,26 @@ fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done
     play.crash();
     let shown = play.answering("recover", &[(MENU, ESC)], 4);
     for words in [
-        "start what is stopped: etcd-1, etcd-2 and etcd-3 (recommended)",
-        "loses: nothing",
-        "etcdops recover --from-backup",
-        "no later revision is known",
+        "Checking all hosts and backups",
+        "Start etcd-1, etcd-2 and etcd-3",
+        "loses nothing (recommended)",
+        "Restore the backup from",
         "declined; nothing was changed",
     ] {
         assert!(shown.contains(words), "{words}\n{shown}");
     }
-    let shown = play.answering("recover", &[(MENU, "1"), (PLAN, "n")], 4);
+    let shown = play.answering("recover", &[(MENU, ""), (PLAN, "n")], 4);
     assert!(shown.contains("nothing was changed"), "{shown}");
     let asked = play.run(&["recover"]).code(3);
-    let asked = asked.says(&["no terminal", "nothing was changed", "etcdops recover --start"]);
-    assert!(asked.stdout.contains("start what is stopped"), "{}", asked.stdout);
+    let asked = asked.says(&["not a terminal", "nothing was changed", "etcdops recover --start"]);
+    let options = ["Start etcd-1, etcd-2 and etcd-3 (recommended)", "etcdops recover --from-backup", "(none known)"];
+    let _ = asked.shows(&options);
+    let _ = play.run(&["recover", "--plan"]).code(0).shows(&options);
+    play.answering("recover --plan", &[], 0);
     assert_eq!(play.runs(), runs, "nothing was begun");
     assert!(matches!(play.run(&["health"]).code, 11 | 12), "nobody was started");
 
-    play.answering("recover", &[(MENU, "1"), (PLAN, "y")], 0);
+    play.answering("recover", &[(MENU, ""), (PLAN, "y")], 0);
     let keys = || {
         let listed = play.control(&["get", "--prefix", "--keys-only", "key"]);
         listed.lines().filter(|line| !line.is_empty()).count()
@@ -167,8 +170,10 @@ fn foreign(play: &Play, name: &str) -> String {
 fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_word() {
     let play = Play::up();
     play.control(&["put", "ours", "1"]);
-    let _ = play.run(&["backup", "--yes"]).code(0);
+    let quiet = play.run(&["backup", "--yes", "-q"]).code(0);
     let own = play.backups().remove(0);
+    assert_eq!((quiet.stdout, quiet.stderr), (format!("{own}\n"), String::new()));
+    assert!(own.ends_with("-snapshot"), "{own}");
     let file = foreign(&play, "by-hand.db");
     let from_file = ["recover", "--from-backup", &file];
     let and = |more: &[&'static str]| -> Vec<String> {
@@ -182,7 +187,7 @@ fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_wor
     let flat = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(flat.contains(strange) && flat.contains("--accept backup"), "{flat}");
     let accepted = play.0.run(and(&["--accept", "backup", "--plan"])).code(0);
-    let _ = accepted.shows(&["by-hand"]).says(&["is not in the library yet"]);
+    let _ = accepted.shows(&["by-hand"]).says(&["is not in the backup store yet"]);
     let _ = play.0.run(and(&["--accept", "backup", "--manual"])).code(0);
     let kept = play.0.run(and(&["--accept", "backup", "--plan-out", "plan.json"])).code(3);
     let _ = kept.says(&["etcdops backups add", "nothing was changed"]);
@@ -191,20 +196,20 @@ fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_wor
     // Added once, the same command goes as far each time.
     for _ in 0..2 {
         let asked = play.0.run(and(&["--accept", "backup"])).code(3);
-        let _ = asked.says(&["is in the library as by-hand", "no terminal"]);
+        let _ = asked.says(&["is in the backup store as by-hand", "not a terminal"]);
         assert_eq!(play.backups().len(), 2);
     }
     let copy = play.0.work().join("another-name.db");
     fs::copy(&file, &copy).unwrap();
     let copy = copy.to_string_lossy().into_owned();
     let same = play.run(&["recover", "--from-backup", &copy, "--accept", "backup", "--plan"]);
-    let _ = same.code(0).says(&["is in the library as by-hand"]);
+    let _ = same.code(0).says(&["is in the backup store as by-hand"]);
     fs::remove_file(&file).unwrap();
     let other = foreign(&play, "by-hand.db");
     let _ = play
         .run(&["recover", "--from-backup", &other, "--plan"])
         .code(3)
-        .says(&[strange, "without --plan it is added first, as by-hand-2"]);
+        .says(&[strange, "Without --plan it is added first, as by-hand-2"]);
 
     // Newer than ours, and never chosen automatically: neither while members answer nor if none does.
     let chosen = || {
@@ -234,8 +239,10 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
         assert_eq!(play.run(&["health"]).code, 0);
     };
     play.control(&["put", "first", "1"]);
-    let _ = play.run(&["backup", "--offline", "etcd-2", "--yes"]).code(0);
+    let _ = play.run(&["backup", "--offline"]).code(2).says(&["etcdops backup --offline etcd-1"]);
+    play.answering("backup --offline", &[(MENU, "etcd-2"), (PLAN, "y")], 0);
     let cold = play.backups().remove(0);
+    assert!(cold.ends_with("-cold-etcd-2"), "{cold}");
     play.control(&["put", "second", "2"]);
     // etcd writes its database for it.
     let saved = play.0.work().join("saved.db").to_string_lossy().into_owned();
@@ -248,7 +255,7 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     let _ = play
         .run(&["recover", "--from-backup", &cold, "--yes"])
         .code(0)
-        .says(&["is a data directory", &format!("its database is in the library as {cold}-db")]);
+        .says(&["is a data directory", &format!("Extracted its database as {cold}-db")]);
     keys(&["first"]);
 
     // The database of a member that had stopped, by its path: it comes into the library, and back from there. It is from before the restore.
@@ -258,7 +265,7 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(shown.contains("if it was copied while etcd ran, its last changes may be missing"), "{shown}");
     let from_file = [&from_file[..], &["--yes"]].concat();
-    let _ = play.run(&from_file).code(0).says(&["is in the library as stopped"]);
+    let _ = play.run(&from_file).code(0).says(&["is in the backup store as stopped"]);
     keys(&["first", "second"]);
     let made = play.json(&["backups", "show", "stopped"]);
     assert_eq!(made["form"], "database", "{made:#}");
@@ -267,6 +274,6 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     play.crash();
     let folder = play.folder("etcd-1").join("data").to_string_lossy().into_owned();
     let from_folder = play.run(&["recover", "--from-backup", &folder, "--yes"]).code(0);
-    let _ = from_folder.says(&["its database is in the library as data-db"]);
+    let _ = from_folder.says(&["Extracted its database as data-db"]);
     keys(&["first", "second"]);
 }

@@ -58,15 +58,15 @@ fn nothing_is_left(cli: &Cli) -> bool {
 fn a_rehearsal_shows_the_times_and_leaves_nothing() {
     let (etcds, cli) = backed_up();
     let _ = cli.run(["rehearse", "--plan"]).code(0).shows(&[
-        "member, etcd 3.5.35",
+        "etcd 3.5.35",
         "recover --from-backup",
-        "Different in a real recovery:",
+        "Differences in a real recovery:",
     ]);
     assert!(drafts(&cli).is_empty());
     let done = cli.run(["rehearse"]).code(0).shows(&[
         "The recovery took ",
         "of them without service",
-        "Different in a real one:",
+        "Differences in a real recovery:",
     ]);
     assert!(!done.stderr.contains("etcdops resume"), "{done:?}");
     assert!(nothing_is_left(&cli));

@@ -70,7 +70,7 @@ Keys
   + /registry/secrets/shop/token
 ";
         let plan = cli.run(words.iter().chain(&["--plan"])).code(0);
-        let plan = plan.shows(&["add 2 keys, change 1 key", "loses: the present values of 1 key", keys]);
+        let plan = plan.shows(&["add 2, change 1, delete 0", "the current values of 1 key", keys]);
         assert!(plan.stdout.contains("deletes an object whose owner"), "{}", plan.stdout);
         let refused = cli.run(words).code(3);
         let _ = refused.says(&["not a terminal"]);
@@ -113,7 +113,7 @@ fn extra_keys_go_only_if_asked_for_and_keys_of_a_lease_are_left_out() {
     assert_eq!(seen, ["", "", "held"]);
     let _ = run(&["--leased"]);
     assert_eq!(value(&etcds, "/app/lock"), "held");
-    let _ = cli.run(["restore-keys", "--from", "before"]).code(2).says(&["which keys?"]);
+    let _ = cli.run(["restore-keys", "--from", "before"]).code(2).says(&["no keys selected"]);
     // A mistyped prefix deletes nothing.
     etcds.control(0, &["put", "/ap/other", "1"]);
     let words = ["restore-keys", "--prefix", "/ap/", "--from", "leased", "--delete-extra", "--yes"];
@@ -151,7 +151,7 @@ fn leased_keys_in_the_cluster_are_neither_overwritten_nor_deleted() {
         let values = || ["/app/a", "/app/extra", "/app/leader", "/app/lock"].map(|key| value(&etcds, key));
 
         let plan = cli.run(words.iter().chain(&["--plan"])).code(0);
-        let _ = plan.shows(&["change 1 key, delete 1 key", "belong to a lease"]);
+        let _ = plan.shows(&["change 1, delete 1", "belong to a lease"]);
         let _ = cli.run(words.iter().chain(&["--yes"])).code(0);
         assert_eq!(values(), ["1", "", "elected", "held"], "{version}");
         assert_eq!(attached_keys(&etcds, &lease), ["/app/leader", "/app/lock"], "{version}");

@@ -84,7 +84,7 @@ fn what_recover_offers_works_and_loses_what_it_says() {
     done(&went);
     let said = flat(&went);
     for left in [
-        "Continue with: etcdops backup, then etcdops recover --from-backup --members etcd-",
+        "etcdops backup && etcdops recover --from-backup --members etcd-",
         "If it is interrupted, continue with: etcdops recover --from-backup 20",
     ] {
         assert!(said.contains(left), "no `{left}` in {said}");

@@ -53,7 +53,7 @@ fn data_that_was_moved_away_comes_back_beside_its_separate_log() {
     let seen = lab.etcdops(&["recover", "--plan", "--timeout", "30s"]);
     let text = flat(&seen.stdout);
     for part in
-        ["/var/lib/etcd/default.1 on etcd-1, which fits the log", "/var/lib/etcd-before on etcd-3", "loses: nothing"]
+        ["/var/lib/etcd/default.1 on etcd-1 (matches the WAL)", "/var/lib/etcd-before on etcd-3", "loses: nothing"]
     {
         assert!(text.contains(part), "no `{part}` in {text}");
     }
@@ -126,10 +126,10 @@ fn a_cluster_that_began_again_in_another_folder_gets_its_old_data_back() {
     }
     let refused = lab.etcdops(&["recover", "--start", "--yes", "--timeout", "30s"]);
     assert_eq!(refused.code, Some(3), "{refused:#?}");
-    assert!(flat(&refused.stderr).contains("began again without its data"), "{refused:#?}");
+    assert!(flat(&refused.stderr).contains("wiped or rolled back"), "{refused:#?}");
     let done = lab.etcdops(&["recover", "--yes", "--timeout", "30s"]);
     assert_eq!(done.code, Some(0), "{done:#?}");
-    assert!(flat(&done.stdout).contains("put the old data back: /var/lib/etcd/default on etcd-1"), "{done:#?}");
+    assert!(flat(&done.stdout).contains("Found the old data: /var/lib/etcd/default on etcd-1"), "{done:#?}");
     let keys = lab.etcdctl(&["get", "--prefix", "key", "--keys-only"]);
     assert_eq!(keys.lines().filter(|line| !line.is_empty()).count(), 50);
     assert_eq!(lab.etcdops(&["health", "--timeout", "30s"]).code, Some(0), "the data is not missed any more");

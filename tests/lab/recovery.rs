@@ -85,12 +85,7 @@ fn plan_of(lab: &Lab, arguments: &[&str]) -> Value {
     let text = fs::read_to_string(&path).unwrap();
     let plan: Value = serde_json::from_str(&text).unwrap();
     let run = plan["run"].as_str().unwrap();
-    let (before, _) = text.split_once(" before this run").unwrap();
-    let age = before.rsplit(", ").next().unwrap();
-    let text = text
-        .replace(run, "RUN")
-        .replace(&format!("{age} before this run"), "AGE before this run")
-        .replace(&format!("{age} ago"), "AGE ago");
+    let text = text.replace(run, "RUN");
     let plan: Value = serde_json::from_str(&text).unwrap();
     // Measured values, such as free space, differ from moment to moment.
     serde_json::json!([plan["runbook"], plan["parameters"], plan["steps"]])
@@ -98,9 +93,8 @@ fn plan_of(lab: &Lab, arguments: &[&str]) -> Value {
 
 /// The operator does not type the name; a host lacks what a restore needs, or its certificates have ended: etcd runs on everywhere.
 fn nothing_is_touched(lab: &Lab) {
-    let scripts: [&[(&str, &str)]; 2] = [&[(TYPE_NAME, "")], &[(TYPE_NAME, "y"), (TYPE_NAME, "")]];
-    for answers in scripts {
-        answering(lab.bastion(), "recover --from-backup", answers, 4);
+    for answer in ["", "y"] {
+        answering(lab.bastion(), "recover --from-backup", &[(TYPE_NAME, answer)], 4);
         assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
     }
     let taken = tools::take(lab, &HOSTS);
@@ -156,8 +150,7 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
     untouched(&lab, &lab.etcdops(&foreign), "is of cluster");
     // Accepted beforehand, the cluster's name must still be typed.
     let asked = format!("recover --from-backup {backup} --accept backup");
-    let until_typed = [(TYPE_NAME, "")];
-    answering(lab.bastion(), &asked, &until_typed, 4);
+    answering(lab.bastion(), &asked, &[(TYPE_NAME, "")], 4);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
 
     // Killed on the way, with its data intact: it continues, and the old data is kept.
@@ -311,8 +304,7 @@ fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
     let said = format!("{}{}", done.stdout, done.stderr);
     assert_eq!(done.code, Some(0), "{said}");
     let flat = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    for words in ["at least 1 revision", "raised by 1000000000", "Still stopped and fenced: etcd-2, etcd-3", "20 keys"]
-    {
+    for words in ["at least 1 revision", "at revision 10000000", "etcd stays fenced on etcd-2 and etcd-3"] {
         assert!(flat.contains(words), "{words}\n{said}");
     }
     let run = run_id(lab.bastion());

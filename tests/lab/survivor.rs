@@ -169,7 +169,7 @@ fn the_newer_of_two_survivors_is_taken_and_old_members_stay_out(lab: &Lab) {
         [&["recover", "--from-survivor"], survivor, &["--yes"], dead].concat()
     };
     // The copy that is behind, whatever its term; without a word on the dead; one of them being alive.
-    refused(&lab.etcdops(&from("etcd-1", &gone)), &["the copy on etcd-2 is newer"]);
+    refused(&lab.etcdops(&from("etcd-1", &gone)), &["the data on etcd-2 is newer"]);
     refused(&lab.etcdops(&from("etcd-2", &gone[..4])), &["etcd-5 cannot be read and may be newer", "--dead etcd-5"]);
     lab.start("etcd-5");
     refused(&lab.etcdops(&from("", &gone)), &["etcd-5 is not dead"]);
@@ -240,7 +240,7 @@ fn one_of_three_becomes_three(lab: &Lab, members: [&str; 3]) {
     done(&lab.etcdops(&["debug-log", "on", survivor, "--yes"]));
     cut_power(lab, lost);
     let said = recover_without(lab, lost);
-    for words in ["NOT fenced", lost[0], lost[1]] {
+    for words in ["off the network", lost[0], lost[1]] {
         assert!(said.contains(words), "{words}\n{said}");
     }
     healthy(lab, &[survivor]);

@@ -62,7 +62,7 @@ fn v2_data_comes_back_from_a_cold_copy_after_the_loss_of_everything() {
             );
         }
         let asked = lab.etcdops(&["recover", "--from-backup", "--yes"]);
-        assert!(asked.code == Some(2) && asked.stderr.contains("which backup?"), "{asked:?}");
+        assert!(asked.code == Some(2) && asked.stderr.contains("cannot choose a backup"), "{asked:?}");
         let name = cold["name"].as_str().unwrap();
         is_offered(&lab, name, snapshot);
         let done = lab.etcdops(&["recover", "--from-backup", name, "--yes"]);

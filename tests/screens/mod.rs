@@ -3,5 +3,6 @@ mod health;
 mod help;
 mod plan;
 mod progress;
+mod recover;
 mod runs;
 mod setup;

@@ -12,8 +12,9 @@ use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::observed::Remembered;
 use etcdops::cluster::version::Version;
 use etcdops::engine::plan::request::{Refusal, Request};
+use etcdops::engine::plan::summary::NextStep;
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::consent::questions;
+use etcdops::engine::run::consent::{QuestionKind, questions};
 use etcdops::engine::run::prepare::prepare;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
@@ -87,14 +88,16 @@ fn backed_up(version: Version) -> (World, ClusterConfig) {
     (world, cluster)
 }
 
-/// The question about what is lost.
+/// The data loss and the warnings.
 fn loss(plan: &Plan) -> String {
-    questions(plan, &State::default())[1].text.clone()
+    let summary = &plan.summary;
+    summary.data_loss.iter().chain(&summary.warnings).cloned().collect::<Vec<_>>().join("\n")
 }
 
-/// The closing note.
+/// The next steps, each with its command.
 fn afterwards(plan: &Plan) -> String {
-    plan.steps.last().unwrap().calls[0].action.with["text"].as_str().unwrap().to_owned()
+    let line = |next: &NextStep| format!("{} {}", next.text, next.command.as_deref().unwrap_or_default());
+    plan.summary.next_steps.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// The result of the condition.
@@ -103,7 +106,7 @@ fn saw(plan: &Plan, condition: &str) -> String {
     plan.requires.iter().find(of).unwrap().saw.clone()
 }
 
-const RISING: &str = "If they return together they form the old quorum";
+const RISING: &str = "they form a second cluster with stale data";
 
 #[test]
 fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
@@ -117,8 +120,8 @@ fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
     let one = Asked { dead: &["etcd-3"], ..Asked::default() };
     let plan = one.planned(&world, &cluster);
     assert_eq!(plan.parameters["members"], json!(["etcd-1", "etcd-2"]));
-    assert_eq!(saw(&plan, "dead"), "no answer; given up and NOT fenced: etcd-3");
-    assert!(!afterwards(&plan).contains(RISING));
+    assert_eq!(saw(&plan, "dead"), "no response; declared dead and NOT fenced: etcd-3");
+    assert!(!loss(&plan).contains(RISING) && afterwards(&plan).contains("Keep etcd-3 off the network"));
     // Asked for by name all the same.
     let both = Asked { dead: &["etcd-3"], parameters: json!({"members": "etcd-2,etcd-3"}), ..Asked::default() };
     let why = both.refused(&world, &cluster, "etcd-3 is declared dead").why;
@@ -131,8 +134,9 @@ fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
     let plan = two.planned(&world, &cluster);
     assert_eq!(plan.parameters["members"], json!(["etcd-1"]));
     assert!(saw(&plan, "dead").contains(RISING), "{}", saw(&plan, "dead"));
-    let note = afterwards(&plan);
-    assert!(note.contains(RISING) && note.starts_with("Lost: everything written after"), "{note}");
+    let told = loss(&plan);
+    assert!(told.contains(RISING) && told.starts_with("writes since the backup"), "{told}");
+    assert!(afterwards(&plan).contains("Grow back to 3 members etcdops add-member"), "{}", afterwards(&plan));
 
     // The backup, or an earlier look, is the only source of the membership.
     world.stop_etcd("etcd-1");
@@ -157,7 +161,7 @@ fn a_v2_backup_goes_without_the_dead_and_says_what_they_could_do() {
     assert!(refusal.hint.unwrap().contains("--dead etcd-1 --dead etcd-2"));
     let plan = asked(&["etcd-1", "etcd-2"]).planned(&world, &cluster);
     assert_eq!(plan.parameters["host"], "etcd-3");
-    assert!(saw(&plan, "dead").contains(RISING) && afterwards(&plan).contains(RISING));
+    assert!(saw(&plan, "dead").contains(RISING) && loss(&plan).contains(RISING));
 }
 
 #[test]
@@ -171,7 +175,9 @@ fn a_snapshot_does_not_take_the_place_of_v2_data_without_typed_consent() {
     let accepted = Asked { accept: &["v2_data"], ..Asked::default() };
     let plan = accepted.planned(&world, &cluster);
     let typed = questions(&plan, &State::default()).pop().unwrap();
-    assert!(typed.detail.iter().any(|line| line.contains(words)), "{typed:?}");
+    assert_eq!(typed.kind, QuestionKind::TypedPlan(cluster.name.clone()));
+    assert!(plan.requires.iter().any(|check| check.accepted && check.saw.contains(words)));
+    assert!(loss(&plan).contains("all data of the v2 API"), "{}", loss(&plan));
 }
 
 #[test]
@@ -239,7 +245,7 @@ fn whose_a_backup_is_is_not_guessed_when_no_member_answers() {
 fn the_question_tells_of_passwords_and_of_keys_that_are_gone() {
     let (world, mut cluster) = backed_up(V35);
     let plain = loss(&Asked::default().planned(&world, &cluster));
-    assert!(!plain.contains("passwords") && !plain.contains("Beware"), "{plain}");
+    assert!(!plain.contains("passwords") && !plain.contains("Check the backup"), "{plain}");
     world.change_backups(|all| {
         let mut before = all[0].clone();
         before.manifest.name = "before".to_owned();
@@ -251,15 +257,15 @@ fn the_question_tells_of_passwords_and_of_keys_that_are_gone() {
     });
     let told = loss(&Asked::default().planned(&world, &cluster));
     for words in [
-        "Users and passwords are again those of the backup; etcdops will log in as: no user",
-        "Beware: it holds 10 keys, and backup before before it",
+        "Users and passwords revert to those in the backup. etcdops connects without a user",
+        "Check the backup: it holds 10 keys, and backup before before it",
         "1,000 keys: more than a fifth is gone",
     ] {
         assert!(told.contains(words), "{words}\n{told}");
     }
     cluster.auth.user = Some("root".to_owned());
     let told = loss(&Asked::default().planned(&world, &cluster));
-    let words = "Users and passwords are again those of the backup; etcdops will log in as: root";
+    let words = "Users and passwords revert to those in the backup. etcdops connects as root";
     assert!(told.contains(words), "{told}");
 }
 

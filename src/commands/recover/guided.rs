@@ -84,6 +84,9 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     // A run that has not ended blocks every other one: it is reported before any question.
     marked_runs::refuse_if_unfinished(&marked_runs::find(context, &left, &transport).await)?;
     drop(transport);
+    if listing == Listing::Menu && choices.possible().next().is_some() {
+        context.ui.talk("");
+    }
     if only_lists {
         if choices.possible().next().is_some() {
             context.ui.say("Add --plan to one of these commands to see its plan.");

@@ -45,7 +45,8 @@ impl Plan {
     /// The declared data loss, or else the loss that follows from the actions.
     pub fn data_loss(&self, open: &[OpenStep<'_>]) -> DataLoss {
         let mut calls = open.iter().flat_map(|(_, step)| &step.calls);
-        if let Some(lost) = self.summary.data_loss.clone().or_else(|| calls.find_map(lost_writes)) {
+        let derived = || calls.find_map(lost_writes).filter(|_| !self.has_complete_summary());
+        if let Some(lost) = self.summary.data_loss.clone().or_else(derived) {
             return DataLoss::Lost(lost);
         }
         // Changes to the files of some members lose no writes while a majority keeps serving.

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{MEMBERS, PLAN, Play};
-use crate::support::terminal::MENU;
+use crate::support::terminal::{MENU, TYPE_NAME};
 use crate::support::wait_until;
 
 /// As far as a recovery goes before it is broken off: everybody is stopped and fenced, one copied, and nothing else has happened.
@@ -48,8 +48,8 @@ fn a_recovery_that_is_given_up_leaves_a_way_back_that_loses_nothing() {
         "etcd-1 still has",
     ]);
     let _ = play.run(&["start", "etcd-1", "--yes"]).code(3);
-    let shown = play.answering("recover", &[(MENU, "1"), (PLAN, "y")], 0);
-    assert!(shown.contains("fenced by a recovery that did not end: etcd-1, etcd-2 and etcd-3"), "{shown}");
+    let shown = play.answering("recover", &[(MENU, ""), (PLAN, "y")], 0);
+    assert!(shown.contains("An unfinished recovery fenced etcd-1, etcd-2 and etcd-3"), "{shown}");
     assert_eq!((keys(&play).as_str(), play.run(&["health"]).code), ("early late", 0));
 }
 
@@ -129,19 +129,16 @@ fn the_same_file_is_not_restored_twice_without_a_word() {
     assert_eq!((play.runs(), keys(&play).as_str()), (runs, "kept since"));
 }
 
-/// The number shown next to an option selects that option.
 #[test]
-fn a_way_has_one_number() {
+fn the_menu_leads_to_the_plan_of_the_chosen_option() {
     let play = Play::up();
     play.control(&["put", "kept", "1"]);
     let _ = play.run(&["backup", "--yes"]).code(0);
     play.crash();
     wiped(&play, &MEMBERS[1..]);
-    let shown = play.answering("recover", &[(MENU, "2"), (crate::support::terminal::TYPE_NAME, "")], 4);
-    assert!(shown.contains("- start what is stopped") && shown.contains("1. survivor etcd-1"), "{shown}");
-    let (_, of_two) = shown.split_once("2. backup ").expect("the second way is the backup");
-    let backup = of_two.split(' ').next().unwrap();
-    assert!(shown.contains(&format!("back from {backup}")), "{shown}");
+    let shown = play.answering("recover", &[(MENU, "backup"), (TYPE_NAME, "")], 4);
+    assert!(shown.contains("Cannot start the stopped members") && shown.contains("(force-new-cluster)"), "{shown}");
+    assert!(shown.contains(&format!("from backup {}", play.backups()[0])), "{shown}");
 }
 
 /// A member was stopped for a reason. The copy is also taken without a quorum, and none of it stays on the host.

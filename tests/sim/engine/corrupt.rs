@@ -169,7 +169,7 @@ fn a_recovery_from_a_survivor_warns_about_its_data_and_disarms_the_alarm() {
         setting.0.wipe_data(host);
     }
     let plan = prepared(&setting, "recover-from-survivor", json!({})).unwrap();
-    assert!(format!("{:?}", plan.steps).contains("is suspect. It has a CORRUPT alarm"));
+    assert!(plan.summary.warnings.concat().contains("is suspect. It has a CORRUPT alarm"));
     run(&setting, "recover-from-survivor", json!({}));
     run(&setting, "backup", json!({}));
     assert_eq!(newest_backup(&setting.0).content.alarms, Vec::<String>::new());

@@ -36,8 +36,10 @@ fn hosts_of(plan: &Plan, path: &str) -> Vec<String> {
     step.calls.iter().filter_map(|call| call.host.clone()).collect()
 }
 
-fn last_note(plan: &Plan) -> String {
-    plan.steps.last().unwrap().calls[0].action.with["text"].to_string()
+/// The data loss and the warnings.
+fn warnings(plan: &Plan) -> String {
+    let summary = &plan.summary;
+    summary.data_loss.iter().chain(&summary.warnings).cloned().collect::<Vec<_>>().join("\n")
 }
 
 #[test]
@@ -92,10 +94,7 @@ fn a_host_without_etcd_is_neither_stopped_nor_in_the_way() {
     }
     let plan = recovered(&lost, &cluster, "recover-from-survivor", &[]);
     assert_eq!(hosts_of(&plan, "frozen/clients/old/stop"), ["etcd-1", "etcd-2", "etcd-3"]);
-    assert!(
-        last_note(&plan)
-            .contains("Nothing was stopped or fenced on hosts without a unit of etcd, or with a masked one: etcd-4")
-    );
+    assert!(warnings(&plan).contains("missing or masked on etcd-4, so nothing is fenced"));
 
     // etcd was taken from it, its data was not.
     world.stop_etcd("etcd-3");
@@ -110,7 +109,7 @@ fn a_host_without_etcd_is_neither_stopped_nor_in_the_way() {
     assert!(refusals.len() == 1 && refusals[0].why.contains(words), "{refusals:#?}");
     let plan = recovered(&world, &cluster, "recover-from-backup", &[("members", "etcd-1,etcd-2")]);
     assert_eq!(hosts_of(&plan, "frozen/clients/old/stop"), ["etcd-1", "etcd-2"]);
-    assert!(last_note(&plan).contains("masked one: etcd-3, etcd-4"));
+    assert!(warnings(&plan).contains("masked on etcd-3 and etcd-4"));
 }
 
 #[test]
@@ -210,12 +209,12 @@ fn the_question_asks_for_disks_that_may_not_be_mounted() {
     let (world, cluster) = backed_up();
     let question = || {
         let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
-        plan.steps[0].calls[0].action.with["question"].to_string()
+        warnings(&plan)
     };
-    assert!(!question().contains("no data was found"), "the spare host never had any");
+    assert!(!question().contains("No data was found"), "the spare host never had any");
     world.stop_etcd("etcd-2");
     world.wipe_data("etcd-2");
-    assert!(question().contains("no data was found on etcd-2; if a disk"), "{}", question());
+    assert!(question().contains("No data was found on etcd-2. Check for unmounted disks"), "{}", question());
 }
 
 /// An operator had masked etcd there.
@@ -274,15 +273,15 @@ fn the_revision_is_raised_above_what_the_cluster_had_under_any_id() {
     let bump = |asked: (&str, Value)| {
         let parameters = BTreeMap::from([("backup".to_owned(), json!("own")), (asked.0.to_owned(), asked.1)]);
         let plan = planned(&world, &cluster, "recover-from-backup", &parameters).unwrap();
-        let question = plan.steps[0].calls[0].action.with["question"].to_string();
+        let question = warnings(&plan);
         let restore = plan.steps.iter().find(|step| step.path == "prepared/restore").unwrap();
         (restore.calls[0].action.with["bump"].clone(), question)
     };
     assert_eq!(bump(("raise", json!(true))).0, 2_000_000_014_u64);
     let (_, told) = bump(("bump", json!(1000)));
-    assert!(told.contains("not above the highest known revision"), "{told}");
+    assert!(told.contains("below the highest known revision"), "{told}");
     // The loss is counted in this cluster's own revisions.
-    assert!(told.contains("No host that was read has a later revision"), "{told}");
+    assert!(told.contains("(none known)"), "{told}");
 }
 
 /// It was removed from the cluster, say, and started by hand since.

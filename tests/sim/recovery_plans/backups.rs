@@ -1,5 +1,6 @@
 //! The kind of backup, its support by the hosts' tools, and the steps after a partial recovery.
 
+use etcdops::engine::plan::impact::DataLoss;
 use etcdops::etcd_files::{Extracted, Form};
 use serde_json::{Value, json};
 
@@ -19,7 +20,7 @@ fn the_question_tells_what_a_database_lacks_of_the_copy_that_it_was_taken_out_of
         });
     });
     let told = loss(&Asked::default().planned(&world, &cluster));
-    let words = "Beware: 3 committed entries in the log of backup cold had not reached its database";
+    let words = "Check the backup: 3 committed entries in the log of backup cold had not reached its database";
     assert!(told.contains(words), "{told}");
 }
 
@@ -38,16 +39,11 @@ fn an_archive_names_what_makes_a_backup_of_it_that_can_be_restored() {
 fn raising_the_revision_is_offered_only_where_the_tools_can_and_refused_before_anything_where_they_cannot() {
     let (world, cluster) = backed_up(V35);
     let told = loss(&Asked::default().planned(&world, &cluster));
-    assert!(told.contains("With --bump-revision they start over automatically"), "{told}");
+    assert!(told.contains("unless you add --bump-revision"), "{told}");
     let (world, cluster) = backed_up(V34);
     let told = loss(&Asked::default().planned(&world, &cluster));
     assert!(!told.contains("--bump-revision"), "{told}");
-    assert!(
-        told.contains(
-            "must be restarted. The tools on the hosts cannot raise the revision, which would avoid that; 3.4.27"
-        ),
-        "{told}"
-    );
+    assert!(told.contains("A revision bump would avoid that, but needs the tools of etcd 3.4.27"), "{told}");
     for parameters in [json!({"raise": true}), json!({"bump": 7})] {
         let asked = Asked { parameters, ..Asked::default() };
         let refusal = asked.refused(&world, &cluster, "cannot raise the revision");
@@ -64,15 +60,30 @@ fn a_survivor_that_is_to_be_restored_from_tells_in_its_plan_what_comes_then() {
         world.stop_etcd(host);
         world.wipe_data(host);
     }
-    let then = "etcdops backup, then etcdops recover --from-backup --members etcd-1";
+    let then = "etcdops backup && etcdops recover --from-backup --members etcd-1";
     let plan = |parameters: Value| {
         let asked = Asked { runbook: "recover-from-survivor", parameters, ..Asked::default() };
         asked.planned(&world, &cluster)
     };
     let first = plan(json!({"grow": false, "then": then}));
-    assert!(first.title.ends_with(&format!("(first part, before {then})")), "{}", first.title);
-    let said = afterwards(&first);
-    assert!(said.starts_with(&format!("This is only the first part. Continue with: {then}. ")), "{said}");
+    assert!(loss(&first).contains("This is the first part"), "{}", loss(&first));
+    assert_eq!(first.summary.next_steps.last().unwrap().command.as_deref(), Some(then));
     let whole = plan(json!({}));
-    assert!(!whole.title.contains("first part") && afterwards(&whole).starts_with("Take a backup now"));
+    assert!(!loss(&whole).contains("first part") && afterwards(&whole).contains("Take a backup etcdops backup"));
+}
+
+/// `recover --from-copy` offers this as an option that loses nothing.
+#[test]
+fn a_backup_that_was_just_made_from_a_stopped_member_loses_nothing() {
+    let (world, cluster) = backed_up(V35);
+    let asked = Asked { parameters: json!({"copy_of": "etcd-1"}), ..Asked::default() };
+    let lost = || {
+        let plan = asked.planned(&world, &cluster);
+        plan.data_loss(&plan.open_steps(|_| false))
+    };
+    assert_ne!(lost(), DataLoss::None, "the cluster still takes writes");
+    for host in ["etcd-1", "etcd-2", "etcd-3"] {
+        world.stop_etcd(host);
+    }
+    assert_eq!(lost(), DataLoss::None);
 }

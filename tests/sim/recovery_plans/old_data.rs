@@ -2,7 +2,7 @@
 
 use etcdops::cluster::member::Id;
 use etcdops::cluster::observed::Remembered;
-use etcdops::engine::run::consent::questions;
+use etcdops::engine::run::consent::{QuestionKind, questions};
 use etcdops::engine::run::state::State;
 use serde_json::json;
 
@@ -24,10 +24,10 @@ fn old_data_leaves_full_disks_before_anything_is_restored_and_the_plan_says_so()
     };
     let plan = asked("/srv/old/").planned(&world, &cluster);
     let told = loss(&plan);
-    let words = "Nothing is restored before etcd is stopped; the old data of etcd-1, etcd-3 moves to etcd-2:/srv/old/";
+    let words = "The old data of etcd-1 and etcd-3 is copied to etcd-2:/srv/old/ and then deleted";
     assert!(told.contains(words), "{told}");
     let note = afterwards(&plan);
-    assert!(note.contains("old data of etcd-1, etcd-3 is on etcd-2"), "{note}");
+    assert!(note.contains("old data of etcd-1 and etcd-3 is on etcd-2"), "{note}");
     let place = |path: &str| {
         let found = plan.steps.iter().position(|step| step.path == path);
         found.unwrap_or_else(|| panic!("no {path}: {:?}", plan.steps.iter().map(|step| &step.path).collect::<Vec<_>>()))
@@ -51,14 +51,11 @@ fn old_data_leaves_full_disks_before_anything_is_restored_and_the_plan_says_so()
     let hosts: Vec<_> = delete.calls.iter().filter_map(|call| call.host.as_deref()).collect();
     assert_eq!(hosts, ["etcd-1", "etcd-3"], "the one that keeps it keeps its own beside");
     let asks = questions(&plan, &State::default());
-    assert!(
-        asks.iter().any(|ask| ask.detail.iter().any(|line| line.contains("The old data of etcd-3 is deleted there"))),
-        "{asks:?}"
-    );
+    assert!(matches!(asks.as_slice(), [only] if matches!(only.kind, QuestionKind::TypedPlan(_))), "{asks:?}");
 
     world.give_disk("etcd-2", "/srv", 1 << 20);
     let refusal = asked("/srv/old").refused(&world, &cluster, "etcd-2 has only 1 MiB free for /srv/old");
-    assert!(refusal.hint.unwrap().contains("another host or folder"));
+    assert!(refusal.hint.unwrap().contains("another host or directory"));
     asked("/srv/none").refused(&world, &cluster, "etcd-2:/srv/none does not exist");
     asked("srv").refused(&world, &cluster, "not an absolute path");
 }

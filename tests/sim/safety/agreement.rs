@@ -23,6 +23,10 @@ fn catalogue() -> Catalogue {
     Catalogue::open(Path::new("/nonexistent/etcdops/runbooks")).unwrap()
 }
 
+fn run() -> RunId {
+    RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1)
+}
+
 /// A cluster, and the record of the last look at it.
 struct Case<'a> {
     name: String,
@@ -46,7 +50,7 @@ impl Case<'_> {
         let mut store = Shelf::default();
         self.world.change_backups(|all| store.backups = all.clone());
         let known = found.evidence.observed.or_remembered(&self.remembered());
-        let backups = BackupFound::of(&store, self.cluster, &known, jiff::Timestamp::UNIX_EPOCH);
+        let backups = BackupFound::of(&store, self.cluster, &known, run().reference_time());
         found.choices(self.cluster, &backups, self.record.as_ref()).all
     }
 
@@ -62,7 +66,7 @@ impl Case<'_> {
             includes: &load,
             cluster: self.cluster,
             parameters: &parameters,
-            run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
+            run: &run(),
             dead: &choice.dead,
             remembered: &self.remembered(),
             accept: &choice.accept,
@@ -109,6 +113,7 @@ impl Case<'_> {
 
 fn assert_same_result(choice: &Choice, plan: &Plan, found: &Findings, context: &str) {
     let from = choice.from.as_deref().unwrap_or_default();
+    assert_eq!(plan.summary.data_loss.clone().unwrap_or_default(), choice.loss.summary(), "{context}");
     match choice.way {
         Way::Start => {
             let runs = |host: &&str| {
@@ -119,22 +124,13 @@ fn assert_same_result(choice: &Choice, plan: &Plan, found: &Findings, context: &
         }
         Way::FromSurvivor => {
             assert_eq!(hosts_of(plan, "etcd.force_new_cluster").collect::<Vec<_>>(), [from], "{context}");
-            assert_eq!(revisions_lost(plan), choice.loss.revisions, "{context}");
         }
-        Way::FromBackup if !choice.v2 => assert_eq!(revisions_lost(plan), choice.loss.revisions, "{context}"),
         _ => {}
     }
 }
 
 fn hosts_of<'a>(plan: &'a Plan, action: &'a str) -> impl Iterator<Item = &'a str> {
     plan.calls().filter(move |(_, call)| call.action.name == action).filter_map(|(_, call)| call.host.as_deref())
-}
-
-/// The number in the closing note of the plan.
-fn revisions_lost(plan: &Plan) -> u64 {
-    let note = plan.steps.last().unwrap().calls[0].action.with["text"].as_str().unwrap();
-    let Some((_, rest)) = note.split_once("Revisions lost: ") else { return 0 };
-    rest.trim_start_matches("at least ").split([',', ';']).next().unwrap().parse().unwrap()
 }
 
 /// Compares without a record, with an exact record, and with a record that is ahead of all data. Returns the options that were planned.

@@ -330,7 +330,7 @@ impl Sweep<'_> {
                 wrong.push("two clusters take writes, and nobody was told".to_owned());
             }
             let warned =
-                |checked: &etcdops::engine::plan::types::Checked| checked.saw.contains("they form the old quorum");
+                |checked: &etcdops::engine::plan::types::Checked| checked.saw.contains("they form a second cluster");
             if !self.plan.requires.iter().any(warned) {
                 wrong.push("the dead have served, and the plan did not say that they could".to_owned());
             }

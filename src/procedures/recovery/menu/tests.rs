@@ -87,10 +87,10 @@ fn what_is_stopped_is_started_first() {
     let found = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 12)), None]);
     let choices = found.choices(&cluster(), &[], None);
     assert_eq!(choices.recommended, Some(0));
-    assert_eq!(choices.all[0].what, "start what is stopped: etcd-1 and etcd-2");
+    assert_eq!(choices.all[0].what, "Start etcd-1 and etcd-2");
     assert_eq!(choices.all[0].loses(), "nothing");
     let survivor = &choices.all[1];
-    assert_eq!(survivor.refusal().as_deref(), Some("not needed: etcd-1 and etcd-2 make a quorum"));
+    assert_eq!(survivor.refusal().as_deref(), Some("etcd-1 and etcd-2 still form a quorum"));
 }
 
 #[test]
@@ -103,23 +103,20 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
         reported,
         [
             (Way::Start, "nothing"),
-            (Way::FromSurvivor, "3 entries, possibly acknowledged; whatever only etcd-1 and etcd-3 had"),
-            (Way::FromBackup, "at least 1,204 revisions, 41 minutes"),
+            (Way::FromSurvivor, "3 log entries (possibly acknowledged); writes that only etcd-1 and etcd-3 had"),
+            (Way::FromBackup, "at least 1,204 revisions since the backup, 41 minutes ago"),
         ]
         .map(|(way, loses)| (way, loses.to_owned()))
     );
     assert_eq!(
         choices.all[0].refusal().as_deref(),
-        Some(
-            "too few: 1 of 3 voters have intact data, 2 are needed; etcd-1 and etcd-3 cannot be reached: get that back first if you can, \
-             for then nothing may be lost"
-        )
+        Some("1 of 3 voters intact, 2 needed; etcd-1 and etcd-3 cannot be read and may be intact")
     );
     // They may only be booting.
     assert_eq!(choices.recommended, None);
     assert_eq!(
         choices.better.as_deref(),
-        Some("switch etcd-1 or etcd-3 on: one is enough, and nothing is lost; then: etcdops recover --start")
+        Some("Start etcd-1 or etcd-3 if you can. Either one restores quorum without data loss.")
     );
     assert_eq!(choices.all[1].command, "etcdops recover --from-survivor etcd-2 --dead etcd-1 --dead etcd-3");
 }
@@ -129,10 +126,10 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
 fn a_host_on_which_no_data_is_found_may_have_some_all_the_same() {
     let choices = found(&[Some(copy(1, 9, 9)), Some(empty()), Some(empty())]).choices(&cluster(), &[], None);
     let start = choices.all[0].refusal().unwrap();
-    assert_contains(&start, "none was found on etcd-2 and etcd-3: are the disks mounted?");
+    assert_contains(&start, "no data was found on etcd-2 and etcd-3 (are the disks mounted?)");
     let survivor = &choices.all[1];
     assert_eq!((survivor.refused.as_ref(), survivor.dead.len()), (None, 0));
-    assert_contains(&survivor.loses(), "whatever was on etcd-2 and etcd-3: no data was found there");
+    assert_contains(&survivor.loses(), "No data was found on etcd-2 and etcd-3");
 }
 
 #[test]
@@ -165,7 +162,7 @@ fn a_store_that_was_never_written_to_loses_nothing_that_is_known() {
     let backups = BackupFound::of(&shelf, &cluster(), &Remembered::default(), now);
     let choices = found.choices(&cluster(), &backups, None);
     let backup = choices.all.iter().find(|choice| choice.way == Way::FromBackup);
-    assert_eq!(backup.unwrap().loses(), "41 minutes; no later revision is known");
+    assert_eq!(backup.unwrap().loses(), "writes since the backup, 41 minutes ago (none known)");
 }
 
 #[test]
@@ -192,10 +189,7 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
     let all = found(&[Some(fenced(1)), Some(copy(2, 30, 30)), Some(fenced(3))]);
     let start = all.choices(&cluster(), &[backup(1)], None).all.remove(0);
     assert_eq!(start.refused, None);
-    assert_contains(
-        &start.what,
-        "etcd-1, etcd-2 and etcd-3 (fenced by a recovery that did not end: etcd-1 and etcd-3)",
-    );
+    assert_contains(&start.what, "etcd-1, etcd-2 and etcd-3. An unfinished recovery fenced etcd-1 and etcd-3.");
 
     // One that became a cluster of its own, on a host that cannot be checked now.
     let mute = found(&[None, Some(fenced(2)), Some(fenced(3))]);
@@ -208,7 +202,7 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
     let choices = mute.choices(&cluster(), &[backup(1)], None);
     assert!(choices.all.iter().any(|choice| choice.refused.is_none()));
     assert_eq!(choices.recommended, None, "a backup would lose what is only fenced");
-    assert_contains(&choices.better.unwrap(), "switch etcd-1 on: then all copies can be compared");
+    assert_contains(&choices.better.unwrap(), "Start etcd-1 if you can, so that the data");
     // It answers, and would not be taken for dead.
     let mut masked = mute;
     let why = "its unit is masked: systemctl unmask etcd.service";
@@ -219,7 +213,7 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
     let alone = CopySeen { voters: vec![Id(1)], ..copy(1, 40, 40) };
     let forced = found(&[Some(alone), Some(fenced(2)), Some(fenced(3))]);
     let start = forced.choices(&cluster(), &[], None).all.remove(0);
-    assert_eq!((start.refused, start.what.as_str()), (None, "start what is stopped: etcd-1"));
+    assert_eq!((start.refused, start.what.as_str()), (None, "Start etcd-1"));
 }
 
 /// After a restore that was broken off before its first start.
@@ -234,7 +228,7 @@ fn data_of_another_cluster_than_the_last_is_not_called_no_loss() {
     };
     let all = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), Some(copy(3, 9, 9))]);
     let loses = all.choices(&cluster(), &[], Some(&record)).all[0].loses();
-    assert_contains(&loses, "to cluster 9: the last one seen was cluster 8");
+    assert_contains(&loses, "writes of cluster 8 (the data on disk is of cluster 9");
 }
 
 #[test]
@@ -243,17 +237,17 @@ fn json_has_losses_and_obstacles_as_text() {
     let expected = serde_json::json!([
         {
             "way": "start",
-            "what": "start what is stopped: etcd-1 and etcd-2",
+            "what": "Start etcd-1 and etcd-2",
             "loses": "nothing",
             "command": "etcdops recover --start",
             "refused": null,
         },
         {
             "way": "from-survivor",
-            "what": "survivor etcd-1 (committed up to 9)",
-            "loses": "whatever only etcd-3 had",
+            "what": "Rebuild from etcd-1 (force-new-cluster)",
+            "loses": "writes that only etcd-3 had",
             "command": "etcdops recover --from-survivor etcd-1 --dead etcd-3",
-            "refused": "not needed: etcd-1 and etcd-2 make a quorum",
+            "refused": "etcd-1 and etcd-2 still form a quorum",
         },
     ]);
     assert_eq!(serde_json::to_value(&choices.all).unwrap(), expected);

@@ -137,7 +137,7 @@ fn a_member_that_lost_its_data_does_not_count_for_the_quorum() {
         // A newer copy still counts, even if the host had no data before.
         let newer = vec![read(copy(1, 400, (5, 401), 5)), read(copy(3, 500, (5, 500), 5))];
         let knowing = Newest { among: names(&[1, 3]), ..knowing };
-        refused(judge(site, &knowing, newer), "the copy on etcd-3 is newer");
+        refused(judge(site, &knowing, newer), "the data on etcd-3 is newer");
     });
 }
 
@@ -154,7 +154,7 @@ fn the_commit_index_decides_and_an_inflated_term_does_not() {
         };
         assert!(saw.contains("etcd-2: committed up to 400, 1 entry after that, possibly acknowledged"), "{saw}");
         assert!(saw.contains("NOT fenced: etcd-3, etcd-4, etcd-5"), "{saw}");
-        assert!(saw.contains("form the old quorum"), "three dead of five are a majority: {saw}");
+        assert!(saw.contains("form a second cluster"), "three dead of five are a majority: {saw}");
     });
 }
 
@@ -183,7 +183,7 @@ fn enough_intact_voters_are_started_instead() {
         let Ok(saw) = judge(site, &newest("etcd-1", dead), copies(read(broken))) else {
             panic!("a damaged copy makes no quorum");
         };
-        assert!(saw.contains("the copy on etcd-3 is damaged"), "{saw}");
+        assert!(saw.contains("the data on etcd-3 is corrupt"), "{saw}");
         let learner = CopySeen { part: MemberRole::Learner, ..copy(9, 8, (2, 8), 2) };
         assert!(judge(site, &newest("etcd-1", dead), copies(read(learner))).is_ok());
     });
@@ -268,7 +268,7 @@ fn a_host_that_answers_any_other_host_is_not_dead() {
         let from_survivor = looks.len() - 1;
         refused(
             with(shell, Observation::Host(HostAnswer::Service(Box::default()))),
-            "etcd-2 is not dead: its shell answers",
+            "etcd-2 is not dead: its shell responds",
         );
         refused(with(shell, gone(Fault::HostKey)), "etcd-2 is not dead");
         let answer = HttpAnswer { status: 200, body: "{}".to_owned() };
@@ -290,7 +290,7 @@ fn too_few_voters_are_not_started() {
         };
         assert!(judge(read(copy(3, 1, (1, 1), 1))).is_ok());
         let wiped = CopySeen { unit: true, ..CopySeen::default() };
-        refused(judge(read(wiped)), "2 of 5 voters, 3 are needed; etcd-3 has no data");
+        refused(judge(read(wiped)), "2 of 5 voters intact, 3 needed; etcd-3 has no data");
         // Its unit has another name: it may be one more, wherever its data is.
         let unnamed = CopySeen { unit: false, ..copy(3, 9, (2, 9), 2) };
         refused(judge(read(unnamed)), "unit that the inventory names does not exist on etcd-3");
@@ -340,9 +340,9 @@ fn dead_hosts_are_checked_from_all_others() {
             Ok(saw) => saw,
             other => panic!("{other:?}"),
         };
-        assert_eq!(found(&condition), "no answer; given up and NOT fenced: etcd-5");
+        assert_eq!(found(&condition), "no response; declared dead and NOT fenced: etcd-5");
         let many = Dead { quorum: true, ..condition.clone() };
-        assert!(found(&many).contains("If they return together they form the old quorum"));
+        assert!(found(&many).contains("they form a second cluster"));
         let asked = |host: &str| {
             let from = |look: &Look| matches!(look, Look::Host { host: from, .. } if from == host);
             looks.iter().position(from).unwrap()

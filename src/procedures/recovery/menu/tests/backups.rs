@@ -16,15 +16,15 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
     assert_eq!(choice.refused, None);
     assert_eq!(choice.command, "etcdops recover --from-backup b1 --dead etcd-2 --dead etcd-3");
     assert_eq!(choice.dead, ["etcd-2", "etcd-3"]);
-    assert!(choice.what.ends_with("without etcd-2 and etcd-3, which cannot be reached"), "{}", choice.what);
+    assert!(choice.what.ends_with("without etcd-2 and etcd-3 (unreachable)"), "{}", choice.what);
 
     let nothing = from_backup(&found(&[None, None, None]), &[backup(1)]).remove(0);
-    assert_eq!(nothing.refusal().as_deref(), Some("no host can be reached"));
+    assert_eq!(nothing.refusal().as_deref(), Some("no host is reachable"));
 
     let mut shut = found(&[Some(empty()), None, None]);
     shut.copies[2].1 = Err(CallError::new(Fault::Sudo, "read", "etcd-3", "a password is required"));
     let refused = from_backup(&shut, &[backup(1)]).remove(0).refusal().unwrap();
-    assert!(refused.starts_with("etcd-3 answers and cannot be worked on"), "{refused}");
+    assert!(refused.starts_with("etcd-3 responds, but etcd can be neither stopped"), "{refused}");
 
     // A masked unit, or an unknown data directory, only matters if the member comes back on that host.
     for fault in [Fault::Missing, Fault::Masked] {
@@ -54,7 +54,7 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
     row.version = "3.5.35".parse().ok();
     serving.evidence.observed.members.push(row);
     let refused = from_backup(&serving, &[backup(1)]).remove(0).refusal().unwrap();
-    assert!(refused.starts_with("etcd-2 answers"), "{refused}");
+    assert!(refused.starts_with("etcd-2 responds"), "{refused}");
 }
 
 /// The inventory names one of three, whose etcd is down: the others may serve on.
@@ -100,7 +100,11 @@ fn missing_data_and_doubts_about_a_snapshot_are_reported() {
     let choice = from_backup(&none, &[strange]).remove(0);
     assert_eq!(choice.refusal().as_deref(), Some("it is another's"));
     assert_eq!(choice.anyway.as_deref(), Some("etcdops recover --from-backup b1 --accept backup"));
-    assert!(choice.loses().ends_with("; beware: it holds 1 key; beware: 2 entries are missing"), "{}", choice.loses());
+    assert!(
+        choice.loses().ends_with("Check the backup: it holds 1 key. Check the backup: 2 entries are missing."),
+        "{}",
+        choice.loses()
+    );
     assert_eq!(choice.command, "etcdops recover --from-backup b1");
 }
 
@@ -110,12 +114,9 @@ fn if_no_host_has_data_the_disks_are_mentioned_before_a_backup_is_used() {
     let backup = BackupFound { members: copy(1, 1, 1).members, ..backup(1) };
     let choices = found(&[Some(empty()), Some(empty()), Some(empty())]).choices(&cluster(), &[backup], None);
     let start = choices.all[0].refusal().unwrap();
-    assert!(start.ends_with("has any data (are the disks mounted?)"), "{start}");
+    assert!(start.ends_with("has data (are the disks mounted?)"), "{start}");
     let loses = &choices.all[1].loses();
-    assert!(
-        loses.ends_with("whatever was on etcd-1, etcd-2 and etcd-3: no data was found there (are the disks mounted?)"),
-        "{loses}"
-    );
+    assert!(loses.ends_with("No data was found on etcd-1, etcd-2 and etcd-3. Check for unmounted disks."), "{loses}");
 }
 
 /// Those from before a restore have another cluster's ID: they are shown, with what takes them.

@@ -38,7 +38,7 @@ fn a_damaged_copy_is_not_started_and_a_sound_database_is_restored() {
         broken(3, "the database ends at entry 308, before the raft snapshot at 909", false),
     ]);
     let choices = all.choices(&cluster(), &[backup(400)], None);
-    assert!(choices.all[0].refusal().unwrap().contains("no copy is intact"));
+    assert!(choices.all[0].refusal().unwrap().contains("no voter has intact data"));
     let wanted = (Way::FromCopy, "etcdops recover --from-copy etcd-2", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
@@ -107,7 +107,7 @@ fn old_data_that_fits_the_log_is_put_back() {
     let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
     let what = &choices.all[choices.recommended.unwrap()].what;
-    assert_contains(what, "/var/lib/etcd/default.1 on etcd-1, which fits the log");
+    assert_contains(what, "/var/lib/etcd/default.1 on etcd-1 (matches the WAL)");
     let alone = found(&[restored(1), Some(empty()), Some(empty())]).choices(&cluster(), &[], None);
     assert!(alone.all.iter().all(|choice| choice.way != Way::PutBack), "one is no quorum");
 }
@@ -131,7 +131,7 @@ fn members_that_never_started_are_counted_and_not_waited_for() {
     };
     let choices = found(&[grown(1, 3), grown(2, 3), grown(3, 3)]).choices(&cluster(), &[], None);
     let start = choices.all[0].refusal().unwrap();
-    assert!(start.starts_with("too few: 3 of 6 voters have intact data, 4 are needed"), "{start}");
+    assert!(start.starts_with("3 of 6 voters intact, 4 needed"), "{start}");
     let wanted = (Way::FromSurvivor, "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
     let choices = found(&[grown(1, 2), grown(2, 2), grown(3, 2)]).choices(&cluster(), &[], None);
@@ -213,7 +213,8 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
     assert_eq!((fallen.now, fallen.highest), (1, 101));
     let choices = all.ways_to_old_data(fallen, &cluster(), &[backup(50)]);
     let reported: Vec<(Way, String)> = choices.all.iter().map(|choice| (choice.way, choice.loses())).collect();
-    let unmounted = "whatever was on etcd-2 and etcd-3: no data was found there (are the disks mounted?)";
+    let unmounted =
+        "writes that only etcd-2 and etcd-3 had. No data was found on etcd-2 and etcd-3. Check for unmounted disks.";
     assert_eq!(reported[0], (Way::FromCopy, unmounted.to_owned()));
     assert_eq!(choices.all[1].way, Way::FromBackup);
     assert_eq!((choices.recommended, choices.better), (None, None), "a person decides");
@@ -223,7 +224,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
     assert_eq!(all.revision_drop(None), None);
     let choices = all.ways_to_old_data(RevisionDrop { now: 1, highest: 101 }, &cluster(), &[]);
     let better = choices.better.unwrap();
-    assert_contains(&better, "etcdops stop etcd-2 etcd-3 --accept quorum; then switch it on");
+    assert_contains(&better, "etcdops stop etcd-2 etcd-3 --accept quorum");
 }
 
 /// Its data is in place on all hosts and has never been started.
@@ -252,12 +253,12 @@ fn less_than_was_seen_is_not_started_while_a_copy_is_out_of_reach() {
     let begun_again = |third| found(&[third, Some(copy(2, 7, 7)), Some(copy(3, 7, 7))]);
     let choices = begun_again(None).choices(&cluster(), &[], Some(&record));
     let refused = choices.all[0].refusal().unwrap();
-    assert!(refused.contains("come to 7: etcd-1 may have the rest"), "{refused}");
+    assert!(refused.contains("at revision 7; etcd-1 may have the rest"), "{refused}");
     assert_eq!(choices.recommended, None);
     // It has nothing either: then the cluster has lost its data, and a start would hide that.
     let choices = begun_again(Some(empty())).choices(&cluster(), &[], Some(&record));
     let refused = choices.all[0].refusal().unwrap();
-    assert!(refused.contains("its data comes to 7 on all hosts"), "{refused}");
+    assert!(refused.contains("the data on disk is at revision 7"), "{refused}");
     assert!(refused.ends_with("to start it as it is: etcdops start etcd-2 etcd-3"), "{refused}");
 }
 
@@ -281,14 +282,14 @@ fn a_copy_without_a_key_is_no_data_if_the_cluster_had_some() {
         assert_eq!((ways(&choices), choices.recommended), (vec![Way::FromBackup], None));
     }
     let better = off.choices(&cluster(), &[], Some(&record)).better.unwrap();
-    assert_contains(&better, "switch etcd-2 on: no other host has a whole copy");
+    assert_contains(&better, "Start etcd-2 if you can. No other host has intact data");
 
     // Once it is on, it is the survivor, whatever cluster the settings of the first one name.
     let on = found(&[Some(blank.clone()), Some(sound(2, 3400, 3411)), Some(empty())]);
     let choices = on.choices(&cluster(), &[backup(3000)], Some(&record));
     let survivor = &choices.all[choices.recommended.unwrap()];
     assert_eq!((survivor.way, survivor.from.as_deref()), (Way::FromSurvivor, Some("etcd-2")));
-    assert_contains(&survivor.loses(), "whatever was on etcd-1 and etcd-3");
+    assert_contains(&survivor.loses(), "No data was found on etcd-1 and etcd-3");
 
     let new = found(&[Some(sound(1, 4, 1)), Some(sound(2, 4, 1)), None]);
     assert_eq!(recommended(&new.choices(&cluster(), &[], None)).map(|(way, ..)| way), Some(Way::Start));
@@ -300,8 +301,8 @@ fn nothing_is_lost_is_said_only_if_no_host_lost_its_data() {
         let choices = found(&[Some(copy(1, 9, 9)), None, third]).choices(&cluster(), &[], None);
         choices.better.unwrap()
     };
-    assert_contains(&better(None), "one is enough, and nothing is lost");
-    assert_contains(&better(Some(empty())), "that is enough, and only what no other host than etcd-3 had is lost");
+    assert_contains(&better(None), "Either one restores quorum without data loss");
+    assert_contains(&better(Some(empty())), "loses only the writes that no host but etcd-3 had");
 }
 
 /// A backup without a host that is off loses two revisions, and old data on all others loses nearly everything.
@@ -338,7 +339,7 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
     let older = found(&[1, 2, 3].map(|number| aside(vec![before(number)])));
     let choices = older.choices(&cluster(), &[backup(40)], Some(&record(9, 41)));
     let put_back = choices.all.iter().find(|choice| choice.way == Way::PutBack).unwrap();
-    assert_eq!(put_back.loses(), "whatever only cluster 9 has, which may be newer");
+    assert_eq!(put_back.loses(), "writes that only cluster 9 has, which may be newer");
     assert_contains(&put_back.what, "the old data of cluster 8 (revision 50, last written 1970-01-01 00:00 UTC)");
     assert_contains(&put_back.command, "etcdops run recover-put-back --set of_cluster=8 --set hosts=");
     assert_eq!(choices.recommended, None, "a person decides");

@@ -9,7 +9,7 @@ fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
     on_five(|site| {
         let blank = |number| read(CopySeen { sound_database: true, ..copy(number, 3, (1, 3), 1) });
         let full = |number| read(CopySeen { sound_database: true, revision: 90, ..copy(number, 99, (2, 99), 2) });
-        let began_again = "began again without its data";
+        let began_again = "restarted with an empty data directory";
         let dead = &[3, 4, 5];
         refused(judge(site, &Newest { seen: 90, ..newest("etcd-1", dead) }, vec![blank(1), blank(2)]), began_again);
         refused(judge(site, &newest("etcd-1", dead), vec![blank(1), full(2)]), began_again);
@@ -19,7 +19,7 @@ fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
         let start = |seen, copies: &[Observation]| {
             Startable { hosts: names(&[1, 2, 3]), seen, of_cluster: None }.judged(site, copies)
         };
-        refused(start(0, &[blank(1), full(2), full(3)]), "2 of 5 voters, 3 are needed; etcd on etcd-1 began again");
+        refused(start(0, &[blank(1), full(2), full(3)]), "2 of 5 voters intact, 3 needed; etcd on etcd-1 restarted");
         refused(start(90, &[blank(1), blank(2), blank(3)]), "to start it as it is: etcdops start etcd-1 etcd-2 etcd-3");
         assert!(start(1, &[blank(1), blank(2), blank(3)]).is_ok());
     });
