@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::support::cli::Cli;
 use crate::support::etcd;
+use crate::support::terminal::{PROCEED, Terminal};
 
 /// A playground of three members and a spare host; taken down at the end.
 struct World(Cli);
@@ -35,6 +36,37 @@ impl World {
         let ran = self.0.run(["runs", "list", "-o", "json"]).code(0);
         let document: Value = serde_json::from_str(&ran.stdout).unwrap();
         document["runs"][0]["id"].as_str().unwrap().to_owned()
+    }
+
+    /// Confirms a command on a terminal, and answers the offer to update the inventory. Returns the output after that answer.
+    fn answering(&self, words: &str, answer: &str) -> String {
+        #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
+        let mut command = std::process::Command::new("bash");
+        let line = format!("{} {words}; echo \"code=$?.\"", crate::support::cli::program_path().display());
+        command.args(["--norc", "-c", &line]).env_clear().envs(self.0.environment()).current_dir(self.0.work());
+        let mut terminal = Terminal::with_columns(command, 200);
+        terminal.sees(PROCEED);
+        terminal.types("y\r");
+        let result = terminal.sees("to match? [Y/n] ");
+        assert!(result.contains("playground is healthy") && !result.contains("Next steps"), "{result}");
+        terminal.types(&format!("{answer}\r"));
+        terminal.ends(0)
+    }
+
+    fn client_url(&self, host: &str) -> String {
+        let file: Value = serde_yaml::from_str(&fs::read_to_string(self.inventory()).unwrap()).unwrap();
+        file["clusters"]["playground"]["hosts"][host]["client_url"].as_str().unwrap().to_owned()
+    }
+
+    fn edit(&self, old: &str, new: &str) {
+        let text = fs::read_to_string(self.inventory()).unwrap();
+        assert!(text.contains(old), "{text}");
+        etcdops::base::files::replace(&self.inventory(), text.replace(old, new).as_bytes()).unwrap();
+    }
+
+    /// Whether `health` warns about an unfenced host.
+    fn warns_of_unfenced(&self) -> bool {
+        self.0.run(["health", "-o", "json"]).code(0).stdout.contains("dead-host-unfenced")
     }
 
     /// Carries something out until this step begins, then is killed.
@@ -102,4 +134,50 @@ fn the_change_is_shown_after_every_way_and_written_only_where_asked() {
     // Nothing about members: nothing to write.
     let other = run(&["run", "restart", "--set", "hosts=etcd-4", "--yes", "--write-inventory"]);
     assert!(other.stderr.contains("changed no members"), "{}", other.stderr);
+}
+
+#[test]
+fn a_terminal_is_offered_the_update_and_a_skipped_update_is_caught_up() {
+    let world = World::new();
+    let before = world.endpoints();
+    let declined = world.answering("add-member etcd-4 --no-backup", "n");
+    assert!(declined.contains(&format!("etcdops resume {} --write-inventory", world.newest_run())), "{declined}");
+    assert_eq!(world.endpoints(), before);
+
+    let accepted = world.answering("remove-member etcd-3 --no-backup", "");
+    assert!(accepted.contains("Next steps") && !accepted.contains("--write-inventory"), "{accepted}");
+    let listed =
+        ["etcd-1", "etcd-2", "etcd-3", "etcd-4"].map(|host| world.endpoints().contains(&world.client_url(host)));
+    assert_eq!(listed, [true, true, false, true], "{}", world.endpoints());
+    assert!(!world.warns_of_unfenced());
+}
+
+#[test]
+fn a_replaced_host_stays_known_until_it_is_fenced_or_declared_dead() {
+    let world = World::new();
+    let run = |words: &str| world.0.run(words.split(' ')).code(0);
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let entry = |host: &str| format!("      {host}:\n");
+    let cut_off =
+        |host: &str| format!("{}        ssh: {{local: false, destination: 127.0.0.1, port: {closed}}}\n", entry(host));
+    let replace = |old: &str, new: &str| {
+        let _ = run(&format!("stop {old} --yes"));
+        world.edit(&entry(old), &cut_off(old));
+        let replaced = run(&format!("replace-member {old} --host {new} --no-backup --write-inventory --yes"));
+        let _ = replaced.shows(&[&format!("etcdops remove-member {old}")]);
+        assert!(!world.endpoints().contains(&world.client_url(old)), "{}", world.endpoints());
+        assert!(world.warns_of_unfenced());
+    };
+
+    replace("etcd-3", "etcd-4");
+    let _ = run("remove-member etcd-3 --yes").shows(&["If etcd-3 comes back"]);
+    assert!(world.warns_of_unfenced(), "the host is still unreachable");
+    world.edit(&cut_off("etcd-3"), &entry("etcd-3"));
+    let _ = run("remove-member etcd-3 --yes").shows(&["Fenced etcd-3"]);
+    assert!(!world.warns_of_unfenced());
+
+    replace("etcd-4", "etcd-3");
+    let _ = run("remove-member etcd-4 --dead etcd-4 --write-inventory --yes");
+    assert!(!world.warns_of_unfenced());
+    assert!(!fs::read_to_string(world.inventory()).unwrap().contains("etcd-4"));
 }

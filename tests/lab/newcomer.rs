@@ -77,6 +77,8 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
     let answers = [(MENU, "3"), (MENU, "4"), ("p: full plan] ", "y")];
     let shown = newcomer.types("replace-member --write-inventory", &answers, 0);
     assert!(shown.contains("etcd-4"), "{shown}");
+    let text = std::fs::read_to_string(&file).unwrap();
+    assert!(text.contains("etcd-3: {peer_url:"), "the unfenced host stays in the inventory: {text}");
     newcomer.types("health", &[], 0);
     let took = began.elapsed().as_secs_f64();
     println!("newcomer: 4 commands, {} questions, {took:.0} s, {} lines to read", newcomer.questions, newcomer.lines);
