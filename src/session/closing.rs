@@ -62,7 +62,9 @@ pub(crate) async fn conclude(
             ui.event(&head);
         }
     } else if !ui.is_json() {
-        closing::requested_backups(plan, &events).iter().for_each(|backup| ui.data(&backup.name));
+        for backup in closing::requested_backups(plan, &events) {
+            ui.data(&backup.name);
+        }
     }
     if let Some(observed) = &observed {
         warn_if_unhealthy(ui, observed, health.as_deref().filter(|_| !is_full));

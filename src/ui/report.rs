@@ -128,7 +128,7 @@ fn timeline(plan: &Plan, mut calls: Vec<CallRow>) -> Vec<ReportPart> {
 /// Splits a text at pairs of backticks. The flag is set for the parts between them.
 fn code_spans(text: &str) -> Vec<(&str, bool)> {
     let parts: Vec<&str> = text.split('`').collect();
-    if parts.len() % 2 == 0 {
+    if parts.len().is_multiple_of(2) {
         return vec![(text, false)];
     }
     parts.into_iter().zip([false, true].into_iter().cycle()).collect()

@@ -85,7 +85,7 @@ fn an_unreadable_record_does_not_block_other_runs() {
     cli.write("../state/etcdops/runs/2026-11-20-1304-k3f9/journal.jsonl", "nonsense\n");
     cli.write("../state/etcdops/runs/2026-11-20-1305-k3f9/journal.jsonl", "{\"at\":");
     let ran = cli.run(["resume"]).code(2);
-    let _ = ran.says(&["run 2026-11-20-1304-k3f9 is passed over", "no run to resume"]);
+    let _ = ran.says(&["skipping run 2026-11-20-1304-k3f9", "no run to resume"]);
     let listed = cli.run(["runs", "list"]).code(0);
     assert!(!listed.stdout.contains("1305"), "it never began: {}", listed.stdout);
 }

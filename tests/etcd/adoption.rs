@@ -135,7 +135,7 @@ fn the_longest_record_counts_and_none_is_written_before_it_is_agreed_to() {
     // Back on the first bastion: its own record is behind, and names the other one.
     fs::rename(&aside, world.journal()).unwrap();
     for words in [vec!["resume", run, "--yes"], vec!["runs", "abandon", run, "--yes"]] {
-        refused(&world, &words, &["went on from another bastion", "--from etcd-1"]);
+        refused(&world, &words, &["was continued from another machine", "--from etcd-1"]);
     }
     assert_eq!(world.text(), grown);
     let _ = world.cli.run(["resume", run, "--from", "etcd-2", "--yes"]).code(1);
@@ -194,7 +194,7 @@ fn markers_that_stand_before_any_host_has_the_record_are_taken_away_from_every_m
     // That machine is lost.
     fs::rename(world.journal(), world.journal().with_extension("aside")).unwrap();
     let said = [
-        "neither this machine nor any host that answers has a record",
+        "found on this machine or on any reachable host",
         &format!("etcdops resume {run}`"),
         &format!("etcdops runs abandon {run} --from {from}`"),
     ];
@@ -205,5 +205,5 @@ fn markers_that_stand_before_any_host_has_the_record_are_taken_away_from_every_m
     ends(&world, &abandon, 0, &["is given up"]);
     assert!(!marker(1).exists() && !marker(2).exists());
     assert_eq!(fs::read_to_string(marker(3)).unwrap(), other, "another run's");
-    ends(&world, &abandon, 2, &["has a record or a marker of run"]);
+    ends(&world, &abandon, 2, &["not found on any reachable host"]);
 }

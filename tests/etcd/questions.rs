@@ -423,7 +423,7 @@ fn a_run_that_is_given_up_names_the_settings_that_it_has_changed_and_the_way_bac
     {
         assert!(said.contains(part), "{part}: {said}");
     }
-    let (_, command) = told.stderr.split_once("to put it back, on etcd-3: ").expect("the command");
+    let (_, command) = told.stderr.split_once("to revert it, run on etcd-3: ").expect("the command");
     let command = command.lines().next().unwrap().replace("$ROOT", &world.0.work().parent().unwrap().to_string_lossy());
     #[expect(clippy::disallowed_methods, reason = "a shell types what is shown")]
     let ended = std::process::Command::new("bash").args(["-ec", &command]).status().unwrap();

@@ -141,7 +141,7 @@ fn a_marker_that_outlived_its_run_is_taken_away_and_blocks_no_other() {
     for command in [vec!["runs", "abandon", &run], vec!["resume", &run]] {
         // As if its host had been unreachable at the end, and unknown to all.
         etcdops::base::files::write_private(&marker, &text).unwrap();
-        let _ = cli.run(&command).code(0).says(&["its marker was still on etcd-2"]);
+        let _ = cli.run(&command).code(0).says(&["stale lock from etcd-2"]);
         assert!(!marker.exists());
     }
     // The next run needs no such command: the record here proves that this one is over.
@@ -169,7 +169,7 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     assert!(!applied.stderr.contains("degraded"), "{}", applied.stderr);
     assert_eq!(world.runs()[0]["state"], "done");
     let again = || {
-        let _ = run(&["apply", "one.plan", "--yes"]).code(3).says(&["carried out already", "nothing was changed"]);
+        let _ = run(&["apply", "one.plan", "--yes"]).code(3).says(&["was already applied", "nothing was changed"]);
     };
     again();
     // Another account has the plan, and no record of the run: its hosts have one.
@@ -230,7 +230,7 @@ fn a_run_of_another_session_is_followed_to_its_end_and_reported() {
 
     let cli = &slow.0.0;
     let page = cli.run(["runs", "report"]).code(0).stdout;
-    assert!(page.starts_with("<!doctype html>") && page.contains("What was done"), "{page}");
+    assert!(page.starts_with("<!doctype html>") && page.contains("Timeline"), "{page}");
     let text = cli.run(["runs", "report", "--as", "markdown"]).code(0).stdout;
     assert!(text.starts_with("# ") && text.contains("## The plan"), "{text}");
     let run = slow.0.runs()[0]["id"].as_str().unwrap().to_owned();

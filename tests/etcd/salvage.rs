@@ -298,7 +298,10 @@ fn a_run_whose_clean_up_keeps_failing_can_be_abandoned() {
     let cli = &playground.0;
     let data = cli.folder("data").join("etcdops/playground/hosts/etcd-3/data");
     cli.write("lose-data.yaml", &LOSE_DATA.replace("DATA", &data.to_string_lossy()));
-    let _ = cli.run(["run", "./lose-data.yaml", "--yes"]).code(1).says(&["a clean-up failed", "etcdops runs abandon"]);
+    let _ = cli
+        .run(["run", "./lose-data.yaml", "--yes"])
+        .code(1)
+        .says(&["Only the cleanup failed", "etcdops runs abandon"]);
     let run = playground.runs()[0]["id"].as_str().unwrap().to_owned();
 
     let _ = cli

@@ -77,7 +77,7 @@ fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
     let failed = held(&run("exit 7"));
     assert_eq!(failed.code, Some(1), "{failed:#?}");
     assert_eq!(is_off(), "off\nours\n");
-    let run_id = failed.stdout.split("run ").nth(1).and_then(|rest| rest.split(':').next()).unwrap().to_owned();
+    let run_id = crate::support::runs::run_id(lab.bastion());
     let log = "journalctl -q -t etcdops -p crit -o cat --no-pager";
     let wanted =
         format!("still frozen by run {run_id}, for longer than the 2 s that it meant to; etcdops resume {run_id}");
@@ -91,7 +91,7 @@ fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
     assert_eq!(gone.code, Some(0), "{gone:#?}");
     let left = || {
         let runs = lab.etcdops(&["--config", &config, "runs", "list"]);
-        runs.stderr.contains("has left something behind")
+        runs.stderr.contains("has not reverted a change")
     };
     assert!(left(), "it is still frozen");
     lab.exec("etcd-3", "rm -f /var/lib/etcdops/lab.frozen /run/agent.off");

@@ -12,7 +12,9 @@ use crate::support::writer::Writer;
 
 /// The output of `runs show` for the newest run, on one line.
 fn shown(lab: &Lab) -> String {
-    let text = lab.etcdops(&["runs", "show", &run_id(lab.bastion())]).good();
+    let shown = lab.etcdops(&["runs", "show", &run_id(lab.bastion())]);
+    let hints = shown.stderr.clone();
+    let text = shown.good() + &hints;
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -231,9 +233,9 @@ fn a_power_cut_in_the_middle_stops_the_run_before_it_makes_things_worse() {
         &lab,
         &[
             // Whichever step it was about to begin.
-            "failed: not begun: 2 healthy voters, the plan expects at least 3",
+            "a safety check failed before this step: 2 healthy voters, the plan expects at least 3",
             "hint: etcdops health",
-            "when its cause is gone: etcdops resume",
+            "continue with: etcdops resume",
         ],
     );
     lab.start("etcd-2");

@@ -73,7 +73,7 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
     assert_eq!(adopted.code, Some(0), "{}{}", adopted.stdout, adopted.stderr);
     assert_eq!(markers(&lab), "");
     let none = other.etcdops(&["resume", "--from", "etcd-2", "--yes"]);
-    assert!(none.code == Some(2) && none.stderr.contains("no marker of a run"), "{none:#?}");
+    assert!(none.code == Some(2) && none.stderr.contains("no unfinished run has locked"), "{none:#?}");
     // The first bastion learns of its end.
     wait_until("the list has the run as done", || {
         let runs = lab.etcdops(&["runs", "list", "-o", "json"]).good();
@@ -82,7 +82,7 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
         runs["runs"][0]["state"] == "done"
     });
     let again = lab.etcdops(&["resume", &run]);
-    assert!(again.code == Some(0) && again.stderr.contains("has ended well"), "{again:#?}");
+    assert!(again.code == Some(0) && again.stderr.contains("is already done"), "{again:#?}");
     let alone = lab.bastion().etcdops(&["restart", "etcd-1", "--yes"]);
     assert_eq!(alone.code, Some(0), "{}", alone.stderr);
 
@@ -95,7 +95,8 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
     assert_eq!(first, Some(resume.as_str()), "{health}");
     let blocked = lab.etcdops(&["restart", "etcd-1", "--yes"]);
     let words = blocked.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(blocked.code == Some(3) && words.contains(&format!("first: {resume};")), "{words}");
+    assert!(blocked.code == Some(3) && words.contains(&format!("hint: {resume} ")), "{words}");
+    assert!(words.contains("That run is unfinished"), "{words}");
     lab.etcdops(&["resume", "--yes"]).good();
 
     let children: Vec<Child> = [lab.bastion(), &other].map(|bastion| spawned(bastion, &restart)).into();

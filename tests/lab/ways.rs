@@ -157,7 +157,7 @@ fn etcd_is_reached_through_ssh_and_a_full_disk_stops_a_run_in_order() {
     filler.wait().unwrap();
     assert_eq!(stopped.code, Some(6), "{stopped:#?}");
     assert!(
-        stopped.stderr.contains("start etcd on etcd-1: done") && stopped.stderr.contains("etcdops resume"),
+        stopped.stderr.contains("Cleanup done: start etcd on etcd-1") && stopped.stderr.contains("etcdops resume"),
         "{}",
         stopped.stderr
     );
@@ -165,7 +165,7 @@ fn etcd_is_reached_through_ssh_and_a_full_disk_stops_a_run_in_order() {
     assert_eq!(lab.try_exec("etcd-1", "test -e /var/tmp/second").code, Some(1), "nothing more was changed");
     Finished::from(lab.bastion().command("rm", &[&format!("{state}/filling")]).output().unwrap()).good();
     let resumed = lab.etcdops(&["resume", "--yes"]);
-    assert!(resumed.stdout.contains("this no longer holds, and is done again: stop etcd"), "{}", resumed.stdout);
+    assert!(resumed.stdout.contains("was undone on etcd-1: stop etcd"), "{}", resumed.stdout);
     resumed.good();
     let states = lab.exec("etcd-1", "cat /var/tmp/second; systemctl is-active etcd");
     assert_eq!(states, "inactive\nactive\n", "stopped for the second step, and started again");

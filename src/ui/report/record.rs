@@ -9,6 +9,9 @@ use crate::ui::step_words::{in_one_line, note};
 use crate::ui::text::{self, harmless};
 use crate::ui::{Ui, closing, runs_view, step_output};
 
+/// The indentation of a step's output.
+const UNDER_STEP: &str = "                ";
+
 /// The whole screen.
 pub fn render(stored: &Stored, ui: &Ui) -> String {
     let (plan, paint) = (&stored.plan, ui.paint());
@@ -89,8 +92,11 @@ impl Page<'_> {
                 }
             };
             for line in &lines {
-                self.add("                ", line);
+                self.add(UNDER_STEP, line);
             }
+        }
+        if let Some(advice) = step.if_stuck.as_ref().filter(|_| calls.iter().any(|call| !call.is_good())) {
+            self.add(UNDER_STEP, advice);
         }
     }
 }

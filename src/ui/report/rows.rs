@@ -52,7 +52,7 @@ impl CallRow {
         match &self.end {
             Some(CallEnd::Done { output, .. }) => message(output).unwrap_or_default().to_owned(),
             Some(CallEnd::Failed { why, hint }) => match hint {
-                Some(hint) => format!("{why}\n{hint}"),
+                Some(hint) => format!("{why}\nhint: {hint}"),
                 None => why.clone(),
             },
             Some(CallEnd::InDoubt { why }) => why.clone(),

@@ -78,9 +78,9 @@ fn a_failed_run_from_before_a_recovery_is_not_carried_on() {
             assert!(said.contains(part), "{part}: {said}");
         }
     };
-    refused(&["resume", "--yes"], 2, &[&format!("run {run} is passed over"), "no run to resume"]);
+    refused(&["resume", "--yes"], 2, &[&format!("skipping run {run}"), "no run to resume"]);
     let abandon = format!("etcdops runs abandon {run}");
-    refused(&["resume", &run, "--yes"], 3, &["belongs to the cluster before a recovery", &abandon]);
+    refused(&["resume", &run, "--yes"], 3, &["has been recovered since", &abandon]);
 }
 
 /// Two losses in one night, and no backup in between: the one from before is still there, and is shown.

@@ -95,7 +95,7 @@ fn a_host_that_is_off_is_named_with_the_next_command() {
     world.pass(Duration::from_secs(30));
     let ending = carried_out(&world, &restart, &kept).unwrap();
     let abandon = format!("if it is permanently lost: etcdops runs abandon {}", restart.run);
-    assert!(ending.text().contains("switch etcd-3 on") && ending.text().contains(&abandon), "{ending:?}");
+    assert!(ending.text().contains("power on etcd-3") && ending.text().contains(&abandon), "{ending:?}");
 }
 
 /// The programs that are sent, those that they replace and those that are installed, and two files of etcd's log.
@@ -510,5 +510,5 @@ fn a_host_that_is_off_is_not_to_be_declared_dead_for_a_start() {
     let refusals = planned(&world, &cluster, "start", &with(&[("hosts", "etcd-3")])).unwrap_err();
     let hints: Vec<&str> = refusals.iter().filter_map(|refusal| refusal.hint.as_deref()).collect();
     let told = |part: &str| hints.iter().any(|hint| hint.contains(part));
-    assert!(told("switch etcd-3 on") && told("etcdops replace-member etcd-3") && !told("--dead"), "{hints:#?}");
+    assert!(told("power on etcd-3") && told("etcdops replace-member etcd-3") && !told("--dead"), "{hints:#?}");
 }

@@ -54,7 +54,7 @@ fn the_first_process_halts_before_its_next_change_and_says_who_took_its_run_over
     let (starts, markers) = (world.starts("etcd-2"), world.markers());
     let ending = live(&world, &plan, &first, (1, true)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Stopped, "{ending:?}");
-    assert!(ending.text().contains("op@bastion-2 has taken this run over"), "{ending:?}");
+    assert!(ending.text().contains("op@bastion-2 took over this run"), "{ending:?}");
     assert_eq!((world.starts("etcd-2"), world.markers()), (starts, markers));
 
     second.most = usize::MAX;
@@ -65,7 +65,7 @@ fn the_first_process_halts_before_its_next_change_and_says_who_took_its_run_over
 
     // A process that comes too late finds the run finished.
     let ending = live(&world, &plan, &first, (1, true)).unwrap();
-    assert!(ending.text().contains("marker on etcd-1 is gone"), "{ending:?}");
+    assert!(ending.text().contains("lock on etcd-1 is gone"), "{ending:?}");
     assert_ne!(ending.outcome, RunOutcome::Done);
 }
 
@@ -82,7 +82,7 @@ fn one_plan_is_not_begun_twice_at_the_same_time() {
     let second = KeptJournal::until(usize::MAX);
     let ending = live(&world, &plan, &second, (2, false)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Refused, "{ending:?}");
-    assert!(ending.text().contains("op@bastion-1 since"), "{ending:?}");
+    assert!(ending.text().contains("started by op@bastion-1 at"), "{ending:?}");
     assert_eq!(world.markers(), markers);
 }
 

@@ -65,7 +65,7 @@ fn a_host_that_falls_before_its_restore_is_not_waited_for_an_hour() {
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     assert!((120..300).contains(&told.seconds), "waited {} s", told.seconds);
     let (why, _) = told.failed.unwrap();
-    assert!(why.contains("nothing could be seen for 2m: "), "{why}");
+    assert!(why.contains("no response for 2m: "), "{why}");
     assert_eq!(world.model().healthy_voters(), 2, "nothing had been stopped");
 }
 
