@@ -20,9 +20,9 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
     if named.is_empty() && hosts.iter().any(|host| has_member(&host.name)) {
         hosts.retain(|host| has_member(&host.name));
     }
-    let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
+    let asked: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
     let (found, ()) = tokio::join!(
-        log_levels::ask(&names, &transport, settings.timeout.unwrap_or(HOST_LOOK_BOUND)),
+        log_levels::ask(&asked, &transport, settings.timeout.unwrap_or(HOST_LOOK_BOUND)),
         warn_if_misplaced(context, &settings, &transport, &hosts)
     );
     let ui = &context.ui;

@@ -155,7 +155,7 @@ fn health_warns_of_an_old_backup_wherever_it_is_kept() {
         manifest["taken"] = "2020-01-01T00:00:00Z".into();
         let text = serde_json::to_vec(&manifest).unwrap();
         std::io::Write::write_all(&mut fs::File::create(&path).unwrap(), &text).unwrap();
-        assert!(health().contains("the newest verified backup is"), "{store}: {}", health());
+        assert!(health().contains("The newest verified backup is"), "{store}: {}", health());
     }
 }
 

@@ -4,6 +4,7 @@ mod auth;
 mod causes;
 mod codes;
 mod data;
+mod debug_log;
 mod discovery;
 mod document;
 mod fleet;

@@ -178,8 +178,7 @@ fn a_failed_rehearsal_is_a_warning() {
     let broken = tools(&cli, "etcdutl", "echo 'it is broken' >&2; exit 1");
     let _ = cli.run(["rehearse", "--etcd", &broken]).code(1).says(&["the rehearsal failed; c was not touched"]);
     assert!(nothing_is_left(&cli));
-    let _ =
-        cli.run(["health", "--no-ssh"]).code(0).shows(&["the last rehearsal of a recovery failed", "etcdops rehearse"]);
+    let _ = cli.run(["health", "--no-ssh"]).code(0).shows(&["The last recovery rehearsal failed", "etcdops rehearse"]);
 }
 
 #[test]

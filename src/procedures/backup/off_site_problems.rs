@@ -18,14 +18,14 @@ pub fn problems(places: &[OffSite], sent: &Sent, now: Timestamp) -> Vec<Problem>
             let ago = length(now.duration_since(failed.at).as_secs().max(0));
             return Some((
                 Code::OffSiteSyncFailed,
-                format!("backups could not be copied to {to} {ago} ago: {}", failed.why),
+                format!("Backups could not be copied to {to} {ago} ago: {}", failed.why),
             ));
         }
         match known.newest {
-            None => Some((Code::OffSiteCopyMissing, format!("no backup has been copied to {to} yet"))),
+            None => Some((Code::OffSiteCopyMissing, format!("No backup has been copied to {to} yet."))),
             Some(newest) => {
                 let age = too_old(now.duration_since(newest).as_hours())?;
-                Some((Code::OffSiteCopyOld, format!("the newest copy of a backup in {to} is {age} old")))
+                Some((Code::OffSiteCopyOld, format!("The newest off-site copy in {to} is {age} old.")))
             }
         }
     };
@@ -51,14 +51,14 @@ mod tests {
         };
         let taken = |hours| SentTo { newest: Some(now - SignedDuration::from_hours(hours)), ..SentTo::default() };
         assert_eq!(reported(Some(taken(24))), None);
-        assert_eq!(reported(None).unwrap(), "no backup has been copied to s3://b/p yet");
-        assert_eq!(reported(Some(taken(30))).unwrap(), "the newest copy of a backup in s3://b/p is 30 hours old");
+        assert_eq!(reported(None).unwrap(), "No backup has been copied to s3://b/p yet.");
+        assert_eq!(reported(Some(taken(30))).unwrap(), "The newest off-site copy in s3://b/p is 30 hours old.");
         let failed = SentTo {
             failed: Some(Failed { at: now - SignedDuration::from_mins(5), why: "there is no such bucket".to_owned() }),
             ..taken(1)
         };
         let reported = reported(Some(failed)).unwrap();
-        assert!(reported.starts_with("backups could not be copied to s3://b/p 5 min"), "{reported}");
+        assert!(reported.starts_with("Backups could not be copied to s3://b/p 5 min"), "{reported}");
         assert!(reported.ends_with("ago: there is no such bucket"), "{reported}");
     }
 }

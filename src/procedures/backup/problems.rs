@@ -16,18 +16,22 @@ pub fn problems(shelf: &Shelf, cluster_id: Option<Id>, now: Timestamp) -> Vec<Pr
     let lack = match shelf.newest_verified(cluster_id, now) {
         Some(newest) if newest.manifest.is_ahead(now) => None,
         Some(newest) => too_old(now.duration_since(newest.manifest.taken).as_hours())
-            .map(|age| (Code::BackupOld, format!("the newest verified backup is {age} old"))),
-        None => Some((Code::BackupMissing, "the library has no verified backup of this cluster".to_owned())),
+            .map(|age| (Code::BackupOld, format!("The newest verified backup is {age} old."))),
+        None => Some((Code::BackupMissing, "The backup store has no verified backup of this cluster.".to_owned())),
     };
     let ahead = shelf.backups.iter().find(|kept| kept.manifest.is_ahead(now));
     let future = ahead.map(|kept| {
         let Manifest { name, taken, .. } = &kept.manifest;
-        warning(Code::BackupInFuture, format!("backup {name} is dated {}, and it is {} here: a clock was wrong when it was taken, or is now",
+        warning(
+            Code::BackupInFuture,
+            format!(
+                "Backup {name} is dated in the future ({}). The time on this machine is {}.",
                 rfc3339(*taken),
                 rfc3339(now)
             ),
-            Hint::when("if this machine's clock is wrong, set it; if it was wrong then, remove that backup once there are newer ones, for no rule of \
-                 `keep` does", etcdops("backups remove").arg(name)
+            Hint::when(
+                "Check the clock. Retention never removes this backup, so remove it once newer backups exist",
+                etcdops("backups remove").arg(name),
             ),
         )
     });
@@ -62,10 +66,13 @@ mod tests {
         };
         let text = |hours| reported(hours).map(|(text, _)| text);
         assert_eq!(text(24), None);
-        assert_eq!(text(30).unwrap(), "the newest verified backup is 30 hours old");
-        assert_eq!(text(100).unwrap(), "the newest verified backup is 4 days old");
+        assert_eq!(text(30).unwrap(), "The newest verified backup is 30 hours old.");
+        assert_eq!(text(100).unwrap(), "The newest verified backup is 4 days old.");
         let (ahead, hint) = reported(-24).unwrap();
-        assert_contains(&ahead, "backup b is dated 2026-11-21T12:00:00Z, and it is 2026-11-20T12:00:00Z here");
+        assert_contains(
+            &ahead,
+            "in the future (2026-11-21T12:00:00Z). The time on this machine is 2026-11-20T12:00:00Z.",
+        );
         assert!(hint.ends_with("etcdops backups remove b"), "{hint}");
         let none = problems(&Shelf::default(), None, now);
         assert!(none[0].text.contains("no verified backup") && none[0].severity == Severity::Warning);

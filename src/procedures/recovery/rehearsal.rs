@@ -69,11 +69,11 @@ impl Rehearsal {
     pub fn problems(&self, now: Timestamp) -> Vec<Problem> {
         let command = etcdops("rehearse");
         if let Some(why) = &self.failure {
-            let text = format!("the last rehearsal of a recovery failed {} ago: {why}", self.age(now));
+            let text = format!("The last recovery rehearsal failed {} ago: {why}", self.age(now));
             return vec![warning(Code::RehearsalFailed, text, command)];
         }
         if now.duration_since(self.at) > LONG_AGO {
-            let text = format!("a recovery was last rehearsed {} ago", self.age(now));
+            let text = format!("The last recovery rehearsal was {} ago.", self.age(now));
             return vec![notice(Code::RehearsalOld, text, command)];
         }
         Vec::new()
@@ -128,13 +128,13 @@ pub mod tests {
         let old = ago(41).problems(now);
         assert_eq!(
             (old[0].severity, old[0].text.as_str()),
-            (Severity::Notice, "a recovery was last rehearsed 41 days ago")
+            (Severity::Notice, "The last recovery rehearsal was 41 days ago.")
         );
         let failed = Rehearsal { failure: Some("no room".to_owned()), ..ago(2) };
         let found = failed.problems(now);
         assert_eq!(
             (found[0].severity, found[0].text.as_str()),
-            (Severity::Warning, "the last rehearsal of a recovery failed 2 days ago: no room")
+            (Severity::Warning, "The last recovery rehearsal failed 2 days ago: no room")
         );
     }
 
