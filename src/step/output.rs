@@ -22,7 +22,7 @@ pub enum OutputType {
 }
 
 impl Output {
-    pub const SAYS: Self = Self::text(SAYS, "The result in words, as the operator sees it.");
+    pub const SAYS: Self = Self::text(SAYS, "A summary for the operator.");
 
     pub const fn text(name: &'static str, doc: &'static str) -> Self {
         Self { name, of: OutputType::Text, doc }

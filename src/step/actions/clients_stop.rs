@@ -8,14 +8,14 @@ use crate::cluster::host::Clients;
 use crate::op::{Call, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, Site, not_yet};
 
-/// Stops the clients with the inventory's command, on the bastion; does nothing if there is none.
+/// Runs the inventory's `clients.stop` command on this machine, if there is one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClientsStop {}
 
 pub const CLIENTS_STOP: ActionKind = ActionKind::of::<ClientsStop>("clients.stop").held();
 
-/// Starts the clients with the inventory's command, on the bastion; does nothing if there is none.
+/// Runs the inventory's `clients.start` command on this machine, if there is one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClientsStart {}

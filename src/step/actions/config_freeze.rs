@@ -14,12 +14,12 @@ use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, Site, n
 pub const NOT_CONFIGURED: &str =
     "configuration management is left alone: the inventory has no `freeze` commands for it";
 
-/// Stops configuration management from touching the host, with the inventory's command.
+/// Pauses configuration management with the inventory's `freeze` command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ConfigFreeze {
-    /// The planned length of the freeze. It is given back once the steps inside have succeeded. If it is still there after this time, the
-    /// host reports this every hour, and thaws nothing.
+    /// The expected duration. The freeze ends when the steps inside succeed. If it lasts longer, the host reports it
+    /// hourly but does not end it.
     pub at_most: Option<Span>,
 }
 
@@ -27,7 +27,7 @@ pub const CONFIG_FREEZE: ActionKind = ActionKind::on_hosts::<ConfigFreeze>("conf
     .held()
     .gives(&[Output::bool("frozen", "The host is frozen now.")]);
 
-/// Lets configuration management touch the host again, unless it was frozen before.
+/// Resumes configuration management, unless it was already paused before the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigThaw {}

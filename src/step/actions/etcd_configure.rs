@@ -20,27 +20,27 @@ use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, confl
 
 pub(super) use wanted::only_loopback;
 
-/// Writes settings of etcd in the place where the host sets each of them, and keeps the old file. A joining member also gets its URLs if the
-/// host sets none. It restarts nothing.
+/// Edits etcd settings where the host defines them, and keeps the old file. It sets missing URLs of a joining member.
+/// It does not restart etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct EtcdConfigure {
-    /// The members with which etcd starts, as `name=peer-url,…`. Discovery settings become comments; if `settings` has `discovery-srv`, etcd gets
-    /// the members from DNS instead.
+    /// The initial members, as `name=peer-url,…`. Discovery settings are commented out. With `discovery-srv` in
+    /// `settings`, etcd uses DNS instead.
     pub initial_cluster: Option<Deferred<String>>,
-    /// `existing` for a member that joins, `new` for a cluster that begins.
+    /// `existing` to join a cluster, or `new` to bootstrap one.
     pub state: Option<ClusterState>,
-    /// The member's name (default with `initial_cluster`: the host's).
+    /// The member's name. With `initial_cluster`, the default is the host's name.
     pub name: Option<String>,
     /// The token of a new cluster.
     pub token: Option<String>,
-    /// Settings that this version of etcd does not know get their present names, or go.
+    /// Rename or remove the settings that this etcd version does not support.
     pub for_version: Option<String>,
-    /// For how many seconds kubelet waits until etcd is ready, before it kills it; has no meaning for a unit.
+    /// The seconds that kubelet waits for etcd to become ready. Ignored for systemd units.
     pub ready_within: Option<u64>,
-    /// With `initial_cluster`: the URLs to listen on and to advertise become those of the inventory, whatever the host has.
+    /// With `initial_cluster`, replace the listen and advertise URLs with those in the inventory.
     pub urls_of_inventory: bool,
-    /// More settings by name, such as `snapshot-count`.
+    /// Additional settings, such as `snapshot-count`.
     pub settings: BTreeMap<String, String>,
 }
 

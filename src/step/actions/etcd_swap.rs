@@ -12,7 +12,8 @@ use crate::step::membership::unstarted;
 use crate::step::restoring::{parse_initial_cluster, proof};
 use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 
-/// Puts a restored data directory in the place of the old one, which is renamed; for mount points, the contents. This starts a new cluster.
+/// Replaces the data directory with a restored one, which starts a new cluster. The old directory is renamed. For a
+/// mount point, its contents are moved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdSwap {
@@ -20,10 +21,10 @@ pub struct EtcdSwap {
     pub data_dir: String,
     /// The output of `etcd.restore`.
     pub new: String,
-    /// The log's directory, if the unit has a separate one.
+    /// The WAL directory, if the unit has a separate one.
     #[serde(default)]
     pub wal_dir: Option<String>,
-    /// The restored log directory of `etcd.restore`.
+    /// The restored WAL directory from `etcd.restore`.
     #[serde(default)]
     pub new_wal: Option<String>,
     /// The members of the new cluster, as given to `etcd.restore`.

@@ -7,24 +7,24 @@ use crate::base::duration::Span;
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 
-/// Copies a file from another host to this one through the bastion, which keeps no copy. The file gets its name only after its digest is
-/// verified.
+/// Streams a file from another host through this machine, which keeps no copy. The file is renamed into place after
+/// its digest is verified.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileCarry {
-    /// The host that has it.
+    /// The source host.
     #[schemars(extend("x-host" = true))]
     pub from: String,
-    /// Its path there. Here it gets the same name, in `files` in the run's folder, with mode 600.
+    /// The source path. The copy gets the same name and mode 600, in `files` in the run's directory.
     pub file: Deferred<String>,
-    /// Its digest, 64 hex digits.
+    /// The SHA-256 digest, as 64 hex digits.
     pub sha256: Deferred<String>,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<FileCarry>("file.carry").gives(OUTPUT);
 
 const OUTPUT: &[Output] =
-    &[Output::text("path", "The file's path on this host."), Output::text("sha256", "Its digest.")];
+    &[Output::text("path", "The file's path on this host."), Output::text("sha256", "The SHA-256 digest.")];
 
 impl FileCarry {
     fn path(&self, site: &Site<'_>) -> Option<String> {

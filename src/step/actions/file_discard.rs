@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 
-/// Removes a file that the run itself has put into its own folder on the host. Nothing else is ever removed.
+/// Deletes a file that this run put in its own directory on the host. It deletes nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileDiscard {
-    /// A file in `files` in the run's folder on the host.
+    /// A file in `files` in the run's directory.
     pub path: Deferred<String>,
 }
 

@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 
-/// Renames a file or folder, never over another.
+/// Renames a file or directory. It never overwrites.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileMove {
-    /// A file or folder on the host.
+    /// The source path.
     pub from: Deferred<String>,
-    /// Nothing may be there; on the same file system.
+    /// The destination. It must not exist, and must be on the same file system.
     pub to: Deferred<String>,
 }
 

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 
-/// Moves a folder out of the way; nothing is deleted. Of a mount point the contents go into a folder inside it.
+/// Renames a path without deleting anything. The contents of a mount point are moved into a subdirectory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileMoveAside {
-    /// A file or folder on the host; of a mount point its contents are moved.
+    /// The file or directory to move.
     pub path: Deferred<String>,
-    /// Default: next to it, with the run in its name.
+    /// The destination. Default: a sibling with the run ID in its name.
     #[serde(default)]
     pub to: Option<Deferred<String>>,
 }

@@ -7,21 +7,21 @@ use super::file_write::{same_mode, same_owner};
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 
-/// Sets owner and mode. The owner of a folder also applies to its content.
+/// Sets the owner and mode of a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileOwn {
     /// Absolute path on the host.
     pub path: Deferred<String>,
-    /// `user` or `user:group`; of a folder for everything below it too.
+    /// `user` or `user:group`. Applied recursively.
     pub owner: Deferred<String>,
-    /// Octal, of the path itself.
+    /// The mode in octal. Not applied recursively.
     #[serde(default)]
     pub mode: Option<String>,
 }
 
 pub const KIND: ActionKind =
-    ActionKind::on_hosts::<FileOwn>("file.own").gives(&[Output::text("path", "The path of the file or folder.")]);
+    ActionKind::on_hosts::<FileOwn>("file.own").gives(&[Output::text("path", "The path of the file or directory.")]);
 
 impl Action for FileOwn {
     fn describe(&self, _site: &Site<'_>) -> String {

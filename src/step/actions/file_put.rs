@@ -11,21 +11,21 @@ use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 
-/// Sends a file to the host, where it gets its name only after its digest is verified.
+/// Uploads a file to the host. The file is renamed into place after its digest is verified.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct FilePut {
-    /// A backup of the library.
+    /// Upload this backup.
     pub backup: Option<Deferred<String>>,
-    /// One of etcd's programs on this machine, such as `etcdutl`.
+    /// Upload this local etcd binary, such as `etcdutl`.
     pub tool: Option<String>,
-    /// A file of the bastion, with `sha256`.
+    /// Upload this local file. Requires `sha256`.
     pub local: Option<String>,
     /// The digest of the file, 64 hex digits.
     pub sha256: Option<String>,
-    /// On the host; default: `files` in the run's folder there, under `/var/lib/etcdops`.
+    /// The destination. Default: `files` in the run's directory under `/var/lib/etcdops`.
     pub path: Option<Deferred<String>>,
-    /// Octal (default 644).
+    /// The file mode in octal. Default: 644.
     pub mode: Option<String>,
     /// `user` or `user:group`.
     pub owner: Option<String>,
@@ -36,7 +36,7 @@ pub struct FilePut {
 pub const KIND: ActionKind = ActionKind::on_hosts::<FilePut>("file.put").gives(OUTPUT);
 
 const OUTPUT: &[Output] =
-    &[Output::text("path", "The file's path on the host."), Output::text("sha256", "Its digest.")];
+    &[Output::text("path", "The file's path on the host."), Output::text("sha256", "The SHA-256 digest.")];
 
 impl FilePut {
     fn path(&self, site: &Site<'_>) -> Option<String> {

@@ -8,18 +8,18 @@ use crate::base::duration::Span;
 use crate::op::{Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 
-/// Puts a folder in the place of another one, which is renamed.
+/// Replaces a directory with another one. The old directory is renamed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileSwap {
-    /// The path. The present content is kept next to it.
+    /// The directory to replace.
     pub path: String,
-    /// The directory that comes there, on the same file system.
+    /// The replacement, on the same file system.
     pub new: String,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<FileSwap>("file.swap")
-    .gives(&[Output::text("path", "The path at which the new folder is now.")]);
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<FileSwap>("file.swap").gives(&[Output::text("path", "The path of the replaced directory.")]);
 
 impl FileSwap {
     fn place(&self, site: &Site<'_>) -> DirectorySwap<'_> {

@@ -8,18 +8,18 @@ use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
 
-/// Writes a whole file; the old one is kept under the run's folder on the host.
+/// Writes a file. The previous version is kept in the run's directory on the host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileWrite {
     /// Absolute path on the host.
     pub path: Deferred<String>,
-    /// The whole content.
+    /// The file's content.
     pub content: Deferred<String>,
-    /// Octal; default: as the file that is replaced, else 644.
+    /// The file mode in octal. Default: the mode of the replaced file, or 644.
     #[serde(default)]
     pub mode: Option<String>,
-    /// `user` or `user:group`; default: as the file that is replaced.
+    /// `user` or `user:group`. Default: the owner of the replaced file.
     #[serde(default)]
     pub owner: Option<String>,
 }

@@ -11,27 +11,28 @@ use crate::op::host::{Command, DetachedState, RunOutput};
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict, not_yet, observation, unknown};
 
-/// Runs a command on the host. State its risk, whether it is repeatable, and what it does to the member.
+/// Runs a command on the host. Declare its risk, whether it is repeatable, and its effect on the member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HostRun {
-    /// Program and arguments, each taken literally.
+    /// The command and its arguments, without shell expansion.
     #[serde(default)]
     pub argv: Vec<String>,
-    /// Shell text instead; write values as `${{ value | quote }}`.
+    /// A shell script, instead of `argv`. Insert values with `${{ value | quote }}`.
     #[serde(default)]
     pub script: Option<String>,
-    /// Variables of the command with the values of parameters of the type `secret`: no plan, record or command line contains them.
+    /// Environment variables that are set from `secret` parameters. They never appear in a plan, record or command
+    /// line.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, SecretValue>")]
     pub secrets: BTreeMap<String, String>,
-    /// As root (default), or as the user of ssh.
+    /// Run as root (default). With `false`, run as the SSH user.
     #[serde(default = "crate::step::yes", rename = "become")]
     pub as_root: bool,
-    /// `look`: it changes nothing, and is asked again whenever its answer is needed.
+    /// Set `look` for a read-only command. It is run again whenever its output is needed.
     #[serde(default = "change")]
     pub risk: Risk,
-    /// Doing it twice does no harm.
+    /// The command is safe to run twice.
     #[serde(default)]
     pub repeatable: bool,
     /// The effect on this host's member.
@@ -43,8 +44,8 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<HostRun>("host.run").gives(O
 
 const OUTPUT: &[Output] = &[
     Output::number("code", "The exit status."),
-    Output::text("stdout", "The output, without white space at its end."),
-    Output::text("stderr", "The error output, likewise."),
+    Output::text("stdout", "Standard output, without trailing whitespace."),
+    Output::text("stderr", "Standard error, without trailing whitespace."),
 ];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -8,22 +8,22 @@ use crate::op::http::HttpRequest;
 use crate::op::{Call, HttpAnswer, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, Site, not_yet};
 
-/// Sends one HTTP request from the bastion. Any method but GET must be safe to send twice.
+/// Sends an HTTP request from this machine. The request may be retried, so it must be idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpRequestAction {
     /// The URL.
     pub url: Deferred<String>,
-    /// Default GET. GET and HEAD are looks, all others changes.
+    /// The HTTP method. Default: GET. GET and HEAD count as read-only.
     #[serde(default = "get")]
     pub method: String,
-    /// Sent with it.
+    /// The request body.
     #[serde(default)]
     pub body: Option<String>,
-    /// Good answers (default: 200 to 299).
+    /// The accepted status codes. Default: 200 to 299.
     #[serde(default)]
     pub status: Vec<u16>,
-    /// With the cluster's CA and client certificate (default).
+    /// Use the cluster's CA and client certificate (default).
     #[serde(default = "crate::step::yes")]
     pub cluster_tls: bool,
 }

@@ -7,7 +7,7 @@ use crate::op::Observations;
 use crate::step::majority::Majority;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, observation};
 
-/// Compares the voters' hashes if a CORRUPT alarm is active. A look: for `facts`.
+/// Compares the voters' hashes if a CORRUPT alarm is active. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MembersCompare {

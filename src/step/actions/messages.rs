@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::op::Observations;
 use crate::step::{Action, ActionKind, Named, Probe, Risk, Site};
 
-/// Does nothing; the step's `expect` is waited for.
+/// Waits for the step's `expect` conditions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Wait {}
@@ -17,7 +17,7 @@ pub const WAIT: ActionKind = ActionKind::of::<Wait>("wait");
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Sentence {
-    /// The text.
+    /// The message.
     pub say: String,
     /// Left out if this is false, 0, empty or none.
     #[serde(default = "always", rename = "if")]
@@ -41,16 +41,16 @@ fn joined<'a>(sentences: impl IntoIterator<Item = &'a Sentence>) -> String {
     texts.join(" ")
 }
 
-/// A question, asked before anything changes.
+/// Asks an additional question before the run starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Confirm {
-    /// Sentences before the question.
+    /// Text to show before the question.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub about: Vec<Sentence>,
-    /// The question; any answer but yes stops before the first change.
+    /// The question. Any answer other than yes cancels the run.
     pub question: String,
-    /// This must be typed instead of yes.
+    /// The text that the operator must type instead of yes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub typed: Option<String>,
 }
@@ -64,13 +64,13 @@ impl Confirm {
     }
 }
 
-/// Shows a text to the operator, and records it.
+/// Shows a message to the operator and records it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Note {
-    /// The text.
+    /// The message.
     pub text: String,
-    /// Sentences after it.
+    /// Additional sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub more: Vec<Sentence>,
 }

@@ -21,12 +21,13 @@ use member::{advertised, as_member};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceInspect {
-    /// Up to etcd 3.4 a level that was set while etcd ran is searched for in its log; otherwise the unit's level is reported.
+    /// On etcd 3.4 and earlier, search the log for a level that was set at runtime. Otherwise the unit's level is
+    /// reported.
     pub log_level: bool,
-    /// It must be readable what the running process was started with, for what is decided by that.
+    /// Fail if the settings of the running process are unreadable.
     pub process: bool,
-    /// The running etcd, and the listener on etcd's ports, must belong to the unit, which must not be masked: otherwise it would be neither
-    /// stopped nor fenced.
+    /// Fail unless the running etcd and its ports belong to the unit and the unit is not masked. Stopping and fencing
+    /// depend on this.
     pub by_unit: bool,
 }
 
@@ -42,25 +43,25 @@ const OUTPUT: &[Output] = &[
     Output::bool("data_dir_empty", "The data directory is empty or missing."),
     Output::bool("data_dir_is_mount", "The data directory is a mount point."),
     Output::number("copy_size", "The bytes that `backup.copy` needs on the host."),
-    Output::text("wal_dir", "The log's directory, if one is set."),
-    Output::bool("wal_dir_is_mount", "The log's directory is a mount point."),
-    Output::text("wal_inside", "The log's path within the data directory, if that is not the default."),
+    Output::text("wal_dir", "The WAL directory, if one is set."),
+    Output::bool("wal_dir_is_mount", "The WAL directory is a mount point."),
+    Output::text("wal_inside", "The WAL's path within the data directory, if it is not the default."),
     Output::text("restore_into", "The path for a data directory that this run restores."),
-    Output::text("restore_wal_into", "The path for its log; none if the log is in the default place."),
+    Output::text("restore_wal_into", "The path for the restored WAL, or none for the default location."),
     Output::text("unit_file", "The path of the unit's file."),
     Output::text("name", "The member's name."),
     Output::text("as_member", "`NAME=PEER_URL`, for `initial-cluster`."),
-    Output::bool("configured", "The settings name a peer URL."),
-    Output::bool("fenced", "Nothing can start etcd until the fence is lifted."),
-    Output::list("overrides", "The names of the overrides that are in force."),
+    Output::bool("configured", "A peer URL is configured."),
+    Output::bool("fenced", "The host is fenced."),
+    Output::list("overrides", "The names of the active overrides."),
     Output::list("leases", "The names of the changes that the host will revert."),
-    Output::object("lease_ends", "The time of each, by name."),
-    Output::object("leases_given_up", "For those that the host failed to revert: when it gave up."),
+    Output::object("lease_ends", "The time at which each change is reverted, by name."),
+    Output::object("leases_given_up", "For each change that the host failed to revert, the time of its last attempt."),
     Output::number("max_learners", "How many learners the member accepts at a time."),
     Output::text("log_level", "The level that etcd logs at."),
     Output::bool("debug_until_restart", "The override is gone, but etcd logs at debug level until it restarts."),
     Output::bool("can_restore", "The host has a tool that restores a snapshot."),
-    Output::bool("can_bump", "That tool can raise the revision."),
+    Output::bool("can_bump", "The restore tool can bump the revision."),
     Output::text("kind", "How the host runs etcd, such as `systemd` or `static-pod`."),
     Output::number("ready_within", "The seconds that kubelet gives a static pod to become ready."),
     Output::SAYS,

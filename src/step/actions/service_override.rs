@@ -10,26 +10,26 @@ use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, Site, conflict, not_yet, observation};
 
-/// Settings for etcd under /run, in force until they are removed; restarts nothing. With `lease` the host removes them automatically.
+/// Writes temporary etcd settings to `/run`. It does not restart etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceOverride {
-    /// Letters, digits and dashes.
+    /// The override's name: letters, digits and dashes.
     pub name: String,
-    /// Settings by etcd's names, such as `log-level: debug`.
+    /// The etcd settings, such as `log-level: debug`.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
-    /// After this time the host itself takes the override away and restarts etcd, when all voters are healthy.
+    /// After this time, the host removes the override and restarts etcd once all voters are healthy.
     #[serde(default)]
     pub lease: Option<Span>,
-    /// Takes the override and its lease away instead.
+    /// Remove the override and its timer instead.
     #[serde(default)]
     pub off: bool,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceOverride>("service.override")
     .held()
-    .gives(&[Output::text("lease_ends", "When the host removes the override; none without a lease.")]);
+    .gives(&[Output::text("lease_ends", "When the host removes the override, or none without `lease`.")]);
 
 /// The length in seconds of a host's turn to restart etcd at the end of its lease. `lease.sh` uses the first two thirds.
 const TURN: u64 = 15;

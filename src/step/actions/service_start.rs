@@ -9,13 +9,13 @@ use crate::op::{self, Call, Observations};
 use crate::step::explain::how_it_ended;
 use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 
-/// Starts etcd on the host, without waiting for quorum; state in `expect` what must hold afterwards.
+/// Starts etcd without waiting for quorum. Use `expect` to wait for a healthy member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceStart {
-    /// Lift our fence first.
+    /// Lift the fence first.
     pub unfence: bool,
-    /// Started at boot from now on.
+    /// Also enable the unit at boot.
     pub enable: bool,
 }
 

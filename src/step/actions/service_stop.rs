@@ -11,19 +11,19 @@ use crate::op::{self, Call, Observations};
 use crate::step::explain::killed;
 use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, SAYS, Site, not_yet, observation};
 
-/// Stops etcd on the host and proves it: unit inactive, nothing holds its directories, ports closed.
+/// Stops etcd and verifies that the unit is inactive, its directories are unused and its ports are closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceStop {
-    /// Nothing may start it again until it is unfenced: not a boot, not an agent.
+    /// Also fence the host, so that neither a reboot nor configuration management can start etcd.
     pub fence: bool,
-    /// Not started at boot.
+    /// Also disable the unit at boot.
     pub disable: bool,
-    /// A timer on the host starts it again after this time if nothing else has: for a temporary stop inside a hold. The time that
-    /// `backup.copy` takes does not count.
+    /// Inside a hold, set a timer on the host that starts etcd after this time. Time spent in `backup.copy` does not
+    /// count.
     pub start_again_after: Option<Span>,
-    /// With `fence`: it is stopped behind the other members. A leader that stops together with all that could take over waits for them, for up
-    /// to 7 s.
+    /// With `fence`, stop this member after the others. A leader that stops together with its followers waits up to 7
+    /// s for them.
     pub last: bool,
     /// Neither the end of the hold nor `start_again_after` starts etcd again. Use it for an etcd that would fail to start.
     pub keep_stopped: bool,
@@ -31,11 +31,8 @@ pub struct ServiceStop {
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStop>("service.stop").held().gives(OUTPUT);
 
-const OUTPUT: &[Output] = &[
-    Output::text("data_dir", "The data directory."),
-    Output::bool("fenced", "Nothing can start etcd until the fence is lifted."),
-    Output::SAYS,
-];
+const OUTPUT: &[Output] =
+    &[Output::text("data_dir", "The data directory."), Output::bool("fenced", "The host is fenced."), Output::SAYS];
 
 impl ServiceStop {
     /// The time after which the host starts etcd again.

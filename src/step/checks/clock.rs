@@ -10,7 +10,7 @@ use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, h
 /// A larger difference is reported, even if the condition holds.
 const WORTH_SAYING_MS: f64 = 1000.0;
 
-/// The clocks of hosts agree with the bastion's.
+/// The hosts' clocks match the clock of this machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClocksAgree {
@@ -18,7 +18,7 @@ pub struct ClocksAgree {
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
-    /// The most that a clock may be off (default 60s).
+    /// The maximum skew. Default: 60s.
     #[serde(default = "minute")]
     pub within: Span,
 }

@@ -8,13 +8,13 @@ use crate::op::Observations;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
 use crate::step::{Site, observation};
 
-/// The cluster as a whole: healthy, with quorum, with a leader.
+/// Checks the cluster's health, quorum or leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ClusterIs {
-    /// Every voter is healthy and quorum is proved.
+    /// All voters are healthy and quorum is verified.
     pub healthy: bool,
-    /// Quorum is proved by a linearizable read.
+    /// A linearizable read succeeds.
     pub quorum: bool,
     /// A leader is known.
     pub leader: bool,

@@ -9,30 +9,30 @@ use crate::step::Site;
 use crate::step::actions::host_run::{SecretValue, command, with_secrets};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
 
-/// A command on a host ends with the expected status and output. It must change nothing.
+/// A read-only command on a host exits with the expected status and output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommandSays {
     /// The host; default: the step's.
     #[serde(default)]
     pub on: Option<String>,
-    /// Program and arguments, each taken literally.
+    /// The command and its arguments, without shell expansion.
     #[serde(default)]
     pub argv: Vec<String>,
-    /// Shell text instead.
+    /// A shell script, instead of `argv`.
     #[serde(default)]
     pub script: Option<String>,
-    /// Variables of the command with the values of parameters of the type `secret`.
+    /// Environment variables that are set from `secret` parameters.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, SecretValue>")]
     pub secrets: BTreeMap<String, String>,
-    /// As root (default), or as the user of ssh.
+    /// Run as root (default). With `false`, run as the SSH user.
     #[serde(default = "crate::step::yes", rename = "become")]
     pub as_root: bool,
     /// The exit status (default 0).
     #[serde(default)]
     pub code: i32,
-    /// Its output holds this text.
+    /// The output contains this text.
     #[serde(default)]
     pub contains: Option<String>,
 }

@@ -14,22 +14,23 @@ use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, r
 use crate::step::membership::{listed, named_urls};
 use crate::step::{Deferred, Site};
 
-/// The settings for joining, founding or continuing a cluster can be written in their places; otherwise shows the lines to change by hand.
+/// etcdops can edit the settings that a host needs to join, bootstrap or restart. Otherwise the error lists the lines
+/// to change by hand.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Configurable {
     /// The hosts; default: the step's.
     #[schemars(extend("x-host" = true))]
     pub of: Option<Vec<String>>,
-    /// The peer URL with which one joins (default: the inventory's).
+    /// The peer URL of the joining member. Default: the one in the inventory.
     pub at: Option<String>,
-    /// The members with which they begin a new cluster, as `name=peer-url,…` (default: they join the cluster that there is).
+    /// The members of a new cluster, as `name=peer-url,…`. By default the hosts join the existing cluster.
     pub begins: Option<String>,
-    /// The members that there are by then, as `name=peer-url` (default: those that there are now).
+    /// The members at the time of joining, as `name=peer-url`. Default: the current members.
     pub beside: Option<Vec<String>>,
-    /// With `begins`: the URLs to listen on and to advertise become those of the inventory.
+    /// With `begins`, replace the listen and advertise URLs with those in the inventory.
     pub urls_of_inventory: bool,
-    /// More settings that will be written there. Without `begins` they are the only ones: the hosts neither join nor begin.
+    /// Additional settings to write. Without `begins`, only these settings are checked.
     pub settings: BTreeMap<String, String>,
 }
 

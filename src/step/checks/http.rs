@@ -8,19 +8,19 @@ use crate::step::Site;
 use crate::step::actions::http_request::good;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse_without_hint};
 
-/// A URL gives the expected response.
+/// A URL returns the expected response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpAnswers {
     /// The URL, requested with GET.
     pub url: String,
-    /// Good answers (default: 200 to 299).
+    /// The accepted status codes. Default: 200 to 299.
     #[serde(default)]
     pub status: Vec<u16>,
-    /// The body holds this text.
+    /// The body contains this text.
     #[serde(default)]
     pub contains: Option<String>,
-    /// With the cluster's CA and client certificate (default).
+    /// Use the cluster's CA and client certificate (default).
     #[serde(default = "crate::step::yes")]
     pub cluster_tls: bool,
 }

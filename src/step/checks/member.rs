@@ -9,32 +9,33 @@ use crate::op::Observations;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, WaitProgress, refuse, words_of};
 use crate::step::{Deferred, Site, observation};
 
-/// One member: started, healthy, a voter, caught up, gone.
+/// Checks the state of one member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberIs {
     /// Host, name or hex ID.
     pub is: Deferred<String>,
-    /// Its host, if the parameter above does not show it: during the wait etcd must run there, and growth on its disk is progress.
+    /// The member's host, if `is` does not identify it. etcd must keep running there during a wait, and disk growth
+    /// counts as progress.
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub on: Option<String>,
-    /// It answers as healthy.
+    /// The member is healthy.
     #[serde(default)]
     pub healthy: bool,
-    /// It has published its name.
+    /// The member has started at least once.
     #[serde(default)]
     pub started: bool,
-    /// It votes.
+    /// The member is a voter.
     #[serde(default)]
     pub voter: bool,
-    /// Its applied index reached the leader's index of the look before, three times in a row.
+    /// In three consecutive checks, the member's applied index reached the leader's previous index.
     #[serde(default)]
     pub caught_up: bool,
-    /// It runs this version of etcd: `3.6.16`, or `3.6` for any of these.
+    /// The member runs this release, such as `3.6.16`, or any patch release of `3.6`.
     #[serde(default)]
     pub version: Option<String>,
-    /// It is not in the member list.
+    /// The member is not in the member list.
     #[serde(default)]
     pub gone: bool,
 }

@@ -13,15 +13,15 @@ use crate::step::{Named, Site};
 /// The name of the condition, and of the refusal that it gives.
 pub const NEXT_START: &str = "next_start";
 
-/// etcd on these hosts continues with its data when it is started next: no setting forces a new cluster, names another folder, or keeps it from
-/// starting. Every step that starts etcd requires this automatically.
+/// The next start of etcd succeeds, uses the same data directory and does not force a new cluster. Every step that
+/// starts etcd checks this automatically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NextStartContinues {
     /// The hosts.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
-    /// Settings and data are written before the start: only what would put other members out counts.
+    /// Earlier steps rewrite the settings and data, so check only for settings that would remove other members.
     #[serde(default)]
     pub prepared: bool,
 }

@@ -11,9 +11,9 @@ use crate::step::{Deferred, Site, membership};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct QuorumSurvives {
-    /// The change.
+    /// The kind of change.
     pub survives: Change,
-    /// The member that goes (host, name or hex ID); of an add: not needed. Default: the step's host.
+    /// The affected member: host, name or hex ID. Not needed for `add`. Default: the step's host.
     #[serde(default)]
     pub of: Option<Deferred<String>>,
     /// The member is added as a learner, which does not vote.

@@ -12,35 +12,35 @@ use crate::step::Site;
 use crate::step::condition::progress::WaitProgress;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 
-/// The unit on a host: there, running, proved stopped, fenced, without data.
+/// Checks the state of etcd's unit on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceIs {
     /// The host; default: the step's.
     #[schemars(extend("x-host" = true))]
     pub on: Option<String>,
-    /// The unit is there (`false`: is not).
+    /// The unit exists.
     pub exists: Option<bool>,
-    /// It runs (`false`: it is proved stopped: inactive, nothing holds its directories, its ports are closed).
+    /// etcd is running. `false` requires an inactive unit, unused directories and closed ports.
     pub running: Option<bool>,
     /// The data directory is absent or empty.
     pub data_dir_empty: Option<bool>,
-    /// etcd's user may create what it needs in the places of its data and its log.
+    /// etcd's user can create its data and WAL directories.
     pub may_begin: bool,
-    /// Our fence is in place.
+    /// The host is fenced by etcdops.
     pub fenced: Option<bool>,
-    /// Settings that are in force in the running process, such as `log-level: debug`.
+    /// Settings that the running process must have, such as `log-level: debug`.
     pub runs_with: BTreeMap<String, String>,
-    /// Settings that the running process does not have, such as `force-new-cluster`.
+    /// Settings that the running process must not have, such as `force-new-cluster`.
     pub runs_without: Vec<String>,
-    /// Settings of the running process that equal those of the unit, also if the unit does not set them, such as `log-level`.
+    /// Settings that must be the same in the running process and the unit, even if unset.
     pub runs_as_configured: Vec<String>,
-    /// Our override of this name is in place.
+    /// The override with this name exists.
     #[serde(rename = "override")]
     pub with_override: Option<String>,
-    /// Our override of this name is not in place.
+    /// The override with this name does not exist.
     pub no_override: Option<String>,
-    /// An override of this name would count: none that is in place is read after it.
+    /// An override with this name would take precedence over all existing ones.
     pub may_override: Option<String>,
 }
 

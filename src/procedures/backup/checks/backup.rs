@@ -10,28 +10,28 @@ use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::step::{Deferred, Site};
 
-/// A backup of the library: there, verified, of this cluster.
+/// Checks a backup in the backup store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupIs {
-    /// Its name.
+    /// The backup's name.
     pub is: Deferred<String>,
-    /// It was verified.
+    /// The backup is verified.
     #[serde(default)]
     pub verified: bool,
-    /// It is a file that a restore takes, not an archive of a data directory.
+    /// The backup is a snapshot or database, not an archive of a data directory.
     #[serde(default)]
     pub restorable: bool,
-    /// Data of the v2 API comes back from it.
+    /// The backup can restore v2 data.
     #[serde(default)]
     pub v2_backup: bool,
-    /// It was taken from the cluster with this ID. Empty if no member reports the ID any more.
+    /// The backup has this cluster ID. Leave it empty if the ID is unknown.
     #[serde(default)]
     pub of_cluster: Option<String>,
-    /// If it has no ID (made by other tools): one of its recorded members is in the inventory, or has one of these peer URLs.
+    /// For a backup without a cluster ID, one of its members is in the inventory or has one of these peer URLs.
     #[serde(default)]
     pub of_members: Option<Vec<String>>,
-    /// Likewise: one of these IDs is recorded in it. After a restore all members have others.
+    /// For a backup without a cluster ID, one of its members has one of these IDs. A restore changes all member IDs.
     #[serde(default)]
     pub of_ids: Vec<String>,
 }

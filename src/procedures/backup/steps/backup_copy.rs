@@ -22,8 +22,8 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<BackupCopy>("backup.copy").g
 
 const OUTPUT: &[Output] = &[
     Output::text("path", "The archive's path on the host."),
-    Output::number("size", "Its size in bytes."),
-    Output::text("sha256", "Its digest."),
+    Output::number("size", "The size in bytes."),
+    Output::text("sha256", "The SHA-256 digest."),
 ];
 
 impl BackupCopy {

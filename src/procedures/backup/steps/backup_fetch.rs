@@ -15,9 +15,9 @@ use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, n
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupFetch {
-    /// The copy on the host.
+    /// The file's path on the host.
     pub path: Deferred<String>,
-    /// It is the database of a stopped member, and not a copy of its whole data directory: the ID of its cluster, in hex.
+    /// The cluster ID in hex. Set it if the file is a bare database instead of an archive.
     #[serde(default)]
     pub database_of: Option<String>,
     /// The member's result in `members.compare` before it was stopped. Without it, a copy that contains a CORRUPT alarm is suspect.
@@ -32,9 +32,9 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<BackupFetch>("backup.fetch")
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
-    Output::text("path", "Its file on the bastion."),
-    Output::number("size", "Its size in bytes."),
-    Output::text("sha256", "Its digest."),
+    Output::text("path", "The path of the backup file on this machine."),
+    Output::number("size", "The size in bytes."),
+    Output::text("sha256", "The SHA-256 digest."),
 ];
 
 impl Action for BackupFetch {

@@ -11,7 +11,7 @@ use crate::op::{Call, LibraryOp, Observations, To};
 use crate::procedures::backup::retention;
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 
-/// Removes live backups that the inventory's rules no longer keep; never the newest verified one, nor the newest that a recovery restores.
+/// Deletes expired snapshots. It keeps the newest verified backup and the one that a recovery would select.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupPrune {

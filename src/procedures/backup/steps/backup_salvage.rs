@@ -11,14 +11,14 @@ use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
 use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet};
 
-/// Makes a backup of what can still be read of damaged data directories, and says what is missing.
+/// Builds a backup from the readable parts of corrupt data directories, and reports what is missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupSalvage {
-    /// The hosts whose data is read, all of one cluster; etcd is stopped there.
+    /// The hosts to read. They must belong to one cluster, and etcd must be stopped on them.
     #[schemars(extend("x-host" = true))]
     pub from: Vec<String>,
-    /// The ID of the cluster, in hex, in case that no log has it.
+    /// The cluster ID in hex, used if no WAL has it.
     #[serde(default)]
     pub cluster_id: Option<String>,
     /// The end of the backup's name, after the run ID (default: `salvaged`). A number is appended if the run uses it twice.
@@ -30,9 +30,9 @@ pub const KIND: ActionKind = ActionKind::of::<BackupSalvage>("backup.salvage").g
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
-    Output::text("path", "Its file on the bastion."),
-    Output::number("revision", "Its revision."),
-    Output::number("keys", "Its number of keys."),
+    Output::text("path", "The path of the backup file on this machine."),
+    Output::number("revision", "The revision."),
+    Output::number("keys", "The number of keys."),
 ];
 
 /// The service on each of the hosts.

@@ -11,7 +11,7 @@ use crate::op::{Call, LibraryOp, Look, Observations, To};
 use crate::procedures::backup::off_site_retention::due;
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 
-/// Copies backups, encrypted, to the places away from this machine that the inventory names, and removes copies there by its rules.
+/// Uploads encrypted backups to the inventory's off-site storage, and deletes expired copies there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupSend {
@@ -21,8 +21,8 @@ pub struct BackupSend {
 }
 
 pub const KIND: ActionKind = ActionKind::of::<BackupSend>("backup.send").in_library().gives(&[
-    Output::number("copies", "How many copies all places have together."),
-    Output::object("deleted", "The names of the deleted copies, by place."),
+    Output::number("copies", "The total number of off-site copies."),
+    Output::object("deleted", "The names of the deleted copies, by destination."),
 ]);
 
 impl Action for BackupSend {

@@ -14,8 +14,8 @@ use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
 
-/// Takes a backup: a snapshot from a healthy member, verified before it gets its name. During a CORRUPT alarm the member is one of
-/// the majority by hash. If there is no majority, the backup is marked as suspect.
+/// Takes and verifies a snapshot from a healthy member. During a CORRUPT alarm it uses a member with the majority's
+/// hash. Without a majority, the backup is marked as suspect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupTake {
@@ -28,11 +28,11 @@ pub const KIND: ActionKind = ActionKind::of::<BackupTake>("backup.take").in_libr
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
-    Output::text("path", "Its file on the bastion."),
-    Output::number("size", "Its size in bytes."),
-    Output::text("sha256", "Its digest."),
-    Output::number("revision", "Its revision."),
-    Output::number("keys", "Its number of keys."),
+    Output::text("path", "The path of the backup file on this machine."),
+    Output::number("size", "The size in bytes."),
+    Output::text("sha256", "The SHA-256 digest."),
+    Output::number("revision", "The revision."),
+    Output::number("keys", "The number of keys."),
 ];
 
 /// The output of a backup for later steps.

@@ -24,9 +24,9 @@ pub const KIND: ActionKind = ActionKind::of::<BackupVerify>("backup.verify").in_
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
-    Output::text("sha256", "Its digest."),
-    Output::number("revision", "Its revision."),
-    Output::number("keys", "Its number of keys."),
+    Output::text("sha256", "The SHA-256 digest."),
+    Output::number("revision", "The revision."),
+    Output::number("keys", "The number of keys."),
 ];
 
 impl Action for BackupVerify {

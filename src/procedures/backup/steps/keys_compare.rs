@@ -8,28 +8,28 @@ use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{LibraryOp, Look, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, majority, unknown};
 
-/// Compares keys of a backup with those of the cluster. A look: for `facts`.
+/// Compares the keys of a backup with the live cluster. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeysCompare {
     /// The backup's name in the backup store.
     pub backup: String,
-    /// Only keys that begin with this.
+    /// Select the keys with this prefix.
     #[serde(default)]
     pub prefix: Option<String>,
-    /// Only what this namespace of Kubernetes consists of.
+    /// Select this Kubernetes namespace and its objects.
     #[serde(default)]
     pub namespace: Option<String>,
-    /// Only this key.
+    /// Select this key.
     #[serde(default)]
     pub key: Option<String>,
-    /// Also keys that the backup lacks: they are to be deleted.
+    /// Mark keys that are not in the backup for deletion.
     #[serde(default)]
     pub delete_extra: bool,
-    /// Also keys of the backup that belong to a lease: they are written without it.
+    /// Include keys that have a lease. They are restored without it.
     #[serde(default)]
     pub leased: bool,
-    /// The client URL of a healthy voter; none if there is none.
+    /// The client URL of a healthy voter, if there is one.
     #[serde(default)]
     pub endpoint: Option<String>,
 }
@@ -38,14 +38,14 @@ pub const KIND: ActionKind = ActionKind::of::<KeysCompare>("keys.compare").gives
 
 const OUTPUT: &[Output] = &[
     Output::number("total", "How many keys differ."),
-    Output::number("added", "How many keys of the backup the cluster lacks."),
-    Output::number("changed", "How many have another value."),
-    Output::number("removed", "How many are deleted, because the backup lacks them."),
-    Output::number("same", "How many have the same value."),
-    Output::number("leased", "How many are left out, because they belong to a lease."),
+    Output::number("added", "The number of keys that the cluster lacks."),
+    Output::number("changed", "The number of keys with a different value."),
+    Output::number("removed", "The number of keys to delete."),
+    Output::number("same", "The number of unchanged keys."),
+    Output::number("leased", "The number of keys skipped because of a lease."),
     Output::number("bytes", "The size of the values to write."),
-    Output::bool("kubernetes", "Objects of Kubernetes are among them."),
-    Output::list("without_namespace", "The namespaces that will have objects, but do not exist."),
+    Output::bool("kubernetes", "The selection includes Kubernetes objects."),
+    Output::list("without_namespace", "The missing namespaces of restored objects."),
     Output::text("list", "The digest of the list of differences, for `keys.restore`."),
 ];
 

@@ -8,21 +8,21 @@ use crate::op::keys::{KeysRestored, RestoreKeys};
 use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
 
-/// Writes what `keys.compare` has found different, in transactions that are carried out only if no key has changed since.
+/// Applies the differences that `keys.compare` found. A transaction commits only if its keys have not changed since.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeysRestore {
-    /// The backup's name in the library.
+    /// The backup's name.
     pub backup: String,
     /// The digest of the list, from `keys.compare`.
     pub list: String,
-    /// New keys.
+    /// The number of keys to add.
     pub added: u64,
-    /// Keys that get another value.
+    /// The number of keys to overwrite.
     pub changed: u64,
-    /// Keys that are deleted.
+    /// The number of keys to delete.
     pub removed: u64,
-    /// Bytes of the values.
+    /// The total size of the values in bytes.
     #[serde(default)]
     pub bytes: u64,
 }
@@ -31,9 +31,9 @@ pub const KIND: ActionKind = ActionKind::of::<KeysRestore>("keys.restore").gives
 
 const OUTPUT: &[Output] = &[
     Output::number("written", "How many keys were written."),
-    Output::number("deleted", "How many were deleted."),
-    Output::number("changed_since", "How many were left, because another client had changed them."),
-    Output::list("names", "The first of those."),
+    Output::number("deleted", "The number of deleted keys."),
+    Output::number("changed_since", "The number of keys skipped because a client changed them."),
+    Output::list("names", "The first few skipped keys."),
     Output::SAYS,
 ];
 

@@ -9,14 +9,14 @@ use crate::op::{self, Observations};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 
-/// The certificates that etcd on hosts is set to use are valid by the host's own clock.
+/// etcd's certificates are valid according to each host's clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct CertificatesValid {
     /// The hosts; default: the step's.
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
-    /// A host whose URLs begin with `https:` must have one.
+    /// Require a certificate on hosts with `https://` URLs.
     pub needed: bool,
 }
 

@@ -11,8 +11,8 @@ use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::step::explain::how_it_ended;
 use crate::step::{Site, observation};
 
-/// etcd on hosts serves: a read through the quorum is answered, and each running member there is healthy. If too few members run for a quorum,
-/// this is reported and accepted.
+/// A linearizable read succeeds, and every running member on these hosts is healthy. If too few members are running
+/// for quorum, the check reports this and passes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Served {

@@ -10,18 +10,17 @@ use crate::op::host::CertificateSeen;
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
 
-/// Finds the certificate authorities that etcd on a host trusts, and the files to change so that it trusts another one, or none that is not
-/// used. A look: for `facts`.
+/// Lists the CAs that etcd trusts on a host, and computes the file changes that add or drop a CA. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AuthoritiesInspect {
-    /// Trust this one too, as PEM.
+    /// A CA to add, in PEM format.
     pub add: Option<String>,
-    /// Trust no longer those that have issued none of the certificates that the hosts use.
+    /// Drop the CAs that issued none of the hosts' certificates.
     pub drop_unused: bool,
-    /// Certificates of clients, as PEM: their issuers stay trusted as well.
+    /// Client certificates in PEM format. Their CAs stay trusted.
     pub clients: Vec<String>,
-    /// The host carries no member: whatever is wrong with its files is an output, and no reason to refuse a plan.
+    /// The host has no member. Problems with its files are reported as output and do not refuse the plan.
     pub spare: bool,
 }
 
@@ -29,12 +28,12 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<AuthoritiesInspect>("authori
 
 const OUTPUT: &[Output] = &[
     Output::list("changes", "The files to write, for `authorities.trust`."),
-    Output::bool("changed", "There is such a file."),
-    Output::list("trusts", "The authorities that are trusted afterwards."),
-    Output::text("dropped", "Those that are trusted no longer, in words."),
-    Output::text("uses", "Which authority has issued whose certificates, in words; only with `drop_unused`."),
-    Output::bool("ready", "etcd is set to use a certificate, and can use its files."),
-    Output::text("trouble", "Why it cannot use one of them."),
+    Output::bool("changed", "At least one file changes."),
+    Output::list("trusts", "The CAs that are trusted afterwards."),
+    Output::text("dropped", "A description of the dropped CAs."),
+    Output::text("uses", "A description of which CA issued which certificates. Set only with `drop_unused`."),
+    Output::bool("ready", "etcd has a certificate configured, and its files are usable."),
+    Output::text("trouble", "Why a file is unusable."),
     Output::SAYS,
 ];
 

@@ -10,11 +10,11 @@ use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 
-/// Writes the certificate authorities that etcd trusts from its next start on.
+/// Writes etcd's trusted CA files. They take effect at the next start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AuthoritiesTrust {
-    /// As `authorities.inspect` lists them: `${{ facts.….changes }}`.
+    /// The `changes` output of `authorities.inspect`.
     pub files: Vec<Bundle>,
 }
 

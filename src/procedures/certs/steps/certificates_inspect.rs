@@ -13,19 +13,19 @@ use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Renewed};
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
 
-/// Finds the certificates of etcd on a host that are to be renewed, and the key of their authority. A look: for `facts`.
+/// Finds the certificates on a host that are due for renewal, and their CA key. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct CertificatesInspect {
-    /// Only those that end within this time.
+    /// Select only certificates that expire within this time.
     pub ending_in: Option<Span>,
-    /// The private key of their authority: a file of this machine, or `HOST:FILE`. Default: next to the authorities that etcd trusts on the host.
+    /// The CA's private key: a local file or `HOST:FILE`. Default: next to the host's trusted CA file.
     pub ca_key: Option<String>,
-    /// Another authority that will issue them, as PEM.
+    /// A different CA to issue the certificates, in PEM format.
     pub ca: Option<String>,
-    /// For how long the new ones shall be valid.
+    /// The validity period of the new certificates.
     pub valid_for: Option<Span>,
-    /// A command will renew them: whose they are does not matter.
+    /// A command will renew the certificates, so their issuer is not checked.
     pub by_command: bool,
 }
 
@@ -33,9 +33,9 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesInspect>("certif
 
 const OUTPUT: &[Output] = &[
     Output::list("due", "The certificates to renew, for `certificates.renew`."),
-    Output::text("made", "The folder of etcd's self-made certificates, if these are due."),
-    Output::text("ca_key", "The place of the authority's key, if a certificate is due."),
-    Output::text("short", "A warning if the authority ends before the new certificates would."),
+    Output::text("made", "The directory of auto-TLS certificates, if they are due."),
+    Output::text("ca_key", "The location of the CA key, if a certificate is due."),
+    Output::text("short", "A warning if the CA expires before the new certificates."),
     Output::SAYS,
 ];
 

@@ -10,20 +10,20 @@ use crate::cluster::inventory::address::parse_url;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
 
-/// Makes a private key and a certificate for an etcd that has none, in `/etc/etcd/pki`. Let `etcd.configure` name them first.
+/// Creates a private key and a certificate in `/etc/etcd/pki`. Configure their paths with `etcd.configure` first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CertificatesMake {
-    /// The authority that issues them, as PEM.
+    /// The issuing CA, in PEM format.
     pub ca: String,
-    /// Its private key: a file of this machine, or `HOST:FILE`.
+    /// The CA's private key: a local file or `HOST:FILE`.
     pub ca_key: String,
     pub valid_for: Span,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesMake>("certificates.make").gives(OUTPUT);
 
-const OUTPUT: &[Output] = &[Output::text("until", "When the certificate ends."), Output::SAYS];
+const OUTPUT: &[Output] = &[Output::text("until", "When the certificate expires."), Output::SAYS];
 
 /// The names that others use for etcd on the host, and the local ones.
 fn names(site: &Site<'_>) -> Vec<String> {

@@ -10,17 +10,17 @@ use crate::op::host::{AuthorityKey, Issuer, Renewed, certificate_mismatch};
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 
-/// Renews certificates of etcd on the host, signed with the key of an authority or by a command, and proves them by new connections; otherwise
-/// the old ones are put back. Nothing is restarted.
+/// Renews etcd's certificates with a CA key or a command, without a restart. If new connections fail, the old
+/// certificates are restored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CertificatesRenew {
-    /// As `certificates.inspect` lists them: `${{ facts.….due }}`.
+    /// The `due` output of `certificates.inspect`.
     pub files: Vec<Renewed>,
-    /// The private key of the authority: a file of this machine, or `HOST:FILE`.
+    /// The CA's private key: a local file or `HOST:FILE`.
     #[serde(default)]
     pub ca_key: Option<String>,
-    /// The authority, as PEM, if the host does not trust it yet.
+    /// The CA in PEM format, if the host does not trust it yet.
     #[serde(default)]
     pub ca: Option<String>,
     /// A shell command on the host that replaces the files instead.
@@ -31,7 +31,7 @@ pub struct CertificatesRenew {
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesRenew>("certificates.renew").gives(OUTPUT);
 
-const OUTPUT: &[Output] = &[Output::text("until", "When the new certificates end."), Output::SAYS];
+const OUTPUT: &[Output] = &[Output::text("until", "When the new certificates expire."), Output::SAYS];
 
 /// Enough for writing the files and proving them.
 const TIMEOUT: Span = Span::seconds(120);

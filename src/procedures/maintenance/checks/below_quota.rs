@@ -15,10 +15,10 @@ use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BelowQuota {
-    /// Whether it matters here (default).
+    /// Set `false` to skip the check.
     #[serde(default = "crate::step::yes")]
     pub needed: bool,
-    /// The history of the keys was dropped and the databases were defragmented just before.
+    /// The databases were just compacted and defragmented.
     #[serde(default)]
     pub defragmented: bool,
 }

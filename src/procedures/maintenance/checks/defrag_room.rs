@@ -8,7 +8,7 @@ use crate::op::{self, Observations};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
-/// The disks of members have room for a second copy of the database, which each defragmentation writes.
+/// The members' disks have space for the second database file that defragmentation writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DefragRoom {

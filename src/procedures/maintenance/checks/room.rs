@@ -10,11 +10,11 @@ use crate::op::Observations;
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
-/// So many more bytes can be written before a database reaches its quota, according to the members.
+/// This much data can be written before any member's database reaches its quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Room {
-    /// The bytes to be written.
+    /// The amount of data to write.
     #[serde(rename = "for")]
     #[schemars(extend("x-bytes" = true))]
     pub more: u64,

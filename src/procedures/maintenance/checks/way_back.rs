@@ -10,7 +10,7 @@ use crate::op::{self, Observations};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 
-/// Hosts have the programs that they need to turn debug logging off again without the bastion, such as curl.
+/// The hosts have the tools, such as curl, to turn off debug logging on their own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct WayBack {

@@ -8,11 +8,11 @@ use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::{Call, EtcdAnswer, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Probe, Risk, Site, membership, not_yet, observation};
 
-/// Disarms an alarm, member by member, until no member shows it.
+/// Disarms an alarm on each member that raised it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AlarmDisarm {
-    /// Which alarm.
+    /// The alarm to disarm.
     pub alarm: AlarmName,
     /// The member that raised it: host, name or hex ID (default: every member).
     #[serde(default)]

@@ -7,14 +7,14 @@ use super::etcd_defragment::{largest, rewrite_timeout};
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Probe, Site, membership, not_yet, observation};
 
-/// Drops the history of all keys up to the present revision, and waits until its pages are free. Keys and values stay.
+/// Compacts the key history up to the current revision, and waits until its pages are free.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct EtcdCompact {
-    /// The member that is asked, and waited for until it has freed the pages: host, name or hex ID (default: the leader).
+    /// The member to send the request to and wait for: host, name or hex ID. Default: the leader.
     pub member: Option<String>,
-    /// So many of the newest revisions keep their history. etcd compacts to a revision once: to wait for several members, each is given
-    /// a later one.
+    /// The number of recent revisions to keep. etcd compacts to a revision only once, so use a smaller value for each
+    /// further member.
     pub keep: u64,
 }
 

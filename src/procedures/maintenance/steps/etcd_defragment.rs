@@ -14,19 +14,19 @@ use crate::host::service::ServiceSeen;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, membership, not_yet, observation};
 
-/// Rewrites the database of a member without its free pages. The member answers nothing meanwhile.
+/// Defragments a member's database. The member serves no requests meanwhile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdDefragment {
     /// Host, name or hex ID.
     pub member: String,
-    /// The member's client URL, for the commands that a person types.
+    /// The member's client URL, for the output of `--manual`.
     #[serde(default)]
     pub endpoint: Option<String>,
-    /// The member's host, if it can be asked what a failed defragmentation has left there.
+    /// The member's host, which is checked for leftover files after a failure.
     #[serde(default)]
     pub host: Option<String>,
-    /// The member is left as it is when less than this percentage of its database is free.
+    /// Skip the member if less than this percentage of its database is reclaimable.
     #[serde(default)]
     pub min_gain: u64,
 }

@@ -19,13 +19,13 @@ use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, ob
 /// The name of the host's timer, and of the override that newer versions need.
 const LEASE: &str = "debug-log";
 
-/// Sets the log level while etcd runs (up to 3.4), and proves it by what the unit logs.
+/// Sets the log level at runtime (etcd 3.4 and earlier) and verifies it in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdLogLevel {
-    /// `debug`, `info`, …, or `configured`: what the unit says.
+    /// A level such as `debug` or `info`, or `configured` for the unit's level.
     pub level: String,
-    /// After this time the host itself sets the level that the unit configures.
+    /// After this time, the host restores the unit's level.
     #[serde(default, rename = "for")]
     pub lasts: Option<Span>,
 }
@@ -33,8 +33,8 @@ pub struct EtcdLogLevel {
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdLogLevel>("etcd.log_level").gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
-    Output::text("level", "The level now."),
-    Output::text("lease_ends", "When the host sets it back; none without a lease."),
+    Output::text("level", "The current level."),
+    Output::text("lease_ends", "When the host restores the level, or none without `for`."),
 ];
 
 impl EtcdLogLevel {

@@ -9,12 +9,12 @@ use crate::op::host::{BOOT_ID, DetachedState, Tag};
 use crate::op::{self, Answered, Call, CallError, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 
-/// Restarts the host and waits until it has booted again. A host that does not come back within the step's `within` fails the step; `resume`
-/// continues once it is back.
+/// Reboots the host and waits for a new boot ID. The step fails if the host is not back by `within`, and can then be
+/// resumed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HostReboot {
-    /// The boot starts etcd. If not, the member stays down until a `service.start`.
+    /// etcd starts at boot. Otherwise the member stays down until `service.start`.
     #[serde(default = "crate::step::yes")]
     pub starts_etcd: bool,
 }

@@ -12,13 +12,13 @@ use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
 use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 
-/// Moves leadership away from a member, if it leads.
+/// Transfers leadership away from a member if it is the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LeaderMove {
     /// The member (host, name or hex ID) that must not lead.
     pub away_from: String,
-    /// The voter (host, name or hex ID) that is to lead (default: the one that is furthest in the log).
+    /// The new leader: host, name or hex ID. Default: the voter with the highest Raft index.
     #[serde(default)]
     pub to: Option<String>,
 }
@@ -26,8 +26,8 @@ pub struct LeaderMove {
 pub const KIND: ActionKind = ActionKind::of::<LeaderMove>("leader.move").gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
-    Output::text("leader", "The ID of the leader now; none if there is no leader."),
-    Output::bool("alone", "The member still leads, because no other voter can."),
+    Output::text("leader", "The current leader's ID, or none."),
+    Output::bool("alone", "The member is still the leader, because no other voter can take over."),
 ];
 
 impl Action for LeaderMove {

@@ -7,7 +7,7 @@ use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::step::explain::{is_to_join, missing_data_dir};
 
-/// etcd does not start without data on any of these hosts: each has its data, or is a new member that is set to join.
+/// Starting etcd on these hosts does not bootstrap a new cluster. Each host has data or is configured to join.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bootstrap {

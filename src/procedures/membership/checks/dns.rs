@@ -9,11 +9,11 @@ use crate::procedures::membership::steps::members_tell::{address, record};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
-/// The SRV records of a domain name the members of a new cluster, as its hosts see them.
+/// The domain's SRV records, as the hosts resolve them, list the members of the new cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dns {
-    /// The hosts that ask; none: nothing is asked.
+    /// The hosts that resolve the records. The check passes if the list is empty.
     #[schemars(extend("x-host" = true))]
     pub seen_from: Vec<String>,
     /// The domain.
@@ -24,7 +24,7 @@ pub struct Dns {
     pub name: Option<String>,
     /// The peer URLs of all members.
     pub peer_urls: Vec<String>,
-    /// The versions of etcd on the hosts, as far as they are known.
+    /// The hosts' etcd versions, where known.
     #[serde(default)]
     pub versions: Vec<Option<String>>,
 }

@@ -16,9 +16,9 @@ pub struct Listens {
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub on: Option<String>,
-    /// The peer URL at which the others will call it.
+    /// The peer URL that other members will use.
     pub at: String,
-    /// The client URL at which it must answer as well, if it has one.
+    /// A client URL that etcd must also listen on.
     #[serde(default)]
     pub clients_at: Option<String>,
 }

@@ -10,26 +10,25 @@ use crate::op::Observations;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
 use crate::step::{Deferred, Site, membership};
 
-/// The member list as a whole: counts, names, peer URLs, agreement.
+/// Checks the member list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Members {
-    /// So many members, learners included.
+    /// The number of members, including learners.
     pub count: Option<usize>,
-    /// So many voters.
+    /// The number of voters.
     pub voters: Option<usize>,
     /// No member has this name.
     pub no_name: Option<String>,
     /// No member has this peer URL.
     pub no_peer_url: Option<String>,
-    /// No two members have one name.
+    /// All member names are unique.
     pub distinct: bool,
     /// There is no learner.
     pub no_learner: bool,
     /// All of these (hex ID, name or host) are members.
     pub include: Vec<Deferred<String>>,
-    /// All members that answer name the same leader and the same cluster, and each one's own list has the same members with the same
-    /// peer URLs and learners.
+    /// All responding members report the same leader, cluster ID, members, peer URLs and learners.
     pub agree: bool,
 }
 

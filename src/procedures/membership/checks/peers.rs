@@ -14,24 +14,25 @@ use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 pub struct Peers {
     /// The hosts of the members.
     pub between: Vec<String>,
-    /// The peer URLs of these members as etcd lists them, in the same order (default: those of the inventory).
+    /// The members' registered peer URLs, in the same order. Default: those in the inventory.
     #[serde(default)]
     pub urls: Vec<Vec<String>>,
-    /// The peer URLs of members whose host the inventory does not know: the way from there cannot be proved.
+    /// The peer URLs of members that are not in the inventory. Connections from them cannot be tested.
     #[serde(default)]
     pub strangers: Vec<Vec<String>>,
-    /// The new host. While it is looked at it listens on its peer port for some seconds, unless etcd does already.
+    /// The new host. Unless etcd is running there, the check listens on its peer port for a few seconds.
     pub and: String,
-    /// Its peer URL (default: the inventory's).
+    /// The new host's peer URL. Default: the one in the inventory.
     #[serde(default)]
     pub at: Option<String>,
-    /// Peers speak TLS: the hosts' own peer certificates, names and authorities are proved; with auto-TLS the ports alone.
+    /// Also verify the hosts' peer certificates, names and CAs. With auto-TLS, only the ports are tested.
     #[serde(default)]
     pub tls: bool,
-    /// The members need not listen yet: a refusal proves that packets arrive.
+    /// The members may be stopped. A refused connection counts as reachable.
     #[serde(default)]
     pub silent: bool,
-    /// Members dial the new host already, since a member of theirs had its peer URL: the listener cannot count its guests, and stays.
+    /// Members already connect to the new host's URL, because an earlier member used it. The test listener then stays
+    /// open instead of counting connections.
     #[serde(default)]
     pub dialled: bool,
 }

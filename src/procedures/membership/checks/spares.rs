@@ -14,10 +14,11 @@ pub struct Spares {
     pub free: Vec<String>,
     /// The number of hosts that are needed.
     pub needed: usize,
-    /// Learners that have started and do not answer, as hex IDs. Whether one of them will vote is not known, so none may be needed.
+    /// The hex IDs of learners that have started but are unreachable. The check fails if there are any and a host is
+    /// needed.
     #[serde(default)]
     pub silent: Vec<String>,
-    /// Hosts of members that were added and have never started, which do not answer now.
+    /// The unreachable hosts of members that were added but never started.
     #[serde(default)]
     pub unreachable: Vec<String>,
 }

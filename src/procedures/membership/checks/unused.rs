@@ -6,11 +6,11 @@ use crate::op::Observations;
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
-/// Hosts hold no data that clients have written, only what a package's etcd made when it was installed.
+/// The hosts have no client data. An empty cluster that the etcd package started is allowed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Unused {
-    /// The output of `etcd.survey` for them, as `${{ facts.….all }}`.
+    /// The `all` output of an `etcd.survey` fact for these hosts.
     pub found: Vec<HostData>,
 }
 

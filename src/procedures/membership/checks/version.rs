@@ -9,18 +9,18 @@ use crate::step::Site;
 use crate::step::checks::service::no_unit;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 
-/// The etcd on a host has a version that may join the cluster, or is new enough.
+/// Checks the etcd version that is installed on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct VersionIs {
     /// The host; default: the step's.
     #[schemars(extend("x-host" = true))]
     pub of: Option<String>,
-    /// It may join: not below the cluster's version, and the same as some started voter's.
+    /// The version is at least the cluster version, and matches that of a started voter.
     pub may_join: bool,
-    /// At least this one, such as `3.5.0`.
+    /// The minimum version, such as `3.5.0`.
     pub at_least: Option<String>,
-    /// Lower than this one.
+    /// The version must be lower than this.
     pub below: Option<String>,
 }
 

@@ -14,19 +14,20 @@ use crate::step::majority::{DataRisk, Majority};
 use crate::step::membership::{self, listed, named_urls};
 use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
 
-/// Adds a member, as a learner or as a voter. An existing one with the same peer URLs counts only if it is a learner and a learner is wanted.
+/// Adds a learner or a voter. If `learner` is set and a learner with these peer URLs exists, the step is already
+/// done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberAdd {
-    /// The URLs at which the other members will reach it, separated by commas.
+    /// The new member's peer URLs, separated by commas.
     pub peer_url: String,
-    /// It does not vote until it is promoted (etcd 3.4 and later).
+    /// Add it as a non-voting learner (etcd 3.4 and later).
     #[serde(default)]
     pub learner: bool,
-    /// The number of learners that etcd accepts at a time: `--max-learners` of its members (etcd 3.6 and later; default: one).
+    /// The cluster's `--max-learners` (etcd 3.6 and later). Default: 1.
     #[serde(default)]
     pub most_learners: Option<usize>,
-    /// The name that it will have; default: the step's host, else the host that has this peer URL.
+    /// The new member's name. Default: the step's host, or the host with this peer URL.
     #[serde(default)]
     pub name: Option<String>,
 }
@@ -35,8 +36,8 @@ pub const KIND: ActionKind = ActionKind::of::<MemberAdd>("member.add").gives(OUT
 
 const OUTPUT: &[Output] = &[
     Output::text("id", "The new member's ID in hex."),
-    Output::text("name", "Its name."),
-    Output::text("initial_cluster", "The `initial-cluster` that it must start with."),
+    Output::text("name", "The new member's name."),
+    Output::text("initial_cluster", "The `initial-cluster` value for the new member."),
 ];
 
 impl MemberAdd {

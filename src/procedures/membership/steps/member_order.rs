@@ -11,13 +11,13 @@ use crate::op::Observations;
 use crate::step::majority::Majority;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, membership, observation};
 
-/// Decides whether a replacement first adds or first removes a member, by simulating both. A look: for `facts`.
+/// Simulates a replacement in both orders and decides whether to add or remove first. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberOrder {
-    /// The member that goes: hex ID, name or host.
+    /// The member to replace: hex ID, name or host.
     pub member: String,
-    /// The host of the new one.
+    /// The host of the new member.
     #[schemars(extend("x-host" = true))]
     pub host: String,
 }
@@ -28,7 +28,7 @@ const OUTPUT: &[Output] = &[
     Output::bool("add_first", "The new member is added before the old one is removed."),
     Output::text(
         "initial_cluster",
-        "The new member's value once the old one is removed; empty if its host has no peer URL.",
+        "The new member's `initial-cluster` after the removal. Empty if its host has no peer URL.",
     ),
     Output::text("why", "The reason for the order."),
     Output::text("warning", "The reason again if the old member's data differs from the majority's, otherwise empty."),

@@ -10,7 +10,7 @@ use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::majority::{DataRisk, Majority};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, membership, not_yet, observation};
 
-/// Makes a learner that has caught up a voter.
+/// Promotes a learner to voter once it has caught up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberPromote {

@@ -9,20 +9,20 @@ use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, membership, not_yet, observation};
 
-/// Changes the peer URLs of a member; its host must listen on the new ones already.
+/// Changes a member's peer URLs. The member must already listen on the new URLs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberUpdate {
     /// The member: hex ID, name or host.
     pub member: String,
-    /// Its peer URLs from now on; several are separated by commas.
+    /// The new peer URLs, separated by commas.
     pub peer_url: String,
 }
 
 pub const KIND: ActionKind = ActionKind::of::<MemberUpdate>("member.update").gives(OUTPUT);
 
 const OUTPUT: &[Output] =
-    &[Output::text("id", "The member's ID in hex."), Output::list("peer_urls", "Its peer URLs now.")];
+    &[Output::text("id", "The member's ID in hex."), Output::list("peer_urls", "The member's new peer URLs.")];
 
 impl MemberUpdate {
     fn urls(&self) -> Vec<String> {

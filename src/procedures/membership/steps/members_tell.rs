@@ -13,9 +13,9 @@ use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membershi
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MembersTell {
-    /// The members' client URLs as they were before.
+    /// The client URLs before the change.
     pub client_urls: Vec<String>,
-    /// The members' peer URLs as they were before.
+    /// The peer URLs before the change.
     pub peer_urls: Vec<String>,
 }
 
@@ -23,9 +23,9 @@ pub const KIND: ActionKind = ActionKind::of::<MembersTell>("members.tell").gives
 
 const OUTPUT: &[Output] = &[
     Output::list("client_urls", "The client URLs of all members now."),
-    Output::list("peer_urls", "Their peer URLs now."),
-    Output::list("gone", "The client URLs that no member has any more."),
-    Output::list("new", "The client URLs that are new."),
+    Output::list("peer_urls", "The current peer URLs of all members."),
+    Output::list("gone", "The client URLs that were removed."),
+    Output::list("new", "The client URLs that were added."),
     Output::SAYS,
 ];
 

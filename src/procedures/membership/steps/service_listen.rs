@@ -15,7 +15,7 @@ use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, unknown
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";
 
-/// Finds the addresses at which etcd must listen for its peers while its peer URL changes, and afterwards. A look: for `facts`.
+/// Computes `listen-peer-urls` for a change of the peer URL. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceListen {
@@ -27,8 +27,8 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceListen>("service.list
 
 const OUTPUT: &[Output] = &[
     Output::bool("changes", "`listen-peer-urls` must change."),
-    Output::text("both", "Its value while the old and the new peer URL must work."),
-    Output::text("after", "Its value afterwards."),
+    Output::text("both", "The value during the change, which covers the old and the new URL."),
+    Output::text("after", "The value after the change."),
 ];
 
 /// The listen URLs for the time when both peer URLs must work, and those for afterwards; `None`: the present ones include the new peer URL.

@@ -6,20 +6,19 @@ use crate::op::{Observations, StoreSeen};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse_without_hint};
 
-/// Members hold the same keys and values, by etcd's own hash at one revision; as many as a backup has.
+/// The members have the same hash at one revision, and optionally the expected number of keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Content {
-    /// The hosts whose members must hold the same.
+    /// The hosts to compare.
     pub equal_on: Vec<String>,
-    /// A quorum of them is enough. Who answers and holds something else is refused all the same.
+    /// Require responses from only a quorum. A responding member with different data still fails the check.
     #[serde(default)]
     pub quorum: bool,
-    /// The backup that they come from, for people.
+    /// The name of the restored backup, for messages.
     #[serde(default)]
     pub backup: Option<String>,
-    /// The revision at which they are compared, which they must have reached: the backup's, with what it was raised by (default: the
-    /// latest that one of them has).
+    /// The revision to compare at, including any bump. Default: the highest revision among the members.
     #[serde(default)]
     pub revision: Option<u64>,
     /// The expected number of keys at that revision.

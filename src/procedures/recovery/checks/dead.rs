@@ -17,20 +17,20 @@ use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 /// Seconds that one attempt from another host may take.
 const PATIENCE: &str = "4";
 
-/// Nothing answers on the hosts that were declared dead, neither to the bastion nor to other hosts.
+/// The hosts declared dead respond neither to this machine nor to other hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dead {
-    /// The hosts. None at all: it holds.
+    /// The dead hosts. The check passes if the list is empty.
     #[schemars(extend("x-host" = true))]
     pub hosts: Vec<String>,
-    /// Hosts from which they are looked for, besides the bastion.
+    /// Additional hosts to test from.
     #[schemars(extend("x-host" = true))]
     pub asked_from: Vec<String>,
-    /// They carried most of the old cluster's voters: it is said what they would do if they returned together.
+    /// The dead hosts had a majority of the voters. Adds a warning about their return.
     #[serde(default)]
     pub quorum: bool,
-    /// The members from all sources: they contain the URLs of a host if the inventory does not.
+    /// All known members, which supply URLs that the inventory lacks.
     #[serde(default)]
     #[schemars(with = "Vec<serde_json::Value>")]
     pub members: Vec<Member>,

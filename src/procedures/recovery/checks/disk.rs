@@ -17,41 +17,42 @@ use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Ver
 const DEFAULT_PATH: &str = "/var/lib/etcd";
 const DEFAULT_PROGRAM_DIR: &str = "/usr/bin";
 
-/// Hosts have this much space free.
+/// The hosts have enough free disk space.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct DiskSpace {
     /// The hosts; default: the step's.
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
-    /// Bytes on the file system of etcd's data.
+    /// The space needed on the file system of the data directory.
     #[schemars(extend("x-bytes" = true))]
     pub free: f64,
-    /// Bytes on the file system of etcd's log; added to the data's if both share one.
+    /// The space needed on the file system of the WAL. It is added to `free` if both share a file system.
     #[schemars(extend("x-bytes" = true))]
     pub log: f64,
-    /// Bytes in etcdops' own folder on the host, for uploads and copies.
+    /// The space needed in etcdops' directory on the host, for uploads and copies.
     #[schemars(extend("x-bytes" = true))]
     pub own: f64,
-    /// Bytes on the file system of etcd's programs.
+    /// The space needed on the file system of etcd's binaries.
     #[schemars(extend("x-bytes" = true))]
     pub programs: f64,
-    /// Bytes on this machine, for backups.
+    /// The space needed in the backup store on this machine.
     #[schemars(extend("x-bytes" = true))]
     pub library: f64,
-    /// Default: the host's data directory.
+    /// The path to check for `free`. Default: the host's data directory.
     pub path: Option<String>,
-    /// The output of `service.inspect`, as `${{ facts.….all }}`: places of data and log (default: those of the inventory).
+    /// The `all` output of a `service.inspect` fact, which supplies the data and WAL paths. Default: the inventory's
+    /// paths.
     pub found: Vec<HostPaths>,
-    /// Hosts whose old data leaves them before: what it takes counts as free there.
+    /// The hosts whose old data is moved away first. Its size counts as free space.
     pub leaving: Vec<String>,
-    /// The host to which it goes: it needs room for all of it.
+    /// The host that receives the old data.
     pub kept_on: Option<String>,
-    /// The folder there.
+    /// The destination directory on that host.
     pub kept_in: Option<String>,
-    /// The host that makes data directories for others, one after another, and so needs more room in etcdops' own folder.
+    /// The host that builds data directories for other hosts, one at a time.
     pub helper: Option<String>,
-    /// Bytes for what it has there of one of them.
+    /// The additional space that the helper needs for one data directory.
     #[schemars(extend("x-bytes" = true))]
     pub helping: f64,
     /// Advice if there is too little space.

@@ -6,14 +6,14 @@ use crate::op::{self, Observations};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
-/// Old members are stopped and cannot start again. Those that cannot be fenced are named.
+/// Old members are stopped and fenced. Members that cannot be fenced are reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Fenced {
     /// Members: host, name or hex ID.
     #[schemars(extend("x-host" = true))]
     pub members: Vec<String>,
-    /// Hosts that the operator declared dead: they cannot be fenced, and are named.
+    /// The hosts declared dead, which cannot be fenced.
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub dead: Vec<String>,

@@ -23,33 +23,32 @@ use super::dead::{Dead, given_up};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Newest {
-    /// The host whose copy is taken.
+    /// The surviving host.
     #[schemars(extend("x-host" = true))]
     pub is: String,
-    /// The hosts that may hold a copy.
+    /// The hosts that may have data.
     #[schemars(extend("x-host" = true))]
     pub among: Vec<String>,
-    /// Hosts that the operator declared dead: their copies are given up, and nothing of them may answer.
+    /// The hosts declared dead. Their data is abandoned.
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub dead: Vec<String>,
-    /// The members from all sources, with the addresses at which the dead would answer.
+    /// All known members, which supply the addresses of the dead hosts.
     #[serde(default)]
     #[schemars(with = "Vec<serde_json::Value>")]
     pub members: Vec<Member>,
-    /// Hosts without data when the plan was made. Any data there is new: an etcd that starts in an empty directory founds its cluster
-    /// again, under the same IDs and without the entries that the member had acknowledged. It does not count for a quorum.
+    /// The hosts that had no data during planning. Data that appears there comes from a fresh bootstrap and does not
+    /// count toward quorum.
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub empty: Vec<String>,
-    /// The highest revision of the cluster that is known from elsewhere: a copy without any key is then no data.
+    /// The highest known revision. If it is set, a data directory without keys counts as empty.
     #[serde(default)]
     pub seen: u64,
-    /// The operator named the host: if there are copies of several clusters, only the operator knows which one is meant.
+    /// The operator chose the survivor. This is required if hosts have data of several clusters.
     #[serde(default)]
     pub named: bool,
-    /// This guards the forced start, which was planned while others voted: once there are no other voters, it has happened and discards
-    /// nothing more.
+    /// The check guards the forced start. It passes once the survivor is the only voter.
     #[serde(default)]
     pub forced: bool,
 }

@@ -9,18 +9,19 @@ use crate::procedures::recovery::assess::{Assessment, History, OldData};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
-/// Data directories that were put aside on these hosts are intact, and make a quorum once they are back in their places.
+/// The data directories that were moved aside are intact, and restore quorum when they are put back.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OldCopiesUsable {
-    /// The hosts whose old data returns.
+    /// The hosts whose old data is put back.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
-    /// All hosts that may have a copy (default: those of `on`). The others must have what is missing for a quorum, and none may serve new data.
+    /// All hosts that may have data. Default: `on`. The additional hosts must complete the quorum and must not serve
+    /// newer data.
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub among: Vec<String>,
-    /// The cluster whose old data returns, by its ID in hex (default: the newest one, if that is certain).
+    /// The hex ID of the cluster to put back. Default: the newest one, if that is unambiguous.
     #[serde(default)]
     pub of_cluster: Option<String>,
     /// The ID of the cluster that was seen last, in hex.

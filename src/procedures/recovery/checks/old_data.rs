@@ -8,20 +8,21 @@ use crate::op::{self, Answered, Observations};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
-/// The old data of hosts can be moved off, into a folder on another host.
+/// The hosts' old data can be moved to a directory on another host.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OldDataMovable {
-    /// The hosts whose old data leaves them; none: nothing is asked for.
+    /// The source hosts. The check passes if the list is empty.
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
-    /// The output of `service.inspect`, as `${{ facts.….all }}`: places of data and log (default: those of the inventory).
+    /// The `all` output of a `service.inspect` fact, which supplies the data and WAL paths. Default: the inventory's
+    /// paths.
     #[serde(default)]
     pub found: Vec<HostPaths>,
-    /// The host that keeps it.
+    /// The destination host.
     pub on: String,
-    /// An absolute folder there.
+    /// The destination directory, as an absolute path.
     #[serde(default)]
     pub folder: Option<String>,
 }

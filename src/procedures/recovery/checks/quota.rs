@@ -17,7 +17,7 @@ pub struct Quota {
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
-    /// Bytes of the database.
+    /// The size of the database.
     #[schemars(extend("x-bytes" = true))]
     pub above: u64,
 }

@@ -12,21 +12,21 @@ use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::step::restoring::tool;
 
-/// Hosts have the tool that restores a backup, and an etcd that can run on its data.
+/// The hosts have a restore tool, and an etcd version that can open the backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Restorable {
     /// The hosts; default: the step's.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
-    /// The storage version of the backup's content. Up to 3.6 any etcd runs on it; from 3.7 on an older one does not.
+    /// The backup's storage version. Any etcd opens versions up to 3.6. Version 3.7 and later need a matching etcd.
     pub version: Option<String>,
-    /// By how much the revision is raised: not every tool can.
+    /// The revision bump. Not every restore tool supports one.
     pub bump: u64,
-    /// The host that restores for those that lack the tool (default: none does).
+    /// The host that builds data directories for hosts without a restore tool.
     #[schemars(extend("x-host" = true))]
     pub helper: Option<String>,
-    /// This machine lends them its etcdutl.
+    /// `etcdutl` is uploaded from this machine.
     pub lent: bool,
 }
 

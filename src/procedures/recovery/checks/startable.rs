@@ -8,17 +8,17 @@ use crate::procedures::recovery::assess::{Assessment, History, StartedQuorum};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
-/// Enough voters have intact data on these hosts to make a quorum by being started.
+/// Starting these hosts restores quorum, because enough voters have intact data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Startable {
-    /// The hosts whose copies count.
+    /// The hosts to consider.
     #[schemars(extend("x-host" = true))]
     pub hosts: Vec<String>,
     /// The latest revision at which the cluster was seen.
     #[serde(default)]
     pub seen: u64,
-    /// The cluster ID then, in hex.
+    /// The last seen cluster ID in hex.
     #[serde(default)]
     pub of_cluster: Option<String>,
 }

@@ -13,24 +13,24 @@ use crate::procedures::recovery::assess::{Assessment, Copies, History};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
-/// No unmanaged voters could keep serving next to the restored cluster. Can be accepted only if just the backup knows them: they belong to
-/// another cluster.
+/// No voters outside the inventory could keep serving next to the restored cluster. It can be overridden only if
+/// these voters appear in the backup alone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Strangers {
-    /// The hosts whose copies contain the member list.
+    /// The hosts whose data directories supply the member list.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
-    /// The backup that replaces them: it contains the voters, if no other source does.
+    /// The backup to restore. Its member list is used if there is no other.
     pub backup: String,
     /// The members when the cluster was last seen: `cluster.known_members`.
     #[serde(default)]
     #[schemars(with = "Vec<serde_json::Value>")]
     pub seen: Vec<Member>,
-    /// The ID that the cluster had then: `cluster.known_id`.
+    /// The last seen cluster ID: `cluster.known_id`.
     #[serde(default)]
     pub of_cluster: Option<String>,
-    /// Its revision then: a copy that goes as far knows the members better.
+    /// The last seen revision. A data directory that reaches it takes precedence over `seen`.
     #[serde(default)]
     pub revision: u64,
 }

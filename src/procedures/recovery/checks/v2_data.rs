@@ -7,14 +7,14 @@ use crate::procedures::recovery::assess::{Assessment, History};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
-/// The hosts have no data of the v2 API that a backup lacks.
+/// The hosts have no v2 data that the backup lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct V2Data {
-    /// The hosts whose copies must hold none, unless the backup does.
+    /// The hosts to check.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
-    /// The backup that takes their place.
+    /// The backup to restore.
     pub backup: String,
 }
 

@@ -19,8 +19,8 @@ const OUTPUT: &[Output] = &[
     Output::list("members", "The names of the members, with their roles."),
     Output::bool("equal", "All members have the same hash."),
     Output::text("hash", "The hash of the first member that answered."),
-    Output::number("revision", "Its revision."),
-    Output::number("keys", "Its number of keys."),
+    Output::number("revision", "The revision."),
+    Output::number("keys", "The number of keys."),
     Output::SAYS,
 ];
 

@@ -11,24 +11,24 @@ use crate::op::host::{HostOp, StatSeen};
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, SAYS, Site, conflict, not_yet, observation};
 
-/// Deletes the contents of a stopped and fenced member's data directory, once `etcd.send_data` has copied them to another host: only if both
-/// are still byte for byte the same. The directory itself, and a mount, stay.
+/// Deletes the contents of a stopped, fenced member's data directory. It requires an identical archive from
+/// `etcd.send_data`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdDeleteData {
-    /// The data directory: its content is deleted, the directory stays.
+    /// The data directory. The directory itself is kept.
     pub data_dir: String,
-    /// The log's directory, if the unit has a separate one.
+    /// The WAL directory, if the unit has a separate one.
     #[serde(default)]
     pub wal_dir: Option<String>,
-    /// The other host, which has the archive.
+    /// The host that has the archive.
     #[schemars(extend("x-host" = true))]
     pub kept_on: String,
-    /// The archive there, from the output of `etcd.send_data`.
+    /// The archive's path, from the output of `etcd.send_data`.
     pub kept: Deferred<String>,
     /// Its SHA-256, 64 hex digits.
     pub sha256: Deferred<String>,
-    /// Its size in bytes.
+    /// The size in bytes.
     #[schemars(extend("x-bytes" = true))]
     pub size: Deferred<u64>,
 }

@@ -17,31 +17,33 @@ use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, members
 /// The name of the setting, and of the override with it.
 const SETTING: &str = "force-new-cluster";
 
-/// Starts etcd, with the override `force-new-cluster` in place, so that its member is alone in the cluster; learners that stay are removed.
+/// Starts etcd as a single-member cluster and removes remaining learners. The `force-new-cluster` override must be in
+/// place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdForce {
-    /// The ID of the member that survives, in hex: an empty data directory would found another cluster.
+    /// The survivor's member ID in hex. It guards against starting from an empty data directory.
     pub member: String,
-    /// The ID of its cluster, in hex.
+    /// The survivor's cluster ID in hex.
     pub cluster: String,
-    /// Its name.
+    /// The survivor's name.
     #[serde(default)]
     pub name: String,
-    /// Its peer URL, as its copy has it.
+    /// The peer URL in the survivor's data.
     pub peer_url: String,
-    /// Its client URL.
+    /// The survivor's client URL.
     #[serde(default)]
     pub client_url: Option<String>,
-    /// Entries of its log that are not known to be committed: they are discarded.
+    /// The number of uncommitted WAL entries that are discarded.
     #[serde(default)]
     pub discards: u64,
-    /// The index up to which its database has the entries: of those that a shorter log takes up to there etcd keeps nothing.
+    /// The last index that the database has applied. If the WAL is shorter, etcd ignores new entries up to this
+    /// index.
     #[serde(default)]
     pub past: u64,
-    /// All that the override around this step brings: a restart of the host takes it away, and then it is set again.
+    /// The settings of the enclosing override. They are applied again if the host reboots.
     pub settings: BTreeMap<String, String>,
-    /// Of its etcd.
+    /// The survivor's etcd version.
     #[serde(default)]
     pub version: String,
 }

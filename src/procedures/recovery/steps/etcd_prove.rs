@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Probe, Site, not_yet, unknown};
 
-/// Writes and reads through the host's member: a transaction that goes through the log and changes no key, then a read through the quorum.
+/// Verifies writes and reads through the host's member, with an empty transaction and a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdProve {}

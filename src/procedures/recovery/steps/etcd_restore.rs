@@ -13,36 +13,35 @@ use crate::step::actions::service_inspect;
 use crate::step::restoring::{parse_initial_cluster, proof, tool};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, Undone, conflict, not_yet, observation};
 
-/// Makes a data directory from a backup, next to the old one, with a fresh cluster token; nothing has to be stopped for it.
+/// Builds a data directory from a backup, with a new cluster token. It is created next to the old one, so etcd can
+/// keep running.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdRestore {
     /// The backup's file on the host.
     pub file: Deferred<String>,
-    /// Its digest, 64 hex digits.
+    /// The SHA-256 digest, as 64 hex digits.
     pub sha256: Deferred<String>,
     /// The new data directory: next to the old one, with `.etcdops-` in its name. It must not exist yet.
     pub into: String,
-    /// The new log directory, if the unit has a separate one.
+    /// The new WAL directory, if the unit has a separate one.
     #[serde(default)]
     pub wal_into: Option<String>,
-    /// The file is an archive with data of the v2 API: what `etcdctl backup` made is unpacked from it, to be started with
-    /// `force-new-cluster`.
+    /// The file is an archive from `etcdctl backup`. The result must be started with `force-new-cluster`.
     #[serde(default)]
     pub v2_backup: bool,
-    /// The file is an archive of the data directory itself, a cold copy or what `etcd.restore_for` has made on another host, which has the
-    /// tool: it is unpacked.
+    /// The file is an archive of a data directory, from an offline backup or `etcd.restore_for`. It is only unpacked.
     #[serde(default)]
     pub packed: bool,
     /// The members of the new cluster, as `name=peer-url,…`; the same on every host.
     pub initial_cluster: String,
-    /// The member's name in it (default: as the unit names it).
+    /// The member's name in the new cluster. Default: the name in the unit.
     #[serde(default)]
     pub name: Option<String>,
-    /// `etcdutl` restores that this run has sent with `file.put`.
+    /// Use the `etcdutl` that this run uploaded with `file.put`.
     #[serde(default)]
     pub lent: bool,
-    /// Raise the revision by this much and mark what is older as compacted, for clients that watch (Kubernetes).
+    /// Bump the revision by this amount and mark older revisions as compacted, so that watch clients resync.
     #[serde(default)]
     pub bump: Option<u64>,
 }
@@ -51,7 +50,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestore>("etcd.restore")
 
 const OUTPUT: &[Output] = &[
     Output::text("path", "The new data directory."),
-    Output::text("sha256", "The digest of the file that it was made from."),
+    Output::text("sha256", "The SHA-256 of the source file."),
     Output::SAYS,
 ];
 

@@ -13,8 +13,8 @@ use crate::op::{Call, Observations};
 use crate::step::restoring::parse_initial_cluster;
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, observation};
 
-/// Makes the data directory of another host, which lacks the tool, in an archive in the run's folder: carry it there with `file.carry`, and
-/// unpack it with `etcd.restore`.
+/// Builds an archived data directory for a host that lacks the restore tool. Transfer it with `file.carry` and unpack
+/// it with `etcd.restore`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdRestoreFor {
@@ -23,21 +23,24 @@ pub struct EtcdRestoreFor {
     pub host: String,
     /// The backup's file on the host that has the tool.
     pub file: Deferred<String>,
-    /// Its digest, 64 hex digits.
+    /// The SHA-256 digest, as 64 hex digits.
     pub sha256: Deferred<String>,
     /// The members of the new cluster, as `name=peer-url,…`; the same for every host.
     pub initial_cluster: String,
-    /// The name in it of the member on the host that lacks the tool.
+    /// The name of that host's member in the new cluster.
     pub name: String,
-    /// Raise the revision by this much and mark what is older as compacted, for clients that watch (Kubernetes).
+    /// Bump the revision by this amount and mark older revisions as compacted, so that watch clients resync.
     #[serde(default)]
     pub bump: Option<u64>,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestoreFor>("etcd.restore_for").gives(OUTPUT);
 
-const OUTPUT: &[Output] =
-    &[Output::text("path", "The archive's path on this host."), Output::text("sha256", "Its digest."), Output::SAYS];
+const OUTPUT: &[Output] = &[
+    Output::text("path", "The archive's path on this host."),
+    Output::text("sha256", "The SHA-256 digest."),
+    Output::SAYS,
+];
 
 impl EtcdRestoreFor {
     fn archive(&self, site: &Site<'_>) -> String {

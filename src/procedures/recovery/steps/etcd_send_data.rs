@@ -12,20 +12,20 @@ use crate::op::host::HostOp;
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 
-/// Sends the data directory of a stopped and fenced member, with its log, into an archive on another host, through the bastion, which keeps
-/// nothing of it; the archive gets its name when it is whole. Nothing is deleted.
+/// Archives the data directory and WAL of a stopped, fenced member on another host. The data is streamed through this
+/// machine. Nothing is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdSendData {
     /// The data directory.
     pub data_dir: String,
-    /// The log's directory, if the unit has a separate one.
+    /// The WAL directory, if the unit has a separate one.
     #[serde(default)]
     pub wal_dir: Option<String>,
-    /// The other host.
+    /// The destination host.
     #[schemars(extend("x-host" = true))]
     pub to: String,
-    /// An absolute folder there, which exists.
+    /// An existing directory on that host, as an absolute path.
     pub folder: String,
 }
 
@@ -33,8 +33,8 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSendData>("etcd.send_dat
 
 const OUTPUT: &[Output] = &[
     Output::text("path", "The archive's path on the other host."),
-    Output::number("size", "Its size in bytes."),
-    Output::text("sha256", "Its digest."),
+    Output::number("size", "The size in bytes."),
+    Output::text("sha256", "The SHA-256 digest."),
     Output::SAYS,
 ];
 

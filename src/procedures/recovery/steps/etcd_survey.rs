@@ -8,11 +8,11 @@ use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
 
-/// Reads the data directory of a host without changing it: its member, and how far its log and database go.
+/// Reads a host's data directory and reports its member, WAL and database. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdSurvey {
-    /// The cluster whose old data is reported, by its ID in hex (default: the one that was written to last).
+    /// Report old data of the cluster with this hex ID. Default: the most recently written data.
     #[serde(default)]
     pub old_data_of: Option<String>,
 }
@@ -20,40 +20,40 @@ pub struct EtcdSurvey {
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSurvey>("etcd.survey").gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
-    Output::bool("read", "The host answered."),
+    Output::bool("read", "The host responded."),
     Output::bool("intact", "etcd can start from the data."),
     Output::bool("empty", "The host was searched, and has no data."),
     Output::bool("blank", "The database never had a key."),
     Output::text("why", "Why the data is not intact, or was not read."),
     Output::bool("running", "etcd is running with this data."),
-    Output::bool("fenced", "Nothing can start etcd until the fence is lifted."),
+    Output::bool("fenced", "The host is fenced."),
     Output::text("cluster_id", "The cluster ID in hex."),
     Output::text("member_id", "The member ID in hex."),
     Output::bool("voter", "The member votes."),
-    Output::list("voters", "The IDs of the voters, according to this copy."),
+    Output::list("voters", "The voter IDs in this data directory."),
     Output::number("term", "The highest raft term that the member knows."),
-    Output::number("commit", "The greater of the log's commit index and the database's consistent index."),
-    Output::bool("log_short", "The database has entries that the log does not mark as committed."),
-    Output::number("last_term", "The term of the last entry in the log."),
-    Output::number("last_index", "Its index."),
-    Output::number("uncommitted", "How many entries of the log are not committed."),
+    Output::number("commit", "The higher of the WAL's commit index and the database's consistent index."),
+    Output::bool("log_short", "The database has entries that the WAL does not mark as committed."),
+    Output::number("last_term", "The term of the last WAL entry."),
+    Output::number("last_index", "The index of the last WAL entry."),
+    Output::number("uncommitted", "The number of uncommitted WAL entries."),
     Output::number("revision", "The revision of the database."),
-    Output::number("reaches", "The revision once the log has been applied."),
+    Output::number("reaches", "The revision after the WAL is applied."),
     Output::number("size", "The size of the database in bytes."),
     Output::text("data_dir", "The data directory."),
-    Output::text("wal_dir", "The log's directory, if it is outside the data directory."),
+    Output::text("wal_dir", "The WAL directory, if it is outside the data directory."),
     Output::text("name", "The member's name."),
     Output::text("version", "The installed version of etcd."),
     Output::text("peer_url", "The member's peer URL."),
     Output::bool("v2_data", "The data has keys of the v2 API."),
-    Output::list("members", "The members, according to this copy."),
+    Output::list("members", "The members in this data directory."),
     Output::list("member_hosts", "The hosts of these members."),
-    Output::bool("dead_quorum", "The hosts that `--dead` named carried most of its voters."),
-    Output::list("alarms", "The alarms that the database carries."),
-    Output::bool("kubernetes", "The data has keys of Kubernetes."),
-    Output::text("beside", "An intact data directory, or its folder `member`, that was put aside."),
-    Output::text("beside_place", "The original place of that directory."),
-    Output::text("beside_log", "Its separate log, if that was put aside as well."),
+    Output::bool("dead_quorum", "The hosts declared dead had a majority of these voters."),
+    Output::list("alarms", "The alarms stored in the database."),
+    Output::bool("kubernetes", "The data has Kubernetes keys."),
+    Output::text("beside", "An intact data directory or `member` directory that was moved aside."),
+    Output::text("beside_place", "The original path of that directory."),
+    Output::text("beside_log", "Its separate WAL, if that was moved too."),
     Output::SAYS,
 ];
 

@@ -9,14 +9,14 @@ use crate::etcd_files::StoredBackup;
 use crate::op::{self, CopySeen, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
 
-/// Finds the members of hosts that are declared dead, and whether they alone would have a quorum. A look: for `facts`.
+/// Finds the members on hosts declared dead, and whether they could form a quorum. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryDead {
-    /// The hosts whose copies are read.
+    /// The hosts whose data directories are read.
     #[schemars(extend("x-host" = true))]
     pub copies_on: Vec<String>,
-    /// A backup whose members count as well.
+    /// Also use the member list of this backup.
     #[serde(default)]
     pub backup: Option<String>,
     /// The last known state of the cluster: `cluster.known`.
@@ -29,7 +29,7 @@ pub const KIND: ActionKind = ActionKind::of::<RecoveryDead>("recovery.dead").giv
 const OUTPUT: &[Output] = &[
     Output::list(
         "members",
-        "The members of every copy and those seen last: they have the addresses of dead hosts that the inventory lacks.",
+        "The members from all data directories and the last known state. They supply addresses that the inventory lacks.",
     ),
     Output::bool("quorum", "The dead hosts alone would have a quorum, according to any source."),
 ];

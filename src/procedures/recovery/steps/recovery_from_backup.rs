@@ -19,7 +19,7 @@ use crate::step::actions::service_inspect::member::{advertised, as_member};
 use crate::step::restoring::tool;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
-/// Finds the part of each host in a restore, and says what the restore loses. A look: for `facts`.
+/// Assigns each host its role in a restore, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryFromBackup {
@@ -28,16 +28,16 @@ pub struct RecoveryFromBackup {
     /// The hosts of the new cluster.
     #[schemars(extend("x-host" = true))]
     pub members: Vec<String>,
-    /// Raise the revision by this much.
+    /// Bump the revision by this amount.
     #[serde(default)]
     pub bump: u64,
-    /// Without `bump`: raise it by 1000000000, or by twice the highest known revision if that is more.
+    /// Without `bump`, bump the revision by 1000000000 or by twice the highest known revision, whichever is more.
     #[serde(default)]
     pub raise: bool,
     /// The host to which old data moves.
     #[serde(default)]
     pub old_data_on: Option<String>,
-    /// The folder there.
+    /// The destination directory on that host.
     #[serde(default)]
     pub old_data_path: Option<String>,
     /// The host from whose data directory the backup was just made.
@@ -52,12 +52,12 @@ pub const KIND: ActionKind = ActionKind::of::<RecoveryFromBackup>("recovery.from
 
 const OUTPUT: &[Output] = &[
     Output::list("stopped", "The new members, and other hosts that could serve old data."),
-    Output::list("other_data", "Those other hosts that have a data directory."),
-    Output::list("other_logs", "Those other hosts that have a separate log."),
+    Output::list("other_data", "The non-member hosts that have a data directory."),
+    Output::list("other_logs", "The non-member hosts that have a separate WAL."),
     Output::list("leaving", "The members whose old data moves to another host."),
-    Output::list("able", "The members that restore for themselves."),
-    Output::text("helper", "The host that restores for the rest."),
-    Output::bool("lent", "No host has the tool, so this machine lends its own."),
+    Output::list("able", "The members that have a restore tool."),
+    Output::text("helper", "The host that builds data directories for the other members."),
+    Output::bool("lent", "No host has a restore tool, so it is uploaded from this machine."),
     Output::list("newcomers", "The members that must be configured."),
     Output::bool("in_turn", "The members must start one after another."),
     Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),

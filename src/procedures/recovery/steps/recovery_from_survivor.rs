@@ -15,14 +15,14 @@ use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 /// The room for what a run notes on a host, in bytes.
 const NOTES: u64 = 1 << 20;
 
-/// Finds the newest copy and the part of each other host, and says what a recovery from it loses. A look: for `facts`.
+/// Selects the survivor, assigns the other hosts their roles, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryFromSurvivor {
-    /// The host whose copy is taken (default: the newest one found).
+    /// The surviving host. Default: the host with the newest data.
     #[serde(default)]
     pub survivor: Option<String>,
-    /// The other members join again.
+    /// Add the other members again afterwards.
     #[serde(default = "crate::step::yes")]
     pub grow: bool,
     /// The command that continues afterwards, if this is the first part of a recovery.
@@ -36,16 +36,16 @@ pub struct RecoveryFromSurvivor {
 pub const KIND: ActionKind = ActionKind::of::<RecoveryFromSurvivor>("recovery.from_survivor").gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
-    Output::text("survivor", "The host with the copy from which the cluster is rebuilt."),
+    Output::text("survivor", "The host from which the cluster is rebuilt."),
     Output::list("stopped", "The hosts on which etcd is stopped."),
     Output::list("joiners", "The hosts that join the survivor, in order."),
-    Output::object("next", "For each of them the one after it, as a list."),
+    Output::object("next", "For each joining host, a list with the host that joins next."),
     Output::list("empty", "The hosts without data."),
     Output::number("latest", "The highest known revision under any cluster ID."),
-    Output::number("missing", "How many revisions that clients have seen the copy lacks."),
-    Output::number("size", "The size of its database in bytes."),
-    Output::number("copy_size", "The bytes that a cold copy of it needs."),
-    Output::bool("log_may_be_short", "Its database may have entries that its log does not mark as committed."),
+    Output::number("missing", "The number of revisions that clients saw but the survivor lacks."),
+    Output::number("size", "The size of the survivor's database in bytes."),
+    Output::number("copy_size", "The bytes that an offline backup of the survivor needs."),
+    Output::bool("log_may_be_short", "The database may have entries that the WAL does not mark as committed."),
     DATA_LOSS,
     WARNINGS,
     NEXT_STEPS,

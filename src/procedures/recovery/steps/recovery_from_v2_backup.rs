@@ -11,16 +11,16 @@ use crate::cluster::observed::Remembered;
 use crate::op::Observations;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
-/// Finds the part of each host when data of the v2 API comes back, and says what that loses. A look: for `facts`.
+/// Assigns each host its role in a restore of v2 data, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryFromV2Backup {
     /// The name of the backup.
     pub backup: String,
-    /// The host on which it is unpacked.
+    /// The host on which the backup is unpacked.
     #[schemars(extend("x-host" = true))]
     pub host: String,
-    /// The hosts of the cluster if the backup names none, as the output of `etcdctl backup` does not: `inventory.member_hosts`.
+    /// The hosts to use if the backup lists none, as with `etcdctl backup`. Usually `inventory.member_hosts`.
     #[schemars(extend("x-host" = true))]
     pub otherwise: Vec<String>,
     /// The last known state of the cluster: `cluster.known`.

@@ -10,11 +10,11 @@ use crate::op::Observations;
 use crate::procedures::recovery::assess::Assessment;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
 
-/// Finds the hosts on which etcd can be started without a loss. A look: for `facts`.
+/// Finds the hosts on which etcd can start without data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryStart {
-    /// The hosts to look at.
+    /// The hosts to check.
     #[schemars(extend("x-host" = true))]
     pub among: Vec<String>,
     /// The last known state of the cluster: `cluster.known`.
@@ -27,8 +27,8 @@ pub const KIND: ActionKind = ActionKind::of::<RecoveryStart>("recovery.start").g
 
 const OUTPUT: &[Output] = &[
     Output::list("started", "The hosts with intact data."),
-    Output::list("unfenced", "Those of them whose fence is lifted."),
-    Output::number("seen", "The highest revision at the last look or in the newest backup."),
+    Output::list("unfenced", "The hosts whose fence will be lifted."),
+    Output::number("seen", "The highest revision from the last check or the newest backup."),
     DATA_LOSS,
 ];
 

@@ -9,13 +9,13 @@ use crate::op::http::HttpRequest;
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
-/// The version on which the members have agreed.
+/// The members have agreed on this cluster version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterVersion {
-    /// Such as `3.6`.
+    /// The version, such as `3.6`.
     pub is: String,
-    /// The hosts whose members must say so.
+    /// The hosts whose members must report it.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
 }

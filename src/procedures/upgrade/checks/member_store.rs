@@ -7,7 +7,7 @@ use crate::procedures::upgrade::steps::etcd_upgrade_path::gates::why_wrong;
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse_without_hint};
 
-/// The data on these hosts lists no present member as removed: etcd 3.6 would remove that member.
+/// No current member is marked as removed in the hosts' data. etcd 3.6 would drop such a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberStore {

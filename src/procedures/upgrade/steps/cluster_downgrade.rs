@@ -8,11 +8,11 @@ use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations, To};
 use crate::step::{Action, ActionKind, Probe, Site, conflict, membership, not_yet, unknown};
 
-/// Makes etcd convert its data for the previous minor version, while all members run. Needs etcd 3.6 or newer.
+/// Makes the running cluster convert its data for the previous minor version. Requires etcd 3.6 or later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterDowngrade {
-    /// The minor version before the present one, such as `3.5`.
+    /// The previous minor version, such as `3.5`.
     pub to: String,
 }
 
@@ -64,7 +64,7 @@ impl Action for ClusterDowngrade {
     }
 }
 
-/// Cancels what `cluster.downgrade` has begun, as long as a member runs the newer version.
+/// Cancels a downgrade. At least one member must still run the newer version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CancelDowngrade {}

@@ -8,7 +8,7 @@ use crate::op::host::upgrade::OFTEN;
 use crate::op::{self, Call, EtcdOp, Observations, To};
 use crate::step::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
 
-/// Makes the member on the host write a raft snapshot, so that a newer etcd need not read older entries of the log.
+/// Makes the member write a Raft snapshot, so that a newer etcd does not replay older WAL entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RaftSnapshot {}

@@ -14,13 +14,13 @@ use crate::op::host::check_flags::EtcdBinary;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Probe, Site, Undone, conflict, not_yet, observation, unknown};
 
-/// Sends the programs of one version of etcd from this machine to the host and tries them there. Nothing uses them yet.
+/// Uploads the binaries of an etcd version and tests them on the host. It does not install them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SendPrograms {
-    /// Such as `3.6.16`.
+    /// The version, such as `3.6.16`.
     pub version: String,
-    /// Where they are (default: `install` of the inventory).
+    /// The source of the binaries. Default: `install` in the inventory.
     #[serde(default)]
     pub from: Option<Install>,
 }

@@ -15,13 +15,15 @@ use crate::op::host::upgrade::{OFTEN, SettingsEdit};
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, not_yet, observation};
 
-/// Installs another version of etcd on the host, adapts the settings to it and restarts etcd. If it does not start, the host restores both.
+/// Installs another etcd version, migrates the settings and restarts etcd. If etcd fails to start, the host restores
+/// the old binaries and settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdUpgrade {
-    /// `3.6.16`, or `3.6` for any of these.
+    /// A release such as `3.6.16`, or `3.6` for any patch release.
     pub version: String,
-    /// How it gets onto the host (default: `install` of the inventory). Programs of a folder must have been sent by `etcd.send_programs`.
+    /// The installation method. Default: `install` in the inventory. Upload local binaries with `etcd.send_programs`
+    /// first.
     #[serde(default)]
     pub from: Option<Install>,
 }

@@ -20,7 +20,7 @@ use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, CopySeen, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, Undone, membership, observation};
 
-/// Finds the versions on the way to another one, and checks everything that would keep etcd from starting. A look: for `facts`.
+/// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UpgradePath {
@@ -29,13 +29,13 @@ pub struct UpgradePath {
     /// The hosts of all members.
     #[schemars(extend("x-host" = true))]
     pub hosts: Vec<String>,
-    /// How the versions get onto the hosts (default: `install` of the inventory).
+    /// The installation method. Default: `install` in the inventory.
     #[serde(default)]
     pub from: Option<Install>,
-    /// To an older version.
+    /// Plan a downgrade.
     #[serde(default)]
     pub down: bool,
-    /// Some member runs a version before 3.6: whether its data has keys of the v2 API, or users, matters.
+    /// A member runs a version before 3.6, so v2 keys and authentication must be checked.
     #[serde(default)]
     pub old: bool,
 }
@@ -44,13 +44,13 @@ pub const KIND: ActionKind = ActionKind::of::<UpgradePath>("etcd.upgrade_path").
 
 const OUTPUT: &[Output] = &[
     Output::list("versions", "The versions to install, in order."),
-    Output::object("steps", "What must be done before each of them, by version."),
+    Output::object("steps", "The preparation that each version needs."),
     Output::text("note", "Which settings change, and which could not be validated in advance."),
-    Output::text("to", "The last version."),
-    Output::bool("sent", "The programs come from this machine."),
-    Output::bool("cancels", "A downgrade that was begun must be cancelled first."),
+    Output::text("to", "The final version."),
+    Output::bool("sent", "The binaries are uploaded from this machine."),
+    Output::bool("cancels", "An unfinished downgrade must be cancelled first."),
     Output::object("room", "The bytes that each host needs: `own`, `programs` and `etcd`."),
-    Output::list("found", "For each host, the folders in which it needs them."),
+    Output::list("found", "The directories that need this space, by host."),
     Output::SAYS,
 ];
 
