@@ -70,7 +70,7 @@ fn files_are_written_moved_and_put_aside_and_a_member_is_asked_over_http() {
     fs::rename(folder.join("c"), folder.join("d")).unwrap();
     world.0.write("files/c", "somebody else's\n");
     let failed = world.0.run(arguments(&folder, &member)).code(1);
-    let _ = failed.shows(&["are both there"]);
+    let _ = failed.says(&["are both there"]);
     assert_eq!(text(&folder.join("c")), "somebody else's\n");
     assert_eq!(text(&folder.join("a b")), "it's\n$(x) `y`\n");
     what_manual_prints_can_be_typed(&world);
@@ -132,7 +132,7 @@ fn an_etcd_that_ends_at_its_start_is_told_at_once_and_started_at_resume() {
     let failed = world.0.run(["start", "etcd-3", "--yes"]).code(1);
     // A step waits two minutes for what may still come; this cannot.
     assert!(begun.elapsed() < Duration::from_secs(60), "{:?}", begun.elapsed());
-    let shown = failed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    let shown = failed.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     // Noticed at once, or only during the wait: both messages contain the cause.
     let (at_once, later) = ("etcd exited after it started", "etcd on etcd-3 is inactive");
     let told = "another process is using an etcd port. Log: discovery failed: listen tcp";
@@ -183,7 +183,7 @@ fn one_that_was_started_by_hand_is_not_taken_for_stopped(world: &World) {
     by_hand.wait().unwrap();
     // Nothing was asked of the host.
     let failed = failed.code(3);
-    let shown = failed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    let shown = failed.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     let holder = format!("unit is inactive, but data directory held by {} ", by_hand.id());
     assert!(shown.contains(&holder), "{holder}: {shown}");
     assert!(!went_on.exists(), "the run went on");

@@ -74,10 +74,10 @@ fn a_stream_that_stalls_is_given_up_and_another_member_asked() {
         "etcdops.yaml",
         &format!("clusters:\n  c:\n    endpoints: [{endpoints}]\n    backups: {{store: library}}\n"),
     );
-    let taken = cli.run(["backup", "--yes"]).code(0);
+    let taken = cli.run(["backup", "--yes", "-v"]).code(0);
     assert!(silenced.load(Ordering::Relaxed) > 0, "one fell silent: {taken:?}");
     let said = format!("{}{}", taken.stdout, taken.stderr);
-    assert!(said.contains("next call of this step"), "{said}");
+    assert!(said.contains("attempt 2"), "{said}");
     assert!(said.contains("connection lost or stalled"), "{said}");
     let listed: Value = serde_json::from_str(&cli.run(["backups", "list", "-o", "json"]).stdout).unwrap();
     assert_eq!(

@@ -130,7 +130,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
 fn a_copy_that_fails_is_reported_until_it_succeeds() {
     let mut world = World::new("");
     world.storage.down();
-    let _ = world.cli.run(["backup", "--yes"]).code(1).shows(&["s3://etcd-backups/etcd", "Connection refused"]);
+    let _ = world.cli.run(["backup", "--yes"]).code(1).says(&["s3://etcd-backups/etcd", "Connection refused"]);
     let complaint = world.complaint().unwrap();
     assert!(complaint.contains("could not be copied to s3://etcd-backups/etcd"), "{complaint}");
     // The backup itself is there, and nothing of it is blocked.

@@ -125,7 +125,7 @@ fn only_a_clear_yes_begins_a_run() {
         agreed.types("y\r");
         told.push_str(&agreed.ends(0));
         let words = anstream::adapter::strip_str(&told).to_string();
-        assert!(words.contains("etcd-1: restart etcd"), "{told}");
+        assert!(words.contains("✓ Restarted etcd-1"), "{told}");
         assert_eq!(world.runs()[0]["state"], "done");
         assert_eq!(colours(&told), coloured, "{settings}: {told:?}");
         assert_eq!(told.contains('\x1b'), drawn, "{settings}: {told:?}");
@@ -371,7 +371,7 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
     let id = run["id"].as_str().unwrap();
 
     let _ = world.0.run(["runs", "list"]).code(0).shows(&[id, "failed", "2/3"]).says(&["resume"]);
-    let _ = world.0.run(["runs", "show", id]).code(0).shows(&["etcd-3: stop etcd", "✗", "failed: "]);
+    let _ = world.0.run(["runs", "show", id]).code(0).shows(&["etcd-3: stop etcd", "✗", "(failed)"]);
     let lines = world.0.run(["runs", "show", "-o", "json"]).code(0).stdout;
     for (number, line) in lines.lines().enumerate() {
         let event: Value = serde_json::from_str(line).unwrap();
@@ -396,7 +396,7 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
     // Input before the question appears again does not count.
     asked.sees("Type playground: ");
     asked.types("playground\r");
-    asked.sees("is given up");
+    asked.sees("Abandoned run");
     asked.ends(0);
     let state = world.runs().into_iter().find(|run| run["id"] == id).map(|run| run["state"].clone());
     assert_eq!(state, Some("abandoned".into()));
@@ -418,9 +418,7 @@ fn a_run_that_is_given_up_names_the_settings_that_it_has_changed_and_the_way_bac
 
     let told = world.0.run(["runs", "abandon", &run, "--yes"]).code(0);
     let said = told.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    for part in
-        ["etcd-3: the run has changed $ROOT/", &format!("state/{run}/replaced/"), "then: etcdops restart etcd-3"]
-    {
+    for part in ["etcd-3: the run changed $ROOT/", &format!("state/{run}/replaced/"), "then: etcdops restart etcd-3"] {
         assert!(said.contains(part), "{part}: {said}");
     }
     let (_, command) = told.stderr.split_once("to revert it, run on etcd-3: ").expect("the command");
@@ -430,5 +428,5 @@ fn a_run_that_is_given_up_names_the_settings_that_it_has_changed_and_the_way_bac
     assert!(ended.success(), "{command}");
     assert_eq!(text(), before);
     let again = world.0.run(["runs", "abandon", &run, "--yes"]).code(0);
-    assert!(!again.stderr.contains("has changed"), "it is as before: {}", again.stderr);
+    assert!(!again.stderr.contains("the run changed"), "it is as before: {}", again.stderr);
 }

@@ -166,7 +166,7 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     let _ = wrong.says(&["the plan is for cluster playground"]);
     assert_eq!(world.runs(), [Value::Null; 0], "a plan is no run");
     let applied = run(&["apply", "one.plan", "--yes"]).code(0);
-    assert!(!applied.stderr.contains("degraded"), "{}", applied.stderr);
+    let _ = applied.shows(&["playground is healthy: 3 of 3 members up.", "Details: etcdops runs show"]);
     assert_eq!(world.runs()[0]["state"], "done");
     let again = || {
         let _ = run(&["apply", "one.plan", "--yes"]).code(3).says(&["was already applied", "nothing was changed"]);
@@ -185,7 +185,8 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     // Done, and the cluster is degraded by it: no failure, and not in silence.
     let _ = run(&["stop", "etcd-3", "--yes", "--cluster", "playground"])
         .code(0)
-        .says(&["playground is degraded: 2 of 3 voters", "etcdops --cluster playground health"]);
+        .shows(&["playground is degraded: 2 of 3 members up, can lose 0."])
+        .says(&["etcd-3 is not healthy", "etcdops --cluster playground health"]);
     let health = run(&["health", "--cluster", "playground"]).code(10);
     let _ = health.shows(&["Run: etcdops --cluster playground start etcd-3"]);
     let _ = run(&["apply", "two.plan", "--yes"]).code(3).says(&[
@@ -196,6 +197,21 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     assert_eq!(world.runs()[0]["state"], "refused");
     let _ = run(&["start", "etcd-3", "--yes", "--cluster", "playground"]).code(0);
     let _ = run(&["apply", "two.plan", "--yes"]).code(0);
+}
+
+#[test]
+fn a_backup_ends_with_its_name_and_path_and_quiet_runs_print_nothing_else() {
+    let world = World::new();
+    let quiet = world.0.run(["backup", "--yes", "-q"]).code(0).stderr("");
+    let listed: Value = serde_json::from_str(&world.0.run(["backups", "list", "-o", "json"]).stdout).unwrap();
+    let _ = quiet.stdout(&format!("{}\n", listed["backups"][0]["name"].as_str().unwrap()));
+
+    let taken = world.0.run(["backup", "--yes"]).code(0).shows(&["✓ ", " KiB)", "  Name  "]);
+    let path = taken.stdout.lines().last().and_then(|line| line.strip_prefix("  Path  ")).unwrap();
+    let path = path.replace("$ROOT", &world.0.work().parent().unwrap().to_string_lossy());
+    assert!(std::path::Path::new(&path).is_file(), "{path}");
+
+    let _ = world.0.run(["restart", "etcd-1", "--yes", "-q"]).code(0).stdout("").stderr("");
 }
 
 #[test]
@@ -222,7 +238,7 @@ fn a_run_of_another_session_is_followed_to_its_end_and_reported() {
     let slow = Slow::new();
     let mut child = slow.begun();
     let mut follower = slow.0.terminal("runs show --follow");
-    follower.sees("at work");
+    follower.sees("running");
     slow.let_go();
     let shown = follower.ends(0);
     assert!(shown.contains("run: touch") && shown.contains("done"), "{shown}");
@@ -232,10 +248,10 @@ fn a_run_of_another_session_is_followed_to_its_end_and_reported() {
     let page = cli.run(["runs", "report"]).code(0).stdout;
     assert!(page.starts_with("<!doctype html>") && page.contains("Timeline"), "{page}");
     let text = cli.run(["runs", "report", "--as", "markdown"]).code(0).stdout;
-    assert!(text.starts_with("# ") && text.contains("## The plan"), "{text}");
+    assert!(text.starts_with("# ") && text.contains("## Plan"), "{text}");
     let run = slow.0.runs()[0]["id"].as_str().unwrap().to_owned();
     slow.0.terminal("runs report").ends(0);
     assert!(slow.file(&format!("{run}.html")).exists());
     let again = slow.0.terminal("runs report").ends(3);
-    assert!(again.contains("is there already"), "{again}");
+    assert!(again.contains("already exists"), "{again}");
 }

@@ -70,7 +70,7 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
         "etcd-1 has no data",
     ]);
     assert!((1..=3).all(|number| !lives(play.pid(number))), "nothing was started");
-    let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0).shows(&["restore", "done"]);
+    let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0).shows(&["Restored", "is healthy"]);
     // They were stopped before etcd was, and came back before the last look at all members.
     let around = ["clients/hold", "clients/old/stop", "clients/agreed", "clients/give-back", "frozen/members/verify"];
     assert_in_order(&play.steps(), &around);

@@ -45,7 +45,7 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
         "sha256": manifest.sha256,
         "revision": manifest.content.revision,
         "keys": manifest.content.keys,
-        "warning": manifest.suspicion(),
+        "warning": alarm_warning(manifest),
         SAYS: format!(
             "{}: {}, revision {}, keys {}{}",
             manifest.name,
@@ -55,6 +55,12 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
             alarm_note(manifest)
         ),
     })
+}
+
+/// What the operator must know about a backup that was taken during a CORRUPT alarm.
+fn alarm_warning(manifest: &Manifest) -> Option<String> {
+    let from_majority = "The backup was taken during a CORRUPT alarm, from a member with the majority's hash.";
+    manifest.suspicion().or_else(|| manifest.agreement().map(|_| from_majority.to_owned()))
 }
 
 /// The end of a step's result if the backup was taken during a CORRUPT alarm.
