@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn an_unfinished_run_is_named_before_cures_that_it_would_block() {
-        let holds = vec!["not given back: etcd-3: etcd is stopped and fenced".to_owned()];
+        let holds = vec!["not reverted: etcd-3: etcd is stopped and fenced".to_owned()];
         for severity in [Severity::Critical, Severity::Warning, Severity::Notice] {
             let hints = hints(severity, RunProgress::Unfinished(holds.clone()));
             assert_eq!(

@@ -202,7 +202,7 @@ fn markers_that_stand_before_any_host_has_the_record_are_taken_away_from_every_m
     refused(&world, &["runs", "abandon", run, "--from", from], &["no terminal"]);
     assert!(marker(1).exists() && marker(2).exists());
     let abandon = ["runs", "abandon", run, "--from", from, "--yes"];
-    ends(&world, &abandon, 0, &["is given up"]);
+    ends(&world, &abandon, 0, &["Abandoned run"]);
     assert!(!marker(1).exists() && !marker(2).exists());
     assert_eq!(fs::read_to_string(marker(3)).unwrap(), other, "another run's");
     ends(&world, &abandon, 2, &["not found on any reachable host"]);

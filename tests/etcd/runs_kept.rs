@@ -46,7 +46,7 @@ fn old_runs_go_by_the_inventorys_rule_and_unfinished_ones_stay() {
     }
     copied(&world, &first, "2026-01-03-0000-aaaa", 6);
     assert_eq!(listed(&world).len(), 4);
-    says(&world.0.run(["backup", "--yes"]).code(0), &["2 old runs of playground removed", "runs.keep"]);
+    says(&world.0.run(["backup", "--yes"]).code(0), &["Removed 2 old runs of playground", "runs.keep"]);
     let left = listed(&world);
     let names: Vec<&str> = left.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(left.len(), 3, "{left:?}");

@@ -38,7 +38,7 @@ fn a_recovery_that_is_given_up_leaves_a_way_back_that_loses_nothing() {
 
     let told = play.run(&["recover"]).code(3);
     let said = told.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    for words in ["{} has not ended", "etcdops resume {}", "etcdops runs abandon {}"] {
+    for words in ["unfinished run {}", "etcdops resume {}", "etcdops runs abandon {}"] {
         assert!(said.contains(&words.replace("{}", &run)), "{words}: {said}");
     }
     assert!(told.stdout.contains("(recommended)\n     loses: nothing\n"), "{}", told.stdout);

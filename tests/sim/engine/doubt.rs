@@ -241,7 +241,7 @@ fn is_not_started_empty(world: &World, plan: &Plan, kept: &KeptJournal) {
     assert_eq!(world.starts("etcd-2"), starts, "{ending:?}\n{:#?}", &events[1..]);
     let why = events.iter().any(|record| match &record.kind {
         EventKind::CallEnded { end: CallEnd::Failed { why, .. }, .. } => {
-            why.starts_with("not begun: etcd-2 has no data in ")
+            why.starts_with("a safety check failed before this step: etcd-2 has no data in ")
         }
         _ => false,
     });

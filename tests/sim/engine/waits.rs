@@ -126,7 +126,7 @@ fn what_forbids_a_step_names_the_command_that_helps() {
     });
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("not begun: ") && why.contains("may be newer"), "{why}");
+    assert!(why.contains("a safety check failed") && why.contains("may be newer"), "{why}");
     assert_eq!(hint.as_deref(), Some("make the host reachable or, if it is gone for good: --dead etcd-2"));
 }
 
