@@ -1,5 +1,6 @@
 //! The engine on the simulated world: what its proofs share; the sweep over every runbook is `tests/sim/safety.rs`.
 
+mod authoring;
 mod cold;
 mod converge;
 mod corrupt;

@@ -6,7 +6,7 @@ use etcdops::engine::event::{CallEnd, Outcome};
 use etcdops::op::HostOp;
 
 /// The plan of a runbook that is written out here.
-fn trial(world: &World, steps: &str) -> Plan {
+pub(super) fn trial(world: &World, steps: &str) -> Plan {
     let text = format!("title: Trial\nsteps:\n{steps}\n");
     let (_, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let document =
@@ -24,29 +24,6 @@ fn trial(world: &World, steps: &str) -> Plan {
         accept: &[],
     };
     *world.drive(prepare(&request, world)).unwrap().unwrap()
-}
-
-#[test]
-fn plain_defaults_sizes_and_braces_reach_the_plan_as_values() {
-    let (world, _) = World::of("3.5.30".parse().unwrap(), 3).build();
-    let steps = r#"
-  - id: each
-    for_each: ${{ cluster.hosts }}
-    hosts: ${{ item }}
-    steps:
-      - id: run
-        when: ${{ host.name != 'etcd-2' }}
-        guard: [{disk: {free: 1MiB, log: "${{ space }}"}}]
-        do: {host.run: {script: "${{ command }}"}}
-parameters:
-  command: {type: text, default: uptime}
-  space: {type: text, default: 2KiB}"#;
-    let plan = trial(&world, steps);
-    let calls: Vec<_> = plan.steps.iter().flat_map(|step| &step.calls).collect();
-    assert_eq!(calls.iter().map(|call| call.host.as_deref()).collect::<Vec<_>>(), [Some("etcd-1"), Some("etcd-3")]);
-    assert_eq!(calls[0].action.with["script"], "uptime");
-    let guards = serde_json::to_string(&calls[0].guard).unwrap();
-    assert!(guards.contains(r#""free":1048576"#) && guards.contains(r#""log":2048"#), "{guards}");
 }
 
 /// Such a plan, begun; its journal may press Ctrl-C.

@@ -9,7 +9,7 @@ use crate::op::{self, Call, Observations};
 use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
 
-/// Copies the data directory of a stopped member, with its log, into an archive on its host; `backup.fetch` brings it into the backup store.
+/// Archives the data directory and WAL of a stopped member on its host. Download the archive with `backup.fetch`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupCopy {

@@ -11,7 +11,7 @@ use crate::op::{Call, CallError, LibraryOp, Observations, To};
 use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
 
-/// Fetches a cold copy from the host into the backup store, checks its digest and reads its database.
+/// Downloads an offline backup into the backup store, and verifies its digest and database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupFetch {

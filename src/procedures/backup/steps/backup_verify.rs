@@ -9,7 +9,7 @@ use crate::etcd_files::Proof;
 use crate::op::{Call, LibraryOp, Observations, To};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
 
-/// Reads every page of a backup in the backup store again, starts a temporary etcd from it if requested, and records the result.
+/// Verifies every page of a stored backup and records the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupVerify {

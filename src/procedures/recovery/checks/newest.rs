@@ -18,8 +18,7 @@ use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 use super::dead::{Dead, given_up};
 
-/// No other copy of the data is newer than a survivor's, no quorum can come back without it, and nothing responds on the hosts that were
-/// declared dead.
+/// The survivor has the newest data, no quorum can form without it, and the hosts declared dead do not respond.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Newest {
