@@ -164,7 +164,7 @@ fn backups_and_recovery() {
         is_harmless("backup", &captured.data());
         ui.data(&backups_view::fates(std::slice::from_ref(&fate)).render(ui.paint(), ui.screen.data_columns));
         is_harmless("backups", &captured.data());
-        ui.data(&recover_view::render(&ui, &found, &choices));
+        ui.data(&recover_view::render(&ui, &found, &choices, recover_view::Listing::Commands));
         recover_view::json(
             &ui,
             &hostile(&sample::cluster()),
