@@ -287,7 +287,7 @@ fn what_is_under_way_has_its_line_and_leaves_only_what_was_done() {
     let world = World::new();
     for columns in [80, 200] {
         let shown = world.terminal_of(columns, "", "restart etcd-1 --yes").ends(0);
-        assert!(shown.contains("etcd-1: running"), "{shown}");
+        assert!(shown.contains("Restarting etcd-1"), "{shown}");
         let lines = screen(&shown, usize::from(columns));
         let done = lines.iter().filter(|line| line.contains('✓')).count();
         assert!(done > 0, "{lines:#?}");
