@@ -13,7 +13,7 @@ command:
     - parameter: for
       flag: for
       value: DURATION
-      help: "Revert after DURATION (90s, 15m, 4h), even if this machine is offline by then"
+      help: "Revert after DURATION, even if this machine is offline by then"
   examples:
     - "etcdops debug-log on"
     - "etcdops debug-log on etcd-2 --for 15m"

@@ -158,7 +158,7 @@ pub(super) const RESUME: &str = "\
 Examples:
   etcdops resume                           # the newest unfinished run
   etcdops resume k3f9
-  etcdops resume k3f9 --from etcd-1        # a run from another machine";
+  etcdops resume 2026-11-20-1304-k3f9 --from etcd-1   # started elsewhere";
 
 pub(super) const RUNS: &str = "\
 Examples:

@@ -48,14 +48,16 @@ If a run exits with 1, 5 or 6, continue it with 'etcdops resume'.
 const VARIABLES: &str = "\
 Environment:
   ETCDOPS_CONFIG, ETCDOPS_CLUSTER, ETCDOPS_TIMEOUT, ETCDOPS_PASSWORD_FILE and
-  ETCDOPS_AGE_IDENTITY set the matching flags. These work with either prefix,
-  ETCDOPS_ or ETCDCTL_: ENDPOINTS, DISCOVERY_SRV, DISCOVERY_SRV_NAME, CACERT,
-  CERT, KEY, USER and PASSWORD.
+  ETCDOPS_AGE_IDENTITY set the matching flags.
 
-  Precedence: flags, ETCDOPS_*, ETCDCTL_*, the inventory.";
+  The following variables take the prefix ETCDOPS_ or ETCDCTL_: ENDPOINTS,
+  DISCOVERY_SRV, DISCOVERY_SRV_NAME, CACERT, CERT, KEY, USER and PASSWORD.
 
-const OVERVIEW_FOOTER: &str = "Run 'etcdops help <command>' for details, 'etcdops help exit-codes' for exit codes, \
-    and 'etcdops help flags' for connection flags.";
+  Precedence, highest first: flags, ETCDOPS_*, ETCDCTL_*, the inventory.";
+
+const OVERVIEW_FOOTER: &str = "\
+Run 'etcdops help <command>' for details, 'etcdops help exit-codes' for exit
+codes, and 'etcdops help flags' for connection flags.";
 const COMMAND_FOOTER: &str = "Run 'etcdops help flags' for connection and output flags.";
 
 /// A wider label gets a line of its own.
@@ -135,7 +137,7 @@ impl Style {
             };
             let sections: Vec<Section<'_>> = groups().into_iter().map(|(title, names)| (title, rows(names))).collect();
             blocks.extend(self.sections(&sections));
-            blocks.push(self.prose(OVERVIEW_FOOTER));
+            blocks.push(OVERVIEW_FOOTER.to_owned());
         } else {
             let commands = command.get_subcommands().filter(|inner| !inner.is_hide_set()).map(command_row).collect();
             blocks.extend(self.sections(&[("Commands", commands)]));

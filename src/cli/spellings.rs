@@ -24,6 +24,8 @@ const SPELLINGS: &[(&[&str], Meaning)] = &[
     (&["endpoint health", "endpoint status", "cluster-health"], Same("health")),
     (&["alarm list", "alarms list", "alarm"], Same("alarms")),
     (&["backup list"], Same("backups list")),
+    (&["backup show"], Same("backups show")),
+    (&["backup verify"], Same("backups verify")),
     (&["version"], Same("--version")),
     (&["-w=simple", "--write-out=simple"], Same("--output=table")),
     (&["-w", "--write-out"], Same("--output")),
@@ -35,30 +37,36 @@ const SPELLINGS: &[(&[&str], Meaning)] = &[
     (&["--dry-run"], Same("--plan")),
     (
         &["member add", "members add", "add"],
-        Differs("add-member adds the member, then configures and starts etcd on its host.", "etcdops add-member HOST"),
+        Differs(
+            "`add-member` adds the member, then configures and starts etcd on its host.",
+            "etcdops add-member HOST",
+        ),
     ),
     (
         &["member remove", "members remove", "remove"],
-        Differs("remove-member removes the member and fences its host.", "etcdops remove-member MEMBER"),
+        Differs("`remove-member` removes the member and fences its host.", "etcdops remove-member MEMBER"),
     ),
     (
         &["member replace", "members replace", "replace"],
-        Differs("replace-member replaces a member, on the same host or a new one.", "etcdops replace-member MEMBER"),
+        Differs("`replace-member` replaces a member, on the same host or a new one.", "etcdops replace-member MEMBER"),
     ),
     (
         &["member update", "members update"],
-        Differs("update-member changes the peer URL of a member.", "etcdops update-member MEMBER --peer-url URL"),
+        Differs("`update-member` changes the peer URL of a member.", "etcdops update-member MEMBER --peer-url URL"),
     ),
     (
         &["member promote", "members promote", "promote"],
-        Differs("promote-member promotes a learner once it has caught up.", "etcdops promote-member MEMBER"),
+        Differs("`promote-member` promotes a learner once it has caught up.", "etcdops promote-member MEMBER"),
     ),
-    (&["member"], Differs("Use members to list members. Each membership change is its own command.", "etcdops help")),
-    (&["endpoint hashkv"], Differs("health --deep compares the data hashes of all members.", "etcdops health --deep")),
-    (&["endpoint"], Differs("health shows the status of every endpoint.", "etcdops health")),
+    (&["member"], Differs("Each membership change has its own command, such as `add-member`.", "etcdops help")),
+    (
+        &["endpoint hashkv"],
+        Differs("`health --deep` compares the data hashes of all members.", "etcdops health --deep"),
+    ),
+    (&["endpoint"], Differs("`health` shows the status of every endpoint.", "etcdops health")),
     (
         &["snapshot restore"],
-        Differs("recover restores a snapshot on all members of the cluster.", "etcdops recover --from-backup FILE"),
+        Differs("`recover` restores a snapshot on all members of the cluster.", "etcdops recover --from-backup FILE"),
     ),
     (
         &["snapshot status"],
@@ -67,8 +75,8 @@ const SPELLINGS: &[(&[&str], Meaning)] = &[
     (
         &["snapshot save", "snapshot", "backup --to", "backup --backup-dir", "backup *"],
         Differs(
-            "backup saves a verified snapshot in the backup store and takes no file name. Use `backups` to list, verify or copy it.",
-            "etcdops backup\netcdops backups copy BACKUP DIR",
+            "`backup` takes no file name. It saves a snapshot in the backup store.",
+            "take a backup: etcdops backup\nthen export it: etcdops backups copy BACKUP DIR",
         ),
     ),
     (
@@ -79,14 +87,14 @@ const SPELLINGS: &[(&[&str], Meaning)] = &[
         ),
     ),
     (
-        &["recovery", "force-new-cluster"],
-        Differs("recover shows the recovery options, including force-new-cluster.", "etcdops recover"),
+        &["recovery", "force-new-cluster", "--force-new-cluster"],
+        Differs("`recover` shows the recovery options, including force-new-cluster.", "etcdops recover"),
     ),
-    (&["debug"], Differs("debug-log turns etcd's debug logging on or off.", "etcdops debug-log on")),
+    (&["debug"], Differs("`debug-log` turns etcd's debug logging on or off.", "etcdops debug-log on")),
     (&["--debug"], Differs("Use -v for more output, or -vv for even more.", "etcdops help flags")),
     (
         &["compact", "compaction"],
-        Differs("defrag can compact the key history before it defragments.", "etcdops defrag --compact"),
+        Differs("`defrag` can compact the key history before it defragments.", "etcdops defrag --compact"),
     ),
     (
         &["get"],

@@ -58,7 +58,7 @@ pub struct HealthArgs {
     #[arg(long, value_name = "INTERVAL", num_args = 0..=1, default_missing_value = "2s", require_equals = false)]
     pub watch: Option<Span>,
 
-    /// Also compare data hashes across members (about 5s for 8 GB)
+    /// Also compare the members' data hashes (5s per 8 GB)
     #[arg(long, conflicts_with_all = ["watch", "accept_state"])]
     pub deep: bool,
 

@@ -37,7 +37,7 @@ pub struct LogsArgs {
     /// Hosts to read logs from (default: all)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// Start this long ago (30s, 2h, 1d)
+    /// Start this long ago, such as 30s or 2h
     #[arg(long, value_name = "DURATION", default_value = "10m")]
     pub since: Span,
     /// Stream new lines until interrupted

@@ -125,7 +125,7 @@ fn unknown_names_get_the_nearest_known_one() {
                 &["cluster `tool-k8s` not found", "did you mean `--cluster tools-k8s`?"],
             ),
             (&["health"], 2, &["no cluster selected", "tools-k8s, paws"]),
-            (&["run", "restrat", "--cluster", "paws"], 2, &["no runbook `restrat`", "did you mean `restart`?"]),
+            (&["run", "restrat", "--cluster", "paws"], 2, &["runbook `restrat` not found", "did you mean `restart`?"]),
             (&["runbooks", "show", "restrat"], 2, &["did you mean `restart`?"]),
             (
                 &["logs", "tools-k8s-etcd-1", "--cluster", "tools-k8s"],

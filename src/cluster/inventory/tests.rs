@@ -239,7 +239,7 @@ fn each_invalid_value_is_reported() {
         ("backups: {store: $HOME/backups}", "not expanded"),
         ("tls:", "nothing"),
         ("timeout: soon", "not a duration"),
-        ("timeout: 5", "it has no unit"),
+        ("timeout: 5", "the unit is missing"),
         ("backups: {keep: {last: -1}}", "whole number"),
         ("discovery_srv: {name: x}", "`domain` is missing"),
         ("discovery_srv: {domain: 'a b'}", "white space"),
