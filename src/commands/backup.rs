@@ -4,7 +4,6 @@ use serde_json::json;
 
 use super::backups;
 use crate::base::duration::Span;
-use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::cluster::observed::Standing;
 use crate::connect::RealTransport;
@@ -52,11 +51,10 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
         named => named.map(str::to_owned),
     };
     let parameters = given([("host", json!(host)), ("boot", json!(args.boot.then_some(true)))]);
-    let plan = act_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?;
+    act_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?;
     if args.act.only_shows() {
         return Ok(Exit::Done);
     }
-    print_backup(context, &settings, &plan.run);
     warn_without_key(context, &settings, &transport);
     // The losses of a recovery are computed from it.
     let evidence = observe_with_evidence(&settings.cluster, &transport, settings.look_timeout(), Depth::Brief).await;
@@ -95,17 +93,6 @@ async fn choose_host(
     rows.sort_by_key(|(name, _)| state(name).0);
     let chosen = choose::one(context, options, "Host to stop and back up", &rows, missing).await?;
     Ok(rows.swap_remove(chosen).0)
-}
-
-/// Prints the path of the backup that a run took. With `--quiet` its name is the only output.
-fn print_backup(context: &Context, settings: &Settings, run: &RunId) {
-    let ui = &context.ui;
-    let store = backups::shelf_of(&settings.cluster).unwrap_or_default();
-    match store.backups.iter().find(|kept| kept.manifest.run.as_ref() == Some(run)) {
-        Some(kept) if !ui.is_json() && ui.manner.quiet => ui.data(&kept.manifest.name),
-        Some(kept) if !ui.is_json() => ui.say(&format!("Backup file: {}", kept.path)),
-        _ => {}
-    }
 }
 
 /// Only after the first backup to these keys: a machine that takes backups need not have the private key.
