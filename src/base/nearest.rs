@@ -20,7 +20,10 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
 
 /// Like [`nearest`], for the names of hosts and members. A name that differs only in its digits is another machine and not a typo.
 pub fn nearest_host<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let digits = |name: &str| name.chars().filter(char::is_ascii_digit).collect::<String>();
+    let digits = |name: &str| -> Vec<String> {
+        let numbers = name.split(|letter: char| !letter.is_ascii_digit()).filter(|number| !number.is_empty());
+        numbers.map(|number| number.trim_start_matches('0').to_owned()).collect()
+    };
     nearest(word, candidates.into_iter().filter(|candidate| digits(candidate) == digits(word)))
 }
 
@@ -46,6 +49,7 @@ mod tests {
         let hosts = ["etcd-1", "etcd-2"];
         assert_eq!(nearest_host("etcd-3", hosts), None);
         assert_eq!(nearest_host("etcd3", hosts), None);
+        assert_eq!(nearest_host("etcd-01", hosts), Some("etcd-1"));
         assert_eq!(nearest_host("ectd-2", hosts), Some("etcd-2"));
     }
 }

@@ -336,14 +336,14 @@ fn colours(text: &str) -> bool {
 fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_are() {
     let world = World::new();
     for (words, said) in [
-        ("restart etcd-22 --yes", "there is no host `etcd-22` in the inventory; did you mean `etcd-2`?"),
+        ("restart etcd-22 --yes", "host `etcd-22` not found in the inventory (hosts: etcd-1,"),
         ("debug-log status ETCD-3", "did you mean `etcd-3`?"),
-        ("add-member etcd_1 --yes", "there is no host `etcd_1` in the inventory; did you mean `etcd-1`?"),
-        ("logs etcd-33", "did you mean `etcd-3`?"),
-        ("restart etcd-1 --dead etcd-44 --yes", "did you mean `--dead etcd-"),
-        ("remove-member etcd-33 --yes", "there is no member `etcd-33`; did you mean `etcd-3`?"),
-        ("replace-member etcd_2 --yes", "there is no member `etcd_2`; did you mean `etcd-2`?"),
-        ("promote-member etcd-11 --yes", "there is no member `etcd-11`; did you mean `etcd-1`?"),
+        ("add-member etcd_1 --yes", "host `etcd_1` not found in the inventory; did you mean `etcd-1`?"),
+        ("logs ectd-3", "did you mean `etcd-3`?"),
+        ("restart etcd-1 --dead ectd-3 --yes", "did you mean `--dead etcd-3`"),
+        ("remove-member etcd-33 --yes", "member `etcd-33` not found (members: etcd-1,"),
+        ("replace-member etcd_2 --yes", "member `etcd_2` not found; did you mean `etcd-2`?"),
+        ("promote-member etcd-11 --yes", "member `etcd-11` not found (members: etcd-1,"),
         ("health --cluster playgruond", "did you mean `--cluster playground`?"),
     ] {
         let ran = world.0.run(words.split(' ')).code(2).says(&[said]);

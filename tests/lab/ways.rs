@@ -236,7 +236,8 @@ fn a_host_behind_another_one_is_reached_with_a_key_that_only_the_agent_has() {
     let before = invocation(&lab, "etcd-3");
     let without = lab.etcdops(&["restart", "etcd-3", "--yes"]);
     assert_eq!(without.code, Some(3), "{without:#?}");
-    assert!(without.stderr.contains("etcd-3 cannot be worked on: ssh: "), "{}", without.stderr);
+    let said = without.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains("failed to access etcd-3: ssh: "), "{said}");
     assert_eq!(invocation(&lab, "etcd-3"), before, "nothing was changed");
 
     // A run was killed right after an override was removed: systemd still asks for its file.

@@ -18,12 +18,20 @@ pub fn render(plan: &Plan, view: &View<'_>, asked: bool) -> String {
     let mut remarks = warnings::lines(plan, &open, view, asked);
     remarks.extend(checks(plan, view));
     let parts = [
-        heading(&format!("{} (cluster {})", plan.title, plan.cluster.name), view),
+        heading(&title(plan), view),
         outline.render(view),
         impact::render(plan, &open, view, &|index| outline.number_of(index)),
         remarks.join("\n"),
     ];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
+}
+
+/// The title, with the name of the cluster unless that is one of its words.
+fn title(plan: &Plan) -> String {
+    let name = &plan.cluster.name;
+    // In a title, "etcd" usually means the software.
+    let is_named = name != "etcd" && plan.title.split_whitespace().any(|word| word == name);
+    if is_named { plan.title.clone() } else { format!("{} (cluster {name})", plan.title) }
 }
 
 /// The checks were made before the first step, so they say nothing about a resumed run.
