@@ -22,6 +22,7 @@ let:
   hurried: ${{ facts.etcd.ready_within is not none and size / 4194304 > facts.etcd.ready_within }}
   learners: ${{ facts.members.all | map(attribute='max_learners') | min if facts.members.all else 1 }}
   outsiders: ${{ [] if recovering else cluster.voters | map(attribute='id') | select('in', facts.data.outsiders) | list }}
+  role: ${{ 'learner' if cluster.has_learners else 'voter' }}
 facts:
   data: {do: {members.compare: {}}}
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
@@ -30,7 +31,6 @@ facts:
     hosts: "${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list if cluster.learners else [] }}"
     unreachable: skip
     do: {service.inspect: {}}
-  role: ${{ 'learner' if cluster.has_learners else 'voter' }}
 requires:
   - cluster: {quorum: "${{ not recovering }}"}
   - members:

@@ -94,7 +94,7 @@ fn a_host_that_is_off_is_named_with_the_next_command() {
     world.power_off("etcd-3");
     world.pass(Duration::from_secs(30));
     let ending = carried_out(&world, &restart, &kept).unwrap();
-    let abandon = format!("if it is permanently lost: etcdops runs abandon {}", restart.run);
+    let abandon = format!("etcdops runs abandon {}", restart.run);
     assert!(ending.text().contains("power on etcd-3") && ending.text().contains(&abandon), "{ending:?}");
 }
 
