@@ -29,7 +29,7 @@ pub enum FileError {
     },
     /// A secret is in a file that others can read.
     #[error(
-        "{} can be read by others than its owner (mode {mode:03o}); type `chmod 600 {}`",
+        "{} is readable by other users (mode {mode:03o}); run `chmod 600 {}`",
         path.display(),
         quote(&path.to_string_lossy())
     )]

@@ -53,6 +53,7 @@ pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
     }
     // Whatever changes something shows its plan and asks.
     let entries: Vec<(String, String)> = offers.iter().map(|offer| (join(&offer.argv), offer.why.clone())).collect();
+    context.ui.talk("");
     let chosen = Prompt::new(&context.ui).choose("What now?", &entries).await;
     Ok(match chosen {
         Ok(Some(place)) => FollowUp::Command(offers[place].argv.clone()),

@@ -94,7 +94,7 @@ async fn load(context: &Context, source: &SecretSource, foreign: bool) -> Result
 
 fn unknown_secret(source: &SecretSource, foreign: bool) -> Failure {
     let failure = Failure::refused(format!("the secret from {source} is not known"));
-    let failure = failure.cause("there is no terminal to ask on; nothing was changed");
+    let failure = failure.cause("Cannot prompt: stdin is not a terminal. Nothing was changed.");
     match source {
         _ if foreign => failure.hint("run it on a terminal, or on the machine that started the run"),
         SecretSource::Variable(name) => failure.hint(format!("set {name}, then run the same command again")),

@@ -28,7 +28,7 @@ const TRIES: usize = 3;
 
 /// There is no terminal, so no question can be asked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no terminal to ask on")]
+#[error("cannot prompt: stdin is not a terminal")]
 pub struct NoTerminal;
 
 /// Asks on the terminal.

@@ -143,7 +143,7 @@ fn secrets_are_refused_where_others_can_read_them() {
     let password = cli.write("password", "hunter2\n");
     std::fs::set_permissions(&password, std::fs::Permissions::from_mode(0o644)).unwrap();
     let words = ["--user", "root", "--password-file", "password", "--timeout", "2s"];
-    cli.run(["config", "check"].into_iter().chain(words)).code(2).shows(&["can be read by others", "`chmod 600"]);
+    cli.run(["config", "check"].into_iter().chain(words)).code(2).shows(&["readable by other users", "chmod 600"]);
     std::fs::set_permissions(&password, std::fs::Permissions::from_mode(0o600)).unwrap();
     let shown = cli.run(["config", "show"].into_iter().chain(words)).code(0);
     assert!(!shown.stdout.contains("hunter2"));

@@ -101,7 +101,7 @@ fn the_longest_record_counts_and_none_is_written_before_it_is_agreed_to() {
     // An outdated copy does not replace the local record; nor does one without consent.
     (1..=3).for_each(|host| world.cut_copy(host, 3));
     for words in [vec!["resume", run, "--from", from], vec!["runs", "abandon", run, "--from", from]] {
-        refused(&world, &words, &["no terminal"]);
+        refused(&world, &words, &["not a terminal"]);
         assert_eq!(world.text(), whole);
     }
     let _ = world.cli.run(["resume", run, "--from", from, "--yes"]).code(1);
@@ -113,7 +113,7 @@ fn the_longest_record_counts_and_none_is_written_before_it_is_agreed_to() {
     let aside = world.journal().with_extension("aside");
     fs::rename(world.journal(), &aside).unwrap();
     for words in [vec!["resume", run, "--from", from], vec!["runs", "abandon", run, "--from", from]] {
-        refused(&world, &words, &["no terminal"]);
+        refused(&world, &words, &["not a terminal"]);
         assert!(!world.journal().exists(), "nothing was agreed to");
     }
     // An administrator of a host may have written its copy: it is described in our own words.
@@ -159,8 +159,8 @@ fn a_host_without_the_record_can_be_named_as_well() {
     fs::remove_file(world.copy(3)).unwrap();
     fs::rename(world.journal(), world.journal().with_extension("aside")).unwrap();
     // It was out of reach when the run began; others have the record.
-    refused(&world, &["resume", run, "--from", "etcd-3"], &["no terminal"]);
-    refused(&world, &["runs", "abandon", run, "--from", "etcd-3"], &["no terminal"]);
+    refused(&world, &["resume", run, "--from", "etcd-3"], &["not a terminal"]);
+    refused(&world, &["runs", "abandon", run, "--from", "etcd-3"], &["not a terminal"]);
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn markers_that_stand_before_any_host_has_the_record_are_taken_away_from_every_m
 
     // On the first bastion, the suggested command works.
     for words in [vec!["resume", run, "--from", from], vec!["runs", "abandon", run, "--from", from]] {
-        refused(&world, &words, &["no terminal"]);
+        refused(&world, &words, &["not a terminal"]);
     }
     // That machine is lost.
     fs::rename(world.journal(), world.journal().with_extension("aside")).unwrap();
@@ -199,7 +199,7 @@ fn markers_that_stand_before_any_host_has_the_record_are_taken_away_from_every_m
         &format!("etcdops runs abandon {run} --from {from}`"),
     ];
     ends(&world, &["resume", run, "--from", from, "--yes"], 2, &said);
-    refused(&world, &["runs", "abandon", run, "--from", from], &["no terminal"]);
+    refused(&world, &["runs", "abandon", run, "--from", from], &["not a terminal"]);
     assert!(marker(1).exists() && marker(2).exists());
     let abandon = ["runs", "abandon", run, "--from", from, "--yes"];
     ends(&world, &abandon, 0, &["Abandoned run"]);

@@ -59,6 +59,8 @@ fn init_asks_for_everything_that_is_missing() {
         let shown = init.sees(question);
         assert!(shown.contains(explanation), "no `{explanation}` before `{question}`: {shown}");
         init.types(&keys(answer));
+        // The answered question is drawn once more.
+        init.sees("\n");
     }
     let shown = init.sees("[y/N] ");
     assert_eq!(shown.matches("warning:").count(), 1, "{shown}");

@@ -100,7 +100,7 @@ fn a_secret_is_asked_for_and_never_taken_from_a_command_line() {
     let refused = cli.run(["run", "./book.yaml", "--yes", "--set", &format!("token={TOKEN}")]).code(2);
     assert!(!refused.stderr.contains("Tok3n"), "{}", refused.stderr);
     says(&refused, &["is a secret", "token=env:VARIABLE"]);
-    says(&cli.run(["run", "./book.yaml", "--yes"]).code(3), &["no terminal", "token=file:PATH"]);
+    says(&cli.run(["run", "./book.yaml", "--yes"]).code(3), &["not a terminal", "token=file:PATH"]);
     assert!(!cli.work().join("got").exists(), "nothing was begun");
     cli.write("open", "");
     let mut terminal = world.terminal("run ./book.yaml --yes");
