@@ -80,7 +80,7 @@ fn cargo_finds_one_package_in_the_repository() {
     assert_eq!(seen, ["Cargo.toml"]);
 }
 
-/// As the README says it, from this checkout's last commit. It is compiled once more: minutes.
+/// As `docs/setup.md` describes it, from this checkout's last commit. It is compiled once more: minutes.
 #[test]
 #[ignore = "compiles the program: `make soak`"]
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
