@@ -55,8 +55,11 @@ requires:
   - defrag_room: {on: "${{ [] if compact else gaining | select('in', measured) | list }}"}
 steps:
   - id: nothing
-    when: not compact and chosen | length == 0
-    do: {note: {text: "No member can be defragmented or has at least ${{ least }}% reclaimable space; nothing to do"}}
+    when: not compact and chosen | length == 0 and skipped | length > 0
+    do: {note: {text: "Less than ${{ least }}% is reclaimable on ${{ skipped | join(', ') }}; nothing to do"}}
+  - id: only_learners
+    when: not compact and chosen | length == 0 and left_out | length > 0
+    do: {note: {text: "Cannot defragment a learner on an unknown or unreachable host: ${{ left_out | join(', ') }}"}}
   - id: skipped
     when: skipped | length > 0
     do:
