@@ -195,8 +195,8 @@ fn markers_that_stand_before_any_host_has_the_record_are_taken_away_from_every_m
     fs::rename(world.journal(), world.journal().with_extension("aside")).unwrap();
     let said = [
         "found on this machine or on any reachable host",
-        &format!("etcdops resume {run}`"),
-        &format!("etcdops runs abandon {run} --from {from}`"),
+        &format!("etcdops resume {run} "),
+        &format!("etcdops runs abandon {run} --from {from}"),
     ];
     ends(&world, &["resume", run, "--from", from, "--yes"], 2, &said);
     refused(&world, &["runs", "abandon", run, "--from", from], &["not a terminal"]);

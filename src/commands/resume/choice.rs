@@ -105,7 +105,7 @@ mod tests {
         assert_eq!(newest(&[&prod, &lab, &old], Some("lab")), Ok("2".to_owned()));
         assert_eq!(newest(&[&lab, &old], None), Ok("2".to_owned()));
         let refused = |open: &[&RunRow], chosen| newest(open, chosen).unwrap_err().what;
-        assert_eq!(refused(&[&prod], Some("lab")), "no run of lab is unfinished");
+        assert_eq!(refused(&[&prod], Some("lab")), "lab has no unfinished run");
         assert_eq!(refused(&[&prod, &lab], None), "several clusters have unfinished runs");
         assert_eq!(refused(&[], Some("lab")), "no run to resume");
     }

@@ -129,7 +129,7 @@ mod tests {
         assert_eq!(refused(&stored, None), None, "no member answers");
         let failure = refused(&stored, Some(Id(7))).unwrap();
         assert_eq!(failure.exit, Exit::Refused);
-        assert!(failure.hint.unwrap().starts_with(&format!("etcdops runs abandon {}", plan.run)));
+        assert!(failure.hint.unwrap().contains(&format!("etcdops runs abandon {}", plan.run)));
         // A restored cluster has an ID that its plan could not know.
         assert_eq!(of_another_cluster(&stored, &Model::default(), &with(Some(Id(7)))), None);
         // It has put old data back itself.
@@ -147,7 +147,7 @@ mod tests {
         let stored = Stored { id: plan.run.clone(), plan, events: Vec::new(), state: State::default(), bytes: 0 };
         let now = |quorum_proved| Observed { quorum_proved, ..Observed::default() };
         let loss = loses_later_writes(&stored, &now(true)).unwrap();
-        assert!(loss.contains("what was written since the run began is lost"), "{loss}");
+        assert!(loss.contains("Writes since the start of the run will also be lost"), "{loss}");
         assert_eq!(loses_later_writes(&stored, &now(false)), None);
         let mut begun = stored;
         let step = &begun.plan.steps[1];

@@ -289,9 +289,9 @@ mod tests {
             unfinished_member(&member, &cluster)
         };
         let (left, hint) = told("", true).unwrap();
-        assert_eq!(left, "member a4 on etcd-4, which the run has added, is a learner that has never started");
-        assert_eq!(hint, "etcdops add-member etcd-4 completes the addition; or remove it: etcdops remove-member a4");
-        assert!(told("", false).unwrap().0.contains("counts as one that is down"));
+        assert_eq!(left, "the new member a4 on etcd-4 is a learner that has never started");
+        assert_eq!(hint, "to finish adding it: etcdops add-member etcd-4\nto remove it: etcdops remove-member a4");
+        assert!(told("", false).unwrap().0.contains("counts as down"));
         assert!(told("etcd-4", true).unwrap().1.contains("promote-member a4"));
         assert_eq!(told("etcd-4", false), None);
     }

@@ -69,7 +69,11 @@ pub(super) fn calls(stored: &Stored) -> Vec<CallRow> {
     };
     let places: BTreeMap<&str, usize> = plan.steps.iter().zip(1..).map(|(step, at)| (step.path.as_str(), at)).collect();
     let mut found: Vec<CallRow> = Vec::new();
+    let mut step_began = first.at;
     for event in &stored.events {
+        if matches!(event.kind, EventKind::StepStarted { .. }) {
+            step_began = event.at;
+        }
         let (EventKind::CallStarted { step, host, .. } | EventKind::CallEnded { step, host, .. }) = &event.kind else {
             continue;
         };
@@ -83,7 +87,8 @@ pub(super) fn calls(stored: &Stored) -> Vec<CallRow> {
                 what: plan.in_names(&in_one_line(plan, &plan.steps[number - 1])),
                 host: host.clone(),
                 attempts: 0,
-                began: event.at,
+                // Calls that change nothing have no record of their start.
+                began: if matches!(event.kind, EventKind::CallStarted { .. }) { event.at } else { step_began },
                 took: Duration::ZERO,
                 end: None,
                 bar: (0.0, 0.0),

@@ -227,7 +227,11 @@ impl Driver<'_, '_> {
         let Some((first, others)) = troubles.split_first() else {
             return Ending::new(outcome, "a step failed");
         };
-        let ending = Ending::new(outcome, self.plan.in_names(&first.headline())).causes(first.why.clone());
+        // A step that only waits has no action to name, so its cause is the headline.
+        let ending = match &first.why {
+            Some(why) if first.call.action.name == "wait" && first.call.host.is_none() => Ending::new(outcome, why),
+            why => Ending::new(outcome, self.plan.in_names(&first.headline())).causes(why.clone()),
+        };
         ending.causes(others.iter().map(|other| self.plan.in_names(&other.line()))).hints(own_hints(&troubles))
     }
 
