@@ -120,7 +120,8 @@ fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint
 
 /// The first sentence behind `label`. Further sentences and the advice are indented below it.
 fn entry(label: &str, body: &str, hint: &Hint, columns: usize) -> String {
-    let body = text::harmless(body);
+    // A line feed in a foreign message must not start a line that looks like a problem.
+    let body = text::harmless(body).replace('\n', " ");
     let (first, rest) = body.split_at(body.find(". ").map_or(body.len(), |end| end + 1));
     let mut wrapped = text::fill(&format!("{label} {first}"), columns).into_iter();
     let mut lines: Vec<String> = wrapped.next().into_iter().collect();

@@ -30,7 +30,7 @@ struct Prod {
 
 impl Prod {
     fn of(voters: usize) -> Self {
-        let (world, cluster) = World::of("3.5.35".parse().unwrap(), voters).spare(1).build();
+        let (world, cluster) = World::of("3.5.35".parse().unwrap(), voters).spare(usize::from(voters == 1)).build();
         let cluster = ClusterConfig { name: "prod".to_owned(), ..cluster };
         Self { world, cluster, ui: Ui::captured(OutputOptions::default(), Screen::plain(80)).0 }
     }

@@ -24,7 +24,7 @@ fn a_member_that_answers_no_read_through_the_quorum_is_not_healthy() {
         assert_eq!(standing, Standing::Unhealthy);
         assert_eq!(
             cause.as_deref(),
-            Some("it reports its status, but answers no read through the quorum (no answer within 2 s)")
+            Some("etcd reports its status, but linearizable reads fail (no answer within 2 s)")
         );
     }
     // A learner refuses reads, and a user may lack the permission for any: neither is a fault.
@@ -46,7 +46,7 @@ fn a_member_that_waits_because_its_certificate_has_expired_says_so() {
         failed(Fault::Tls, "its certificate has expired (2026-01-01T00:00:00Z)")
             .with_symptom(Symptom::CertificateExpired),
     );
-    assert_contains(&expired, "the others refuse it: its certificate has expired (2026");
+    assert_contains(&expired, "its peers reject it: its certificate has expired (2026");
     assert!(cause(failed(Fault::Tls, "it wants a client certificate")).ends_with("its peer port lives"));
 }
 

@@ -57,6 +57,7 @@ pub(super) fn member(
         return None;
     }
     let (text, detail) = match (&why, service) {
+        (Some(why), _) if cause.symptom == Some(Symptom::ConnectionRefused) => (why.text.clone(), None),
         (Some(why), _) => (why.text.clone(), Some(format!("Client port: {}", cause.message))),
         (None, Some(Err(error))) if around.inventory => {
             (cause.message.clone(), Some(format!("Checking the host also failed ({})", error.message)))
@@ -178,10 +179,15 @@ fn remedy(
         // A port that refuses connections belongs to a host that is on.
         let first = match seen.symptom() {
             Some(Symptom::ConnectionRefused) => "Restore SSH access to {host}, or start etcd from the console.",
-            _ => "If {host} is powered off, power it on.",
+            _ => "Check the power and network of {host}.",
         };
-        let last = if verdict == ClusterVerdict::NoQuorum { etcdops("recover") } else { replace };
-        return Hint::text(first).line(if_host_is_lost(last));
+        let last = match verdict {
+            ClusterVerdict::Healthy | ClusterVerdict::Degraded => if_host_is_lost(replace),
+            ClusterVerdict::NoQuorum | ClusterVerdict::Unknown => {
+                Hint::when("If {host} cannot be brought back", etcdops("recover"))
+            }
+        };
+        return Hint::text(first).line(last);
     }
     match cause {
         Some(CauseKind::Dns) => {

@@ -112,11 +112,9 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
 }
 
 fn more_quota(room: &QuotaUse<'_>) -> Hint {
-    let raise = format!(
-        "If that frees too little, delete keys. Or raise ETCD_QUOTA_BACKEND_BYTES (now {}) on every host, then run",
-        room.quota
-    );
-    Hint::when(raise, etcdops("restart"))
+    Hint::text("If that frees too little, delete keys or raise the quota.")
+        .line(format!("To raise it, set ETCD_QUOTA_BACKEND_BYTES (now {}) on every host.", room.quota))
+        .line(Hint::when("Then restart the members one at a time", etcdops("restart")))
 }
 
 /// Members whose database is nearly full, in one line with the fullest one's numbers.

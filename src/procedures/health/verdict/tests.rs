@@ -323,7 +323,7 @@ fn a_host_that_is_off_is_switched_on_and_a_member_that_never_started_is_added() 
     let error = CallError::new(Fault::Timeout, "look at the service", "h3", "ssh: Connection timed out");
     evidence.services.insert("h3".to_owned(), Err(error));
     let reported = hints(&judge(&evidence));
-    assert!(reported.contains("If h3 is powered off") && !reported.contains("etcdops start"), "{reported}");
+    assert!(reported.contains("power and network of h3") && !reported.contains("etcdops start"), "{reported}");
 
     let never = Cause::new(CauseKind::Etcd, "it has never started");
     evidence.observed.members[2].role = Some(Role::Unstarted);
