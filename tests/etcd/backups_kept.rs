@@ -80,7 +80,7 @@ fn pruning_is_shown_and_agreed_to_and_the_newest_verified_backup_stays() {
     let _ = cli.run(["backups", "prune"]).code(3).says(&["not a terminal", "nothing was removed", "--yes"]);
     declined(&cli);
     assert_eq!(names(&cli), all);
-    let _ = cli.run(["backups", "prune", "--yes"]).code(0).says(&["2 backups removed"]);
+    let _ = cli.run(["backups", "prune", "--yes"]).code(0).says(&["Deleted 2 backups"]);
     assert_eq!((names(&cli), folders(&cli)), (all[..2].to_vec(), 2));
 
     // The newest is damaged: the one before is the newest that can be trusted, and the damaged one is not ours to throw away.
