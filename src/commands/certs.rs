@@ -148,7 +148,9 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     if ui.is_json() {
         ui.json(&certs_view::json(&settings.cluster.name, &overview, now));
     } else if overview.found.is_empty() {
-        ui.say(&format!("{} uses no certificates.", settings.cluster.name));
+        if overview.troubles.is_empty() {
+            ui.say(&format!("{} uses no certificates.", settings.cluster.name));
+        }
     } else {
         let soon = now.saturating_add(within).unwrap_or(jiff::Timestamp::MAX);
         let table = certs_view::table(&overview, now, soon, context.global.verbose > 0);

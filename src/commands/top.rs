@@ -94,7 +94,7 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<FolderDraft,
         context.ui.status(None);
         match ended {
             Ok(_) => return Ok(folder),
-            Err(error) => failure = Failure::of(Exit::Refused, &error).hint("etcdops health"),
+            Err(error) => failure = Failure::from(error).hint("etcdops health"),
         }
     }
     Err(failure)

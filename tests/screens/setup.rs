@@ -59,7 +59,7 @@ fn nothing_is_configured() {
         "config show --config missing.yaml",
         "init",
         "init 127.0.0.1:1",
-        "init https://127.0.0.1:1 --cacert missing.crt",
+        "init https://127.0.0.1:1 --cacert /nonexistent/ca.crt",
         "playground up",
         "playground status",
         "playground down",
@@ -79,7 +79,8 @@ fn invalid_inventory() {
 #[test]
 fn cluster_selection() {
     let cli = machine("");
-    cli.write("etcdops.yaml", &format!("{INVENTORY}  staging:\n    endpoints: [http://127.0.0.1:2]\n"));
+    let store = "    backups: {store: /var/backups/etcd}\n";
+    cli.write("etcdops.yaml", &format!("{INVENTORY}{store}  staging:\n    endpoints: [http://127.0.0.1:2]\n"));
     let commands = [
         "config show",
         "config show --cluster prd",
