@@ -49,8 +49,8 @@ pub fn simulate(
     let down: Vec<String> = model.voters().filter(|member| !member.up).map(word).collect();
     let already = match down.as_slice() {
         [] => String::new(),
-        [only] => format!(", because {only} is already down"),
-        several => format!(", because {} are already down", and_list(several)),
+        [only] => format!(", because {only} is also down"),
+        several => format!(", because {} are also down", and_list(several)),
     };
     let (up, voters, needed) = (lost.healthy_voters(), lost.voter_count(), lost.needed());
     Err(Impossible::Outage(format!("quorum would be lost ({up} of {voters} voters up, {needed} needed){already}")))

@@ -154,8 +154,7 @@ mod tests {
     fn every_action_that_changes_something_has_words() {
         for kind in ACTIONS {
             let name = kind.name;
-            let is_look =
-                kind.doc().contains("A look: for `facts`") || name.ends_with("inspect") || name == "etcd.survey";
+            let is_look = kind.doc().contains("Read-only") || name.ends_with("inspect") || name == "etcd.survey";
             let has_words = WORDS.iter().any(|(known, _)| *known == name);
             assert!(is_look || has_words != DESCRIBED.contains(&name), "{name}");
         }

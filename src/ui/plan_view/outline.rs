@@ -85,7 +85,8 @@ impl StepGroup<'_> {
         let words = self.words.join(", ");
         let places: Vec<String> = self.places.iter().map(|hosts| hosts.join(", ")).collect();
         if places.iter().all(String::is_empty) {
-            return words;
+            let mut letters = words.chars();
+            return letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect();
         }
         format!("{}: {words}", places.join(", then "))
     }

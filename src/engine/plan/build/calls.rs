@@ -152,10 +152,10 @@ impl Builder<'_> {
             let why = format!("failed to access {host}: {}", error.message);
             // A host that refuses the login is not lost.
             let hint = Some(match error.fault {
-                Fault::HostKey | Fault::Auth | Fault::Sudo => "etcdops config check".to_owned(),
+                Fault::HostKey | Fault::Auth | Fault::Sudo => "test the connection: etcdops config check".to_owned(),
                 // Nothing can be done there, and it cannot be left out of what is asked for.
                 _ if self.request.words().any(|word| word == host) && self.model.on_host(host).is_some() => format!(
-                    "power on {host}, then test the connection: etcdops config check\nif it is gone for good: etcdops replace-member {host}"
+                    "test the connection: etcdops config check\nif {host} is powered off, start it\nif it is gone for good: etcdops replace-member {host}"
                 ),
                 _ => {
                     format!("test the connection: etcdops config check\nif {host} is gone for good, add: --dead {host}")

@@ -165,7 +165,7 @@ impl Builder<'_> {
         if self.takes_the_word_for_dead() {
             return Some(self.without(&hosts));
         }
-        Some("etcdops config check".to_owned())
+        Some("test the connection: etcdops config check".to_owned())
     }
 }
 
