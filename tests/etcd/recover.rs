@@ -126,7 +126,6 @@ fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done
     play.crash();
     let shown = play.answering("recover", &[(MENU, ESC)], 4);
     for words in [
-        "Checking all hosts and backups",
         "Start etcd-1, etcd-2 and etcd-3",
         "loses nothing (recommended)",
         "Restore the backup from",
@@ -137,7 +136,12 @@ fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done
     let shown = play.answering("recover", &[(MENU, ""), (PLAN, "n")], 4);
     assert!(shown.contains("nothing was changed"), "{shown}");
     let asked = play.run(&["recover"]).code(3);
-    let asked = asked.says(&["not a terminal", "nothing was changed", "etcdops recover --start"]);
+    let asked = asked.says(&[
+        "Checking all hosts and backups",
+        "not a terminal",
+        "nothing was changed",
+        "etcdops recover --start",
+    ]);
     let options = ["Start etcd-1, etcd-2 and etcd-3 (recommended)", "etcdops recover --from-backup", "(none known)"];
     let _ = asked.shows(&options);
     let _ = play.run(&["recover", "--plan"]).code(0).shows(&options);

@@ -47,7 +47,7 @@ fn screen(world: &World, cluster: &ClusterConfig, listing: Listing) -> String {
     lines.push(format!("{} {}.\n", cluster.name, predicate(state)));
     lines.push(recover_view::render(&ui, &found, &choices, listing));
     if listing == Listing::Menu {
-        lines.push(format!("\n? {}", recover_view::question(&choices)));
+        lines.push(format!("? {}", recover_view::question(&choices)));
         let rows = recover_view::menu_rows(&choices);
         let widest = rows.iter().map(|(label, _)| label.len()).max().unwrap();
         lines.extend(rows.iter().map(|(label, loss)| format!("  {label:widest$}  {loss}")));

@@ -29,8 +29,12 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     }
     let (settings, transport) = context.connected().await?;
     let cluster = &settings.cluster;
-    if !context.ui.is_json() {
-        context.ui.say(&recover_view::checking(&cluster.name));
+    // On a terminal the state of the cluster replaces this line.
+    let checking = recover_view::checking(&cluster.name);
+    if context.ui.screen.live {
+        context.ui.status(Some(&checking));
+    } else if !context.ui.is_json() {
+        context.ui.say(&checking);
     }
     let hosts: Vec<&Host> = cluster.hosts.iter().collect();
     let (mut found, left) = join(
@@ -44,6 +48,7 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     found.evidence.lost = remembered::compare(context, &settings, &found.evidence.observed, found.evidence.keys());
     let mut health = verdict(&found.evidence, &settings.cluster, around);
     let backups = backups(context, &settings, &found, &transport).await;
+    context.ui.status(None);
     let record = last_record(&settings.cluster.name);
     let fallen = found.revision_drop(record.as_ref()).filter(|_| !needs_recovery(&health));
     let mut choices = match fallen {
@@ -84,9 +89,6 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     // A run that has not ended blocks every other one: it is reported before any question.
     marked_runs::refuse_if_unfinished(&marked_runs::find(context, &left, &transport).await)?;
     drop(transport);
-    if listing == Listing::Menu && choices.possible().next().is_some() {
-        context.ui.talk("");
-    }
     if only_lists {
         if choices.possible().next().is_some() {
             context.ui.say("Add --plan to one of these commands to see its plan.");

@@ -3,6 +3,7 @@
 use super::hosts;
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::ClusterVerdict;
+use crate::procedures::recovery::assess::StartObstacle;
 use crate::procedures::recovery::menu::{Choice, Choices, Findings, Obstacle};
 use crate::ui::{Ui, text};
 
@@ -28,7 +29,7 @@ pub fn nothing_to_recover(cluster: &str, verdict: ClusterVerdict) -> String {
 
 /// The question above the interactive menu.
 pub fn question(choices: &Choices) -> &'static str {
-    if choices.better.is_some() { "If that is not possible, recover how?" } else { "Recover how?" }
+    if choices.better.is_some() { "Otherwise, recover how?" } else { "Recover how?" }
 }
 
 /// The label and the loss of each possible option.
@@ -40,11 +41,14 @@ pub fn menu_rows(choices: &Choices) -> Vec<(String, String)> {
 /// The hosts, the advice and the options.
 pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) -> String {
     let width = ui.screen.prose_width();
-    let wrap = |line: &str| text::wrap("", line, width);
+    let wrap = |line: &str| text::wrap("", &text::one_line(line), width);
     let has_option = choices.possible().next().is_some();
-    let mut lines: Vec<String> = choices.better.as_deref().map(wrap).into_iter().collect();
+    let mut lines: Vec<String> = Vec::new();
+    let is_advised = choices.better.is_some() && has_option && listing == Listing::Menu;
     for choice in &choices.all {
         match &choice.refused {
+            // The advice below says which hosts are missing.
+            Some(Obstacle::Start(StartObstacle::TooFew { .. })) if is_advised => {}
             Some(obstacle) => lines.extend(impossible(choice, obstacle, !has_option || ui.manner.verbose > 0, width)),
             None if listing == Listing::Menu => {
                 lines.extend(choice.detail.as_deref().map(wrap));
@@ -53,6 +57,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
             None => {}
         }
     }
+    lines.extend(choices.better.as_deref().map(wrap));
     if choices.all.is_empty() {
         lines.push(wrap("No reachable host and no backup has the old data."));
     }
@@ -82,7 +87,7 @@ fn impossible(choice: &Choice, obstacle: &Obstacle, in_full: bool, width: usize)
     let mut letters = choice.label.chars();
     let action: String = letters.next().into_iter().flat_map(char::to_lowercase).chain(letters).collect();
     let reason = if in_full { obstacle.to_string() } else { format!("{}.", obstacle.brief()) };
-    let mut lines = vec![text::wrap("", &format!("Cannot {action}: {reason}"), width)];
+    let mut lines = vec![text::wrap("Cannot ", &format!("{action}: {reason}"), width)];
     lines.extend(choice.anyway.as_ref().map(|command| format!("  To use it anyway: {}", text::one_line(command))));
     lines
 }

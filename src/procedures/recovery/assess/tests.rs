@@ -107,7 +107,8 @@ fn the_revision_of_a_host_that_a_restore_left_out_counts_only_for_its_own_cluste
 fn a_loss_of_unknown_size_is_not_nothing() {
     let unverified = Loss { other: vec![OtherLoss::UnverifiedPages], ..Loss::default() };
     assert!(!unverified.is_nothing());
-    assert_eq!([Loss::default().to_string(), unverified.to_string()], ["nothing", "unknown"]);
+    assert_eq!(Loss::default().to_string(), "nothing");
+    assert!(unverified.summary().contains("not verified"));
     assert!(Loss::default().size() < unverified.size());
     assert!(unverified.size() < Loss { entries: 1, ..Loss::default() }.size());
 }

@@ -310,7 +310,7 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
             let condition = Startable { hosts: names(&[1, 2, 3, 4, 5]), seen: seen_at, of_cluster };
             condition.judged(site, &seen)
         };
-        refused(start(36, 0xc1), "seen at revision 36, and its data comes to 1 on all hosts");
+        refused(start(36, 0xc1), "at revision 1, but the cluster was last seen at revision 36");
         assert!(start(1, 0xc1).is_ok());
         assert!(start(36, 0xc2).is_ok(), "another cluster was seen last, such as one before a restore");
 
@@ -371,12 +371,12 @@ fn copies_of_several_clusters_are_refused() {
         let copies = || vec![read(old.clone()), read(copy(2, 400, (5, 400), 5))];
         let dead = &[3, 4, 5];
         for host in ["etcd-1", "etcd-2"] {
-            refused(judge(site, &newest(host, dead), copies()), "copies of several clusters");
+            refused(judge(site, &newest(host, dead), copies()), "data of several clusters");
         }
         let named = Newest { named: true, ..newest("etcd-2", dead) };
         let verdict = judge(site, &named, copies());
         assert!(matches!(&verdict, Ok(saw) if saw.contains("data of another cluster")), "{verdict:?}");
         let start = Startable { hosts: names(&[1, 2]), seen: 0, of_cluster: None };
-        refused(start.judged(site, &copies()), "copies of several clusters");
+        refused(start.judged(site, &copies()), "data of several clusters");
     });
 }
