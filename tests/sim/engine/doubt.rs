@@ -202,7 +202,7 @@ fn nothing_works_on_the_data_of_an_etcd_that_runs_again() {
     });
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     let (why, _) = told.failed.unwrap();
-    assert!(why.contains("etcd-2: not proved stopped: unit is active"), "{why}");
+    assert!(why.contains("etcd-2: may still be running: unit is active"), "{why}");
     assert_eq!(world.check_promises(), Vec::<String>::new());
 }
 
