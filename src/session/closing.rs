@@ -16,6 +16,9 @@ use crate::ui::closing::{self, Closing};
 /// The timeout of the health check after a run.
 const BRIEF: Span = Span::seconds(2);
 
+/// How long that check waits for members that respond but are not healthy yet.
+const SETTLE_SECONDS: u32 = 3;
+
 /// The inventory that a run may have made out of date.
 #[derive(Clone, Copy)]
 pub(crate) struct Inventory<'a> {
@@ -36,7 +39,10 @@ pub(crate) async fn conclude(
     let is_in_a_hurry = ending.outcome != RunOutcome::Done && super::signals::listen(ui).stop_now();
     let observed = if is_checked && !is_in_a_hurry {
         ui.status(Some("Checking the cluster"));
-        Some(observe(&plan.cluster, transport, BRIEF, Depth::Brief).await)
+        Some(match ending.outcome {
+            RunOutcome::Done => observe_after(plan, transport).await,
+            _ => observe(&plan.cluster, transport, BRIEF, Depth::Brief).await,
+        })
     } else {
         None
     };
@@ -83,6 +89,20 @@ pub(crate) async fn conclude(
         ui.talk(&next_steps);
     }
     updated.map(|_| ())
+}
+
+/// Checks the cluster after a run. Members that the run started get a few seconds to join the others.
+pub async fn observe_after(plan: &Plan, transport: &dyn Transport) -> Observed {
+    let mut retries = if plan.calls().any(|(_, call)| call.starts_member()) { SETTLE_SECONDS } else { 0 };
+    loop {
+        let observed = observe(&plan.cluster, transport, BRIEF, Depth::Brief).await;
+        let is_settling = observed.members.iter().all(|seen| seen.standing != Standing::Unreachable);
+        if retries == 0 || !is_settling || summary::is_healthy(&observed) {
+            return observed;
+        }
+        retries -= 1;
+        transport.pause(Span::seconds(1).0).await;
+    }
 }
 
 /// The run still counts as successful. `health` is the state of the cluster, if it has not been printed.

@@ -151,7 +151,11 @@ impl Progress {
             self.warn(warning);
         }
         let Some(current) = &mut self.current else { return };
-        current.backup_size = backup.map(|backup| backup.size).or(current.backup_size);
+        // Next to "Added etcd-2", the size of a backup that is stored meanwhile would mislead.
+        let steps = plan.steps.get(current.phase.steps.clone()).unwrap_or_default();
+        if !steps.iter().flat_map(|step| &step.calls).any(|call| call.action.name == "member.add") {
+            current.backup_size = backup.map(|backup| backup.size).or(current.backup_size);
+        }
         if plan.summary.phases.is_empty() || step_output::is_for_operator(call, output) {
             let is_ambiguous = step.calls.len() > 1 || !host.is_some_and(|host| current.phase.done.contains(host));
             current.output.extend(step_output::lines(plan, output, host.filter(|_| is_ambiguous)));

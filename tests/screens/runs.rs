@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use etcdops::base::duration::Span;
+use etcdops::base::id::RunId;
 use etcdops::engine::event::Event;
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::consent::{self, QuestionKind};
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
-use etcdops::observe::{Depth, observe};
+use etcdops::session::closing::observe_after;
+use etcdops::transport::Transport;
 use etcdops::ui::closing::{self, Closing};
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};
@@ -42,6 +43,10 @@ fn every_runbook_has_one_question_and_a_short_screen() {
     let catalogue = Catalogue::open(Path::new("/nonexistent/etcdops/runbooks")).unwrap();
     let mut all = scenarios::typical(&catalogue);
     all.retain(|scenario| !scenario.refused && !WITHOUT_SCREEN.contains(&scenario.name.as_str()));
+    for scenario in &mut all {
+        // The sweep turns the backup off to save time. Operators get the default.
+        scenario.parameters.remove("take_backup");
+    }
 
     let (mut golden, mut faults) = (BTreeMap::new(), Vec::new());
     for scenario in &all {
@@ -64,7 +69,8 @@ fn every_runbook_has_one_question_and_a_short_screen() {
 /// Plans and runs a scenario, and returns what the operator sees.
 fn run_scenario(scenario: &Scenario) -> (Plan, String) {
     let world = scenario.world.fork();
-    let plan = scenario.job().plan(&world, 1).unwrap_or_else(|refusals| panic!("{scenario}: {refusals:?}"));
+    let id = RunId::from_parts(world.now(), 1);
+    let plan = scenario.job().plan_run(&world, &id).unwrap_or_else(|refusals| panic!("{scenario}: {refusals:?}"));
     if plan.steps.iter().any(|step| step.outage.is_some()) {
         world.allow_quorum_loss();
     }
@@ -78,7 +84,7 @@ fn run_scenario(scenario: &Scenario) -> (Plan, String) {
     for event in &events {
         renderer.show(event);
     }
-    let observed = world.drive(observe(&scenario.cluster, &world, Span::seconds(10), Depth::Thorough)).unwrap();
+    let observed = world.drive(observe_after(&plan, &world)).unwrap();
     let health = plan.locks_hosts().then(|| closing::health(&plan.cluster.name, &observed));
     let closing = Closing { plan: &plan, took: closing::elapsed(&events), health: health.as_deref() };
     let result: Vec<String> = closing.head(&ui, &events).into_iter().chain(closing.tail(&ui)).collect();

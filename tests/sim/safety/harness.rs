@@ -262,14 +262,18 @@ impl Job<'_> {
         let has_retention = self.cluster.backups.keep != etcdops::cluster::host::Keep::default();
         let planned =
             if has_retention { etcdops::transport::Transport::now(world) } else { jiff::Timestamp::UNIX_EPOCH };
-        let run = RunId::from_parts(planned, life);
+        self.plan_run(world, &RunId::from_parts(planned, life))
+    }
+
+    /// The plan of this run for the present world.
+    pub fn plan_run(&self, world: &World, run: &RunId) -> Result<Plan, Vec<Refusal>> {
         let request = Request {
             name: self.name,
             runbook: self.runbook,
             includes: &self.includes,
             cluster: self.cluster,
             parameters: self.parameters,
-            run: &run,
+            run,
             dead: self.dead,
             remembered: &Remembered::default(),
             accept: &[],
