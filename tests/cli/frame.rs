@@ -156,7 +156,7 @@ fn malformed_values_are_named() {
             (
                 &["recover", "--cluster", "paws", "--from-backup", "s3://bucket/etcd/paws/b"],
                 2,
-                &["no copy s3://bucket/etcd/paws/b", "`backups.copies`"],
+                &["off-site backup s3://bucket/etcd/paws/b was not found", "`backups.copies`"],
             ),
         ],
     );
