@@ -40,7 +40,8 @@ fn a_cluster_is_created_where_a_package_has_started_etcd_and_never_over_data() {
     lab.etcdctl(&["put", "kept", "yes"]);
     settled(&lab);
     let refused = lab.etcdops(&["create-cluster", "--yes"]);
-    assert!(refused.code == Some(3) && refused.stderr.contains("client data"), "{refused:#?}");
+    let reason = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(refused.code == Some(3) && reason.contains("client data"), "{refused:#?}");
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "kept"]), "yes\n");
 }
 

@@ -137,11 +137,12 @@ impl Ran {
         self
     }
 
-    /// stderr holds each of these.
+    /// stderr holds each of these, wherever its lines are wrapped.
     #[track_caller]
     pub fn says(self, parts: &[&str]) -> Self {
+        let unwrapped = self.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
         for part in parts {
-            assert!(self.stderr.contains(part), "no `{part}` in stderr:\n{}", self.stderr);
+            assert!(self.stderr.contains(part) || unwrapped.contains(part), "no `{part}` in stderr:\n{}", self.stderr);
         }
         self
     }
