@@ -113,7 +113,7 @@ fn up_twice_status_and_down_twice() {
     assert!(pids.iter().all(|pid| !lives(*pid)));
     let left: Vec<_> = fs::read_dir(play.cli.folder("data").join("etcdops")).unwrap().collect();
     assert!(left.is_empty(), "{left:?}");
-    let _ = play.run(&["playground", "down"]).code(0).shows(&["no playground"]);
+    let _ = play.run(&["playground", "down"]).code(0).shows(&["No playground to delete"]);
     let _ = play.run(&["playground", "status"]).code(3).says(&["no playground found", "etcdops playground up"]);
 }
 
