@@ -109,8 +109,8 @@ fn the_change_is_shown_after_every_way_and_written_only_where_asked() {
     let resumed = run(&["resume", &id, "--yes"]);
     let write = format!("etcdops resume {id} --write-inventory");
     assert!(changed(&resumed.stderr, '+', &client), "{}", resumed.stderr);
-    let flat = resumed.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(flat.contains(&write), "{}", resumed.stderr);
+    let flat = resumed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(flat.contains(&write), "{}", resumed.stdout);
     assert_eq!(fs::read_to_string(world.inventory()).unwrap(), before);
     let _ = run(&["resume", &id, "--write-inventory"]);
     assert!(world.endpoints().contains(&client), "{}", world.endpoints());
