@@ -114,7 +114,7 @@ fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
     world.scrap("etcd-3");
     let refusal = Asked::default().refused(&world, &cluster, "etcd-3");
     let hint = refusal.hint.unwrap();
-    for words in ["--dead etcd-3", "checked", "--host-map etcd-3=NEW"] {
+    for words in ["--dead etcd-3", "config check", "--host-map etcd-3=NEW"] {
         assert!(hint.contains(words), "{words}: {hint}");
     }
     let one = Asked { dead: &["etcd-3"], ..Asked::default() };
