@@ -191,7 +191,7 @@ mod tests {
             "    hosts: {s: {peer_url: 'http://10.0.0.4:2380'}}\n",
         ] {
             let text = format!(
-                "clusters:\n  c:\n    endpoints: [http://10.0.0.1:2379, 10.0.0.2, 10.0.0.3:2379] # ours\n{hosts}"
+                "clusters:\n  c:\n    endpoints: [http://10.0.0.1:2379, 10.0.0.2:2379, 10.0.0.3:2379] # ours\n{hosts}"
             );
             let before = read_cluster(&text, "c").unwrap().hosts;
             assert_eq!(with_hosts(&text, "c", &before).unwrap(), text);

@@ -170,7 +170,7 @@ mod tests {
             "holds: 2 of 4 members run and wait for a quorum, which needs 3; start etcd on: etcd-3, etcd-4"
         );
         let said = judged([true, true, true, false], false, none);
-        assert!(said.starts_with("not: enough members run") && said.contains("etcd-1, etcd-2"), "{said}");
+        assert!(said.starts_with("not: enough members are running") && said.contains("etcd-1, etcd-2"), "{said}");
         assert_eq!(judged([true; 4], true, [true, true, true, false]), "holds: they serve");
     }
 

@@ -119,7 +119,7 @@ mod tests {
             verdict.unwrap()
         };
         assert!(matches!(judged(&["NOSPACE"]), Err(Unmet::Unknown(why)) if why.contains("reports the quota")));
-        assert!(judged(&[]).unwrap().contains("of 2 GiB at most, etcd's default"));
+        assert!(judged(&[]).unwrap().contains("of 2 GiB at most (etcd's default"));
     }
 
     #[test]

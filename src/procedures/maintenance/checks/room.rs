@@ -96,7 +96,7 @@ mod tests {
         assert!(judged(2 * half, 2 * half, Some(8 << 30)).is_ok());
         assert!(matches!(judged(2 * half, 2 * half, Some(2 << 30)), Err(Unmet::No { .. })));
         let Err(Unmet::No { saw, .. }) = judged(4 * half, 0, None) else { panic!() };
-        assert!(saw.contains("its quota is 2 GiB, etcd's default"), "{saw}");
+        assert!(saw.contains("its quota is 2 GiB (etcd's default"), "{saw}");
     }
 
     /// Up to etcd 3.5 a member does not report it.

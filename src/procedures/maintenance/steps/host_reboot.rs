@@ -142,7 +142,9 @@ mod tests {
             assert!(
                 matches!(probe(Some(&before), gone()), Err(Undone::NotYet(why)) if why.contains("has not come back"))
             );
-            assert!(matches!(probe(Some(&before), seen("a")), Err(Undone::NotYet(why)) if why.contains("still runs")));
+            assert!(
+                matches!(probe(Some(&before), seen("a")), Err(Undone::NotYet(why)) if why.contains("has not rebooted"))
+            );
             assert_eq!(probe(Some(&before), seen("b")), Ok(json!({ "boot": "b" })));
             assert_eq!(reboot.called(site, &[gone()]), None);
         });

@@ -140,7 +140,7 @@ mod tests {
             let to = |name: &str| LeaderMove { away_from: "1".to_owned(), to: Some(name.to_owned()) };
             let probe = |name| to(name).probed(site, None, std::slice::from_ref(&cluster));
             assert!(probe("etcd-1").is_ok());
-            assert!(matches!(probe("etcd-3"), Err(Undone::Conflict(why)) if why.contains("cannot lead")));
+            assert!(matches!(probe("etcd-3"), Err(Undone::Conflict(why)) if why.contains("cannot become leader")));
             assert!(matches!(probe("etcd-2"), Err(Undone::NotYet(_))));
             let call = to("etcd-2").called(site, std::slice::from_ref(&cluster)).unwrap();
             assert!(matches!(call.to, To::Etcd { op: EtcdOp::MoveLeader { to: Id(2) }, .. }));

@@ -305,7 +305,7 @@ mod tests {
         else {
             panic!("another member answers at the URL");
         };
-        assert!(hint.unwrap().contains("leads to another member"));
+        assert!(hint.unwrap().contains("points to another member"));
         let missing = seen(Nothing, Some("its peer certificate /x does not exist"));
         let Err(Unmet::No { saw, .. }) = judged(&[missing, good(), refused()]) else {
             panic!("no certificate");

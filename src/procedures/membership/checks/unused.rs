@@ -92,6 +92,6 @@ mod tests {
         let old = HostData { v2_data: true, ..found(false, 1, 1, "") };
         assert!(old.used().unwrap().contains("v2 API"), "a revision counts only keys of the v3 API");
         assert!(found(false, 1, 3, "").used().unwrap().contains("3 members"));
-        assert!(found(false, 1, 1, "a page is damaged").used().unwrap().contains("judged"));
+        assert!(found(false, 1, 1, "a page is damaged").used().unwrap().contains("could not be checked"));
     }
 }
