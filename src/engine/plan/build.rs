@@ -152,7 +152,9 @@ impl<'a> Builder<'a> {
             stuck: None,
             summary: Summary::default(),
             markers: Vec::new(),
-            in_marked_step: false,
+            // A user's runbook without markers shows its steps, not the phases of a runbook that it includes.
+            in_marked_step: !crate::engine::runbook::embedded::is_built_in(request.name)
+                && request.runbook.all_steps().iter().all(|step| step.phase.is_none()),
             outer_loop: None,
         }
     }
