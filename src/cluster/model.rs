@@ -129,17 +129,16 @@ impl Model {
     pub fn strip(&self) -> String {
         let learners = self.members.len() - self.voter_count();
         let tolerance = match self.tolerates() {
-            Some(count) => format!("tolerates {count}"),
-            None if self.is_out_of_sight() => "the quorum is out of sight".to_owned(),
-            None => "no quorum".to_owned(),
+            Some(count) => format!("can lose {count}"),
+            None if self.is_out_of_sight() => "the others are unreachable from here".to_owned(),
+            None => format!("{} needed", self.needed()),
         };
-        let learners = if learners == 0 { String::new() } else { format!(", learners {learners}") };
-        format!(
-            "voters {}, up {}, needed {}, {tolerance}{learners}",
-            self.voter_count(),
-            self.healthy_voters(),
-            self.needed()
-        )
+        let learners = match learners {
+            0 => String::new(),
+            1 => " (and 1 learner)".to_owned(),
+            count => format!(" (and {count} learners)"),
+        };
+        format!("{} of {} voters up{learners}, {tolerance}", self.healthy_voters(), self.voter_count())
     }
 }
 

@@ -145,7 +145,7 @@ impl LibraryOp {
             Self::List => "list the backups".to_owned(),
             Self::Find { name } => format!("look for backup {name}"),
             Self::Check { name } => format!("check backup {name}"),
-            Self::Room => "look at the room for backups".to_owned(),
+            Self::Room => "check the disk space for backups".to_owned(),
             Self::Tool { name } => format!("look for {name} on this machine"),
             Self::Sent => "read the record of copies".to_owned(),
             Self::Copies => "list the copies".to_owned(),

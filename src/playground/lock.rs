@@ -31,7 +31,7 @@ pub(super) fn lock(root: &Path) -> Result<Lock, PlaygroundError> {
         Err(fs::TryLockError::Error(error)) => return Err(failed("lock", root)(error)),
     }
     // A `down` may have removed the folder between the opening and the lock.
-    let locked = folder.metadata().map_err(failed("look at", root))?;
+    let locked = folder.metadata().map_err(failed("check", root))?;
     let same = fs::metadata(root).is_ok_and(|found| (found.dev(), found.ino()) == (locked.dev(), locked.ino()));
     if !same {
         return Err(busy());

@@ -98,7 +98,7 @@ impl PlaygroundError {
                 "to inspect it: etcdops playground status\nto delete it: etcdops playground down"
             }
             Self::Held { pid, .. } | Self::StillHeld { pid, .. } | Self::WillNotEnd { pid, .. } => {
-                return Some(format!("look at it with `ps -fp {pid}`, end it, and try again"));
+                return Some(format!("check it with `ps -fp {pid}`, stop it, and try again"));
             }
             Self::Foreign { path, .. } => {
                 return Some(format!("move {} away and try again", path.display()));

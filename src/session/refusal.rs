@@ -29,7 +29,8 @@ pub(super) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Resu
 pub fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
     let exit = if refusals.iter().all(|refusal| refusal.usage) { Exit::Usage } else { Exit::Refused };
     let goal = goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
-    let reasons = distinct(refusals.iter().filter(|one| !is_repeated(one, refusals)).map(|one| reason(runbook, one)));
+    let refusals = causes_only(refusals);
+    let reasons = distinct(refusals.iter().map(|one| reason(runbook, one)));
     let mut failure = match reasons.as_slice() {
         [(reason, more)] => Failure { causes: more.clone(), ..Failure::new(exit, format!("cannot {goal}: {reason}")) },
         several => {
@@ -53,11 +54,13 @@ pub fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
     failure.maybe_hint((!hints.is_empty()).then(|| hints.join("\n")))
 }
 
-/// Whether this is a runbook's quorum guard, and the planner refuses the same step for the same reason in more detail.
-fn is_repeated(refusal: &Refusal, all: &[Refusal]) -> bool {
-    let same =
-        |other: &Refusal| other.detail.check.is_none() && (&other.at, &other.accept) == (&refusal.at, &refusal.accept);
-    refusal.detail.check.is_some() && refusal.accept.is_some() && all.iter().any(same)
+/// Reports a loss of quorum once: without the runbook's own quorum guard, and without the refusals that follow from it.
+fn causes_only(refusals: &[Refusal]) -> Vec<&Refusal> {
+    let Some(outage) = refusals.iter().position(|one| one.detail.loses_quorum) else {
+        return refusals.iter().collect();
+    };
+    let is_quorum_guard = |one: &Refusal| one.detail.check.is_some() && one.accept.as_deref() == Some("quorum");
+    refusals[..=outage].iter().filter(|one| !is_quorum_guard(one)).collect()
 }
 
 /// What cannot be done. Only the titles of built-in runbooks are known to start with a verb.

@@ -62,6 +62,8 @@ pub struct Detail {
     pub in_runbook: bool,
     /// The two halves of `why`, if a condition does not hold.
     pub check: Option<FailedCheck>,
+    /// The step would cost the quorum. The planner skips it, so later refusals may only be its consequences.
+    pub loses_quorum: bool,
     /// The title that the plan would have had. It is empty if the parameters are invalid.
     pub title: String,
 }

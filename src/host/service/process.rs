@@ -65,7 +65,7 @@ impl ServiceManager for Process {
     }
 
     fn how_to_start(&self, host: &Host) -> String {
-        format!("look at its log: etcdops logs {0}, and start it again", host.name)
+        format!("check its log: etcdops logs {0}, and start it again", host.name)
     }
 
     fn log_command(&self, host: &Host, _since: &str, _until: &str) -> String {

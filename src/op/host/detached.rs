@@ -15,7 +15,7 @@ pub struct Detached {
 
 impl Op for Detached {
     fn what(&self) -> String {
-        format!("look at the state of {}", self.tag.key)
+        format!("check the state of {}", self.tag.key)
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {

@@ -14,7 +14,7 @@ pub struct Disk {
 
 impl Op for Disk {
     fn what(&self) -> String {
-        format!("look at the space for {}", self.path)
+        format!("check the disk space for {}", self.path)
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {

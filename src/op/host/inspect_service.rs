@@ -11,7 +11,7 @@ pub struct InspectService;
 
 impl Op for InspectService {
     fn what(&self) -> String {
-        "look at the service".to_owned()
+        "check the service".to_owned()
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {

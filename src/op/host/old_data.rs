@@ -17,7 +17,7 @@ pub struct OldData {
 
 impl Op for OldData {
     fn what(&self) -> String {
-        format!("look at the contents of {}", self.data_dir)
+        format!("check the contents of {}", self.data_dir)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {

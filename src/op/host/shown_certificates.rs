@@ -8,7 +8,7 @@ pub struct ShownCertificates;
 
 impl Op for ShownCertificates {
     fn what(&self) -> String {
-        "look at the certificates that etcd shows".to_owned()
+        "check the certificates that etcd serves".to_owned()
     }
 }
 

@@ -81,9 +81,9 @@ impl QuorumSurvives {
             return Ok("a single voter: no quorum until the new one has started".to_owned());
         }
         if after.has_quorum() {
-            return Ok(format!("after it: {}", after.strip()));
+            return Ok(format!("afterwards {}", after.strip()));
         }
-        let saw = format!("now: {}; after it: {}", model.strip(), after.strip());
+        let saw = format!("quorum would be lost ({})", after.strip());
         refuse(saw, "etcdops health")
     }
 }

@@ -57,7 +57,7 @@ fn ended(site: &Site<'_>, host: &str, unit: &ServiceSeen) -> (String, String) {
     let first = explain::cure(unit, host);
     let first = first.unwrap_or_else(|| match site.cluster.host(host) {
         Some(host) => service::of_kind(unit.kind).how_to_start(host),
-        None => format!("look at its log: etcdops logs {host}, and start it again"),
+        None => format!("check its log: etcdops logs {host}, and start it again"),
     });
     (why, first)
 }

@@ -170,7 +170,7 @@ impl Hosts {
             }
             HostOp::DeleteData(op::DeleteData { kept_on, kept, sha256, size, .. }) => {
                 let other = self.state_of(kept_on, &request.what)?;
-                let there = request.query(&other, format!("look at {kept}"));
+                let there = request.query(&other, format!("check {kept}"));
                 old_data::is_whole(&there, kept, sha256, *size).await?;
                 request.perform(op, tag).await
             }

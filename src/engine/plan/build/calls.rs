@@ -189,18 +189,21 @@ impl Builder<'_> {
         let accepts = may_be_accepted && self.request.accept.iter().any(|name| name == QUORUM);
         let mut allow = planned.allow.clone();
         allow.extend(accepts.then_some(Allow::QuorumLoss));
-        let (why, accept) = match quorum::simulate(&self.model, &calls, planned.at_once, &allow) {
+        let (why, loses_quorum) = match quorum::simulate(&self.model, &calls, planned.at_once, &allow) {
             Ok(simulated) => return self.simulated(planned, simulated, allow),
             // This only follows from an earlier refusal, which is reported.
             Err(_) if self.impossible => return Ok(()),
-            Err(Impossible::Effect(why)) => (why, None),
-            Err(Impossible::Outage(why)) => (why, may_be_accepted.then(|| QUORUM.to_owned())),
+            Err(Impossible::Effect(why)) => (why, false),
+            Err(Impossible::Outage(why)) => (why, true),
         };
+        let accept = (loses_quorum && may_be_accepted).then(|| QUORUM.to_owned());
         self.impossible = true;
         let one_is_down = self.observed.model().tolerates().is_none_or(|count| count == 0);
         let hint =
             (!why.contains("etcdops ") && (one_is_down || accept.is_none())).then(|| "etcdops health".to_owned());
-        self.refusals.push(Refusal { hint, accept, ..Refusal::at(&planned.path, why) });
+        let mut refusal = Refusal { hint, accept, ..Refusal::at(&planned.path, why) };
+        refusal.detail.loses_quorum = loses_quorum;
+        self.refusals.push(refusal);
         Ok(())
     }
 

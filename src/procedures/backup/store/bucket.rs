@@ -139,7 +139,7 @@ impl ObjectBucket {
 
     /// One whole copy; `None`: there is none with this name.
     pub(super) async fn find(&self, name: &str) -> Result<Option<StoredBackup>, CallError> {
-        let what = format!("look at copy {name}");
+        let what = format!("check copy {name}");
         let useless = |why| CallError::new(Fault::Refused, &what, &self.shown, why);
         let Some(content) = self.read_small(name, MANIFEST).await? else {
             return Ok(None);
