@@ -27,7 +27,8 @@ facts:
         valid_for: "${{ valid_for }}"
 let:
   short: ${{ facts.found.all | selectattr('short') | map(attribute='short') | unique | join('; ') }}
-  due: ${{ (facts.found.all | selectattr('due') | list + facts.found.all | selectattr('made') | list) | map(attribute='host') | unique | sort }}
+  renewed: ${{ facts.found.all | selectattr('due') | list + facts.found.all | selectattr('made') | list }}
+  due: ${{ renewed | map(attribute='host') | unique | sort }}
 steps:
   - {id: short, do: {plan.warn: {text: "${{ short }}"}}}
   - id: left

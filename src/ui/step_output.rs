@@ -12,11 +12,10 @@ use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 const PRINTED_LINES: usize = 10;
 
 /// Actions whose result is not implied by the success of their phase.
-const REPORTING: [&str; 7] = [
+const REPORTING: [&str; 6] = [
     "backup.prune",
     "backup.send",
     "etcd.defragment",
-    "etcd.delete_data",
     "keys.restore",
     "service.inspect",
     "service.stop",
