@@ -1,0 +1,45 @@
+//! Checks the definition of the command line.
+
+use crate::session::marked_runs::changes;
+use crate::ui::cluster_flags::ClusterFlags;
+
+#[test]
+fn the_command_line_is_consistent() {
+    super::command().debug_assert();
+}
+
+#[test]
+fn status_is_an_alias_of_health() {
+    assert!(super::accepts(&["etcdops", "status"]).is_ok());
+}
+
+/// The commands with the flags of a plan, in order.
+fn acting(command: &clap::Command, path: &str) -> Vec<String> {
+    let inner = command.get_subcommands();
+    let inner = inner.flat_map(|inner| acting(inner, format!("{path} {}", inner.get_name()).trim()));
+    let acts = command.get_arguments().any(|argument| argument.get_id() == "accept");
+    let mut all: Vec<String> = acts.then(|| path.to_owned()).into_iter().chain(inner).collect();
+    all.sort();
+    all
+}
+
+#[test]
+fn commands_that_another_run_blocks_are_known() {
+    let mut found = acting(&super::command(), "");
+    // A backup changes no host unless it is a cold one, and a plan nothing.
+    found.retain(|command| !["backup", "plan"].contains(&command.as_str()));
+    let mut known: Vec<&str> = changes().collect();
+    known.sort_unstable();
+    assert_eq!(found, known);
+}
+
+/// A suggested command has the flags that select the cluster, if it needs them.
+#[test]
+fn each_command_either_needs_a_cluster_or_not() {
+    let alone = ["apply", "completions", "generate", "help", "init", "playground", "resume", "runbooks", "runs"];
+    let flags = ClusterFlags { subcommands: super::subcommands(), ..ClusterFlags::default() }.of_cluster("b");
+    for name in &flags.subcommands {
+        let suggested = flags.add_to_text(&format!("etcdops {name}"));
+        assert!(suggested.contains("--cluster b") != alone.contains(&name.as_str()), "{suggested}");
+    }
+}
