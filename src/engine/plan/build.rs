@@ -282,7 +282,7 @@ impl<'a> Builder<'a> {
             let Some(Ok(service)) = self.service(host) else {
                 continue;
             };
-            for (name, ends) in &service.leases {
+            for (name, ends) in service.leases.iter().filter(|(name, _)| !self.removes_override(host, name)) {
                 notes.push(match service.leases_given_up.get(name) {
                     Some(since) => format!("{host}: {}", gave_up(name, ends, since)),
                     None => {
@@ -292,6 +292,15 @@ impl<'a> Builder<'a> {
             }
         }
         notes
+    }
+
+    /// Whether the plan removes this override itself, and with it the host's timer.
+    fn removes_override(&self, host: &str, name: &str) -> bool {
+        let calls = self.steps.iter().flat_map(|step| &step.calls);
+        let mut actions = calls.filter(|call| call.host.as_deref() == Some(host)).map(|call| &call.action);
+        actions.any(|action| {
+            action.name == "service.override" && action.with["name"] == name && action.with["off"] == true
+        })
     }
 
     fn finish(mut self) -> Plan {
