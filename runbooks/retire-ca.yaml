@@ -39,9 +39,9 @@ steps:
     do:
       plan.warn:
         text: >-
-          Clients with a certificate from ${{ dropped }} will be rejected. Make sure that every client has a
+          Client certificates issued by the CA "${{ dropped }}" will be rejected. Give every client a
           certificate from another CA.
   - {id: trust, include: parts/change-authorities, with: {drop_unused: true, clients: "${{ clients }}"}}
   - id: result
     when: dropped != ''
-    do: {plan.result: {text: "Stopped trusting ${{ dropped }}"}}
+    do: {plan.result: {text: "Stopped trusting the CA \"${{ dropped }}\""}}

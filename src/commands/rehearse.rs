@@ -24,7 +24,7 @@ use crate::ui::text::wrap;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RehearseArgs {
-    /// Backup to restore (default: the backup that recover would use)
+    /// Backup to restore (default: same as recover --from-backup)
     pub backup: Option<String>,
     /// Use this etcd binary or directory (default: tools in the inventory, then PATH)
     #[arg(long, value_name = "PATH")]

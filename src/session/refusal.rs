@@ -80,7 +80,7 @@ fn reason(runbook: &str, refusal: &Refusal) -> (String, Vec<String>) {
     let mut more: Vec<String> = lines.collect();
     more.extend(refusal.detail.check.as_ref().map(|check| format!("required: {}", check.required)));
     if refusal.detail.in_runbook && !is_built_in(runbook) {
-        more.push(format!("in the runbook at: {}", refusal.at));
+        more.push(format!("in step `{}` of the runbook", refusal.at));
     }
     (first, more)
 }

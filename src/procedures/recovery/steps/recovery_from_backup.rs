@@ -237,7 +237,7 @@ impl Restoration<'_> {
         } else {
             ""
         };
-        Some(format!("Watchers such as Kubernetes need a restart{remedy}."))
+        Some(format!("Watch clients must be restarted afterwards{remedy}."))
     }
 
     fn next_steps(&self, briefing: &mut Briefing<'_>) {
