@@ -126,7 +126,7 @@ fn a_cluster_that_began_again_in_another_folder_gets_its_old_data_back() {
     }
     let refused = lab.etcdops(&["recover", "--start", "--yes", "--timeout", "30s"]);
     assert_eq!(refused.code, Some(3), "{refused:#?}");
-    assert!(flat(&refused.stderr).contains("wiped or rolled back"), "{refused:#?}");
+    assert!(flat(&refused.stderr).contains("restarted with an empty data directory"), "{refused:#?}");
     let done = lab.etcdops(&["recover", "--yes", "--timeout", "30s"]);
     assert_eq!(done.code, Some(0), "{done:#?}");
     assert!(flat(&done.stdout).contains("Found the old data: /var/lib/etcd/default on etcd-1"), "{done:#?}");
