@@ -158,8 +158,8 @@ fn not_as_declared(cluster: &str, found: &[String], refused: Failure) -> Failure
     if found.is_empty() {
         return refused;
     }
-    let what = format!("{cluster} differs from the declared state and cannot converge now; nothing was changed");
-    let causes = found.iter().cloned().chain(refused.causes).collect();
+    let what = format!("{cluster} differs from the declared state and cannot converge now");
+    let causes = found.iter().cloned().chain([refused.what]).chain(refused.causes).collect();
     Failure { exit: Exit::Differs, what, causes, ..refused }
 }
 
