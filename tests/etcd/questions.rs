@@ -125,7 +125,7 @@ fn only_a_clear_yes_begins_a_run() {
         agreed.types("y\r");
         told.push_str(&agreed.ends(0));
         let words = anstream::adapter::strip_str(&told).to_string();
-        assert!(words.contains("✓ Restarted etcd-1"), "{told}");
+        assert!(words.contains("✓ Restarted etcd on etcd-1"), "{told}");
         assert_eq!(world.runs()[0]["state"], "done");
         assert_eq!(colours(&told), coloured, "{settings}: {told:?}");
         assert_eq!(told.contains('\x1b'), drawn, "{settings}: {told:?}");
@@ -276,7 +276,7 @@ fn what_cannot_be_reached_differs_all_the_same(world: &World) {
     let short = "new members needed: 2";
     told("converge --members 5 --plan", 7, &["declared: 5 members; found: 3 voters", short, "nothing was changed"]);
     told("converge --members 5 --yes", 3, &[short]);
-    told("converge --to 3.9 --plan", 7, &["declared: etcd 3.9; found: ", "Give --binaries FOLDER"]);
+    told("converge --to 3.9 --plan", 7, &["declared: etcd 3.9; found: ", "Give --binaries DIR"]);
     // The flag of the hint is one of this command.
     told("converge --to 3.9 --binaries /nowhere --yes", 3, &["/nowhere"]);
     told("converge --members 3 --binaries /nowhere --yes", 2, &["--to"]);
@@ -287,7 +287,7 @@ fn what_is_under_way_has_its_line_and_leaves_only_what_was_done() {
     let world = World::new();
     for columns in [80, 200] {
         let shown = world.terminal_of(columns, "", "restart etcd-1 --yes").ends(0);
-        assert!(shown.contains("Restarting etcd-1"), "{shown}");
+        assert!(shown.contains("Restarting etcd on etcd-1"), "{shown}");
         let lines = screen(&shown, usize::from(columns));
         let done = lines.iter().filter(|line| line.contains('✓')).count();
         assert!(done > 0, "{lines:#?}");

@@ -66,7 +66,7 @@ fn certificates_are_made_with_the_cluster() {
     let planned = with(&["create-cluster", "--tls", "--plan"]);
     assert_eq!(planned.code, Some(0), "{planned:#?}");
     let declined = format!("--config {config} create-cluster --tls");
-    answering(lab.bastion(), &declined, &[("p: full plan", "")], 4);
+    answering(lab.bastion(), &declined, &[("[y/N]", "n")], 4);
     assert!(!lab.bastion().home().join("pki").exists());
 
     let words = ["--config", &config, "create-cluster", "--tls", "--yes"];

@@ -57,8 +57,8 @@ const OUTPUT: &[Output] = &[
 /// The way to install versions on hosts, from the step or else from the inventory.
 pub(super) fn install<'a>(given: Option<&'a Install>, site: &Site<'a>) -> Result<&'a Install, String> {
     given.or(site.cluster.install.as_ref()).ok_or_else(|| {
-        "no source for the new version is configured. Give --binaries FOLDER, --package NAME or --command COMMAND (to `etcdops run`: --set \
-         binaries=FOLDER, …), or write `install: {binaries: FOLDER}` under the cluster in the inventory"
+        "no source for the new version is configured. Give --binaries DIR, --package NAME or --command COMMAND (to `etcdops run`: --set \
+         binaries=DIR, …), or write `install: {binaries: DIR}` under the cluster in the inventory"
             .to_owned()
     })
 }

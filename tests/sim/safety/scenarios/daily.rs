@@ -335,7 +335,7 @@ fn fenced() -> Vec<Way> {
             sizes: &[3],
             agent: false,
             refused: |_, _| true,
-            refusal: "what came after that may lie on etcd-3",
+            refusal: "newer data may be on etcd-3",
             prepare: |world, _| {
                 world.allow_quorum_loss();
                 (1..=2).for_each(|number| world.fence(&host(number)));
