@@ -86,6 +86,13 @@ steps:
             when: facts.path.steps[version].changed | length > 0
             title: "Settings for etcd ${{ version }}\n${{ facts.path.steps[version].diff }}"
             do: {note: {text: "Each host changes its settings together with its binaries, and restores both if etcd does not start."}}
+          - id: announce_diff
+            when: facts.path.steps[version].changed | length > 0
+            do:
+              plan.warn:
+                text: >-
+                  The configuration of ${{ facts.path.steps[version].changed | join(', ') }} is edited for etcd
+                  ${{ version }}. The full plan shows the diff.
           - id: v2_api
             when: facts.path.steps[version].v2_hosts | length > 0
             title: Set enable-v2 before the first member is upgraded (a rollback keeps this change)
