@@ -96,7 +96,7 @@ steps:
     when: member.is_member and member.host is none
     do:
       plan.next_step:
-        text: "On the host of ${{ called }}, disable etcd and then move its data directory away"
+        text: "Move away the data directory of ${{ called }} (${{ member.peer_urls | join(', ') }}) after you disable etcd there"
         command: "systemctl disable --now etcd"
   - id: told
     when: member.is_member and tell

@@ -29,9 +29,9 @@ steps:
     with: {purpose: before-replace-hosts}
   - id: each
     phase:
-      title: Replace an old member with ${{ item.name }}
-      running: Replacing an old member with ${{ item.name }}
-      done: Replaced an old member with ${{ item.name }}
+      title: Replace an old member with ${{ item }}
+      running: Replacing an old member with ${{ item }}
+      done: Replaced an old member with ${{ item }}
     for_each: joining
     steps:
       - {id: join, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
