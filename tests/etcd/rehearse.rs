@@ -168,7 +168,7 @@ fn what_is_missing_is_said_before_anything_is_started() {
     ]);
     assert!(nothing_is_left(&cli));
     let _ = cli.run(["backups", "remove", &name, "--yes"]).code(0);
-    let _ = cli.run(["rehearse"]).code(3).says(&["no verified backup of c", "etcdops backup"]);
+    let _ = cli.run(["rehearse"]).code(3).says(&["c has no verified backup", "etcdops backup"]);
 }
 
 /// `health` says so until one succeeds.

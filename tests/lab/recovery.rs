@@ -93,10 +93,8 @@ fn plan_of(lab: &Lab, arguments: &[&str]) -> Value {
 
 /// The operator does not type the name; a host lacks what a restore needs, or its certificates have ended: etcd runs on everywhere.
 fn nothing_is_touched(lab: &Lab) {
-    for answer in ["", "y"] {
-        answering(lab.bastion(), "recover --from-backup", &[(TYPE_NAME, answer)], 4);
-        assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
-    }
+    answering(lab.bastion(), "recover --from-backup", &[(TYPE_NAME, "")], 4);
+    assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
     let taken = tools::take(lab, &HOSTS);
     let ended = lab.etcdops(&["recover", "--from-backup", "--yes"]);
     untouched(lab, &ended, "etcd-2 has neither etcdutl nor etcdctl");

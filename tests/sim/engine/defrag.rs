@@ -43,7 +43,7 @@ fn a_compaction_that_frees_too_little_is_followed_by_no_defragmentation() {
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     let (why, hint) = told.failed.unwrap();
     assert!(why.contains("a safety check failed") && why.contains("etcd-2 has only 1 MiB free"), "{why}");
-    assert!(hint.unwrap().starts_with("make room there"));
+    assert!(hint.unwrap().starts_with("free disk space"));
     let trace = world.trace();
     assert!(!trace.iter().any(|line| line.contains("no space left")), "{trace:#?}");
 }

@@ -118,13 +118,11 @@ fn leftovers_on_an_unknown_host_are_reported() {
     let parameters = BTreeMap::from([("member".to_owned(), json!("etcd-3"))]);
     let told = |cluster: &ClusterConfig| {
         let plan = planned(&world, cluster, "remove-member", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
-        let mut steps = plan.steps.into_iter();
-        let step = steps.find(|step| step.path == "unknown_host")?;
-        Some(step.calls[0].action.with["text"].as_str()?.to_owned())
+        format!("{:?} {:?}", plan.summary.warnings, plan.summary.next_steps)
     };
-    assert_eq!(told(&cluster), None);
+    assert!(!told(&cluster).contains("systemctl"));
     cluster.hosts.retain(|host| host.name != "etcd-3");
-    let text = told(&cluster).unwrap();
+    let text = told(&cluster);
     assert!(text.contains("http://etcd-3:2380") && text.contains("systemctl disable --now etcd"), "{text}");
 }
 

@@ -126,7 +126,7 @@ fn an_unknown_data_directory_is_not_taken_for_an_empty_one() {
     let (world, cluster) = world();
     world.write_file("etcd-4", ENV, "ETCD_DATA_DIR=default.etcd\n");
     let prepared = planned(&world, &cluster, "add-member", &adding());
-    refused(&world, prepared, &["its data directory is default.etcd", "an absolute data-dir"]);
+    refused(&world, prepared, &["the data directory default.etcd is relative", "an absolute data-dir"]);
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn a_joined_member_that_lost_its_data_is_not_started_empty() {
     assert!(planned(&world, &cluster, "start", &with(&[("hosts", "etcd-3")])).is_ok());
     world.wipe_data("etcd-3");
     let prepared = planned(&world, &cluster, "start", &with(&[("hosts", "etcd-3")]));
-    refused(&world, prepared, &["etcd there would vote and know nothing", "etcdops replace-member"]);
+    refused(&world, prepared, &["etcd there would vote without any data", "etcdops replace-member"]);
 }
 
 #[test]
@@ -510,5 +510,8 @@ fn a_host_that_is_off_is_not_to_be_declared_dead_for_a_start() {
     let refusals = planned(&world, &cluster, "start", &with(&[("hosts", "etcd-3")])).unwrap_err();
     let hints: Vec<&str> = refusals.iter().filter_map(|refusal| refusal.hint.as_deref()).collect();
     let told = |part: &str| hints.iter().any(|hint| hint.contains(part));
-    assert!(told("power on etcd-3") && told("etcdops replace-member etcd-3") && !told("--dead"), "{hints:#?}");
+    assert!(
+        told("if etcd-3 is powered off, start it") && told("etcdops replace-member etcd-3") && !told("--dead"),
+        "{hints:#?}"
+    );
 }

@@ -45,7 +45,8 @@ fn hosts_validate_the_settings_if_the_plan_cannot() {
     let (world, cluster) = cluster_with("3.5.35", "ETCD_VENDOR_ACL_FILE=/acl\nETCD_PROXY=off\n");
     let before = settings(&world);
     let plan = planned(&world, &cluster, "upgrade", &parameters("3.6.16", "command")).unwrap();
-    assert!(plan.steps[0].calls[0].describe.contains("The settings are not validated yet"), "{:?}", plan.steps[0]);
+    let warnings = plan.summary.warnings.join(" ");
+    assert!(warnings.contains("The settings are not validated yet"), "{warnings}");
     let journal = KeptJournal::until(usize::MAX);
     assert_eq!(carried_out(&world, &plan, &journal).unwrap().outcome, RunOutcome::Failed);
     let events = format!("{:?}", journal.events.lock().unwrap());

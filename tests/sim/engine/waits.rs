@@ -36,7 +36,7 @@ fn a_joiner_that_ends_while_it_catches_up_is_not_waited_for() {
     let (why, hint) = told.failed.unwrap();
     assert!(
         why.contains(
-            "is unreachable: etcd on etcd-4 is inactive with status 0. Last log line: received signal: terminated"
+            "cannot be reached: etcd on etcd-4 is inactive with status 0. Last log line: received signal: terminated"
         ),
         "{why}"
     );
