@@ -160,8 +160,9 @@ fn a_backup_with_a_flipped_bit_is_found_by_either_digest() {
     assert_eq!(blake3.as_str().map(str::len), Some(64), "{:#}", manifest());
     let is_whole = |digest: &str| {
         etcdops::base::files::replace(&file, &whole).unwrap();
-        let verified = cli.run(["backups", "verify", "b"]);
-        assert!(verified.code == 0 && verified.stderr.contains(&format!("({digest})")), "{verified:?}");
+        let _ = cli.run(["backups", "verify", "b"]).code(0).says(&["Verified b: "]);
+        let shown = cli.run(["backups", "show", "b"]).code(0).stdout;
+        assert!(shown.contains(&format!("({digest})")), "{shown}");
     };
     let bits = whole.len() * 8;
     let is_found = |bit: usize| {
