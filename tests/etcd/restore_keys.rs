@@ -177,7 +177,7 @@ fn a_key_that_gains_a_lease_after_the_plan_is_kept_and_reported() {
         for (key, value) in [("/app/b", "2"), ("/app/c", "1"), ("/app/extra", "2")] {
             etcds.control(0, &["put", "--lease", &lease, key, value]);
         }
-        let _ = cli.run(["apply", "plan", "--yes"]).code(1).says(&["left as they are: /app/b, /app/c, /app/extra"]);
+        let _ = cli.run(["apply", "plan", "--yes"]).code(1).says(&["Skipped: /app/b, /app/c, /app/extra"]);
         assert_eq!(["/app/a", "/app/b", "/app/extra"].map(|key| value(&etcds, key)), ["1", "2", "2"], "{version}");
         assert_eq!(attached_keys(&etcds, &lease), ["/app/b", "/app/c", "/app/extra"], "{version}");
     }
@@ -218,7 +218,7 @@ fn requests_are_split_to_fit_a_low_limit_of_transaction_operations() {
         let plan = std::fs::read_to_string(cli.work().join("plan")).unwrap();
         assert!(plan.contains("These namespaces do not exist: ns-00, ns-02,"), "{version}: {plan}");
         etcds.control(0, &["put", &pods[7], "mine"]);
-        let _ = cli.run(["apply", "plan", "--yes"]).code(1).says(&["have changed 1 key since"]);
+        let _ = cli.run(["apply", "plan", "--yes"]).code(1).says(&["skipped 1 key"]);
         let values = etcds.control(0, &["get", "--prefix", "/registry/pods/", "--print-value-only"]);
         let expected: Vec<&str> = (0..pods.len()).map(|number| if number == 7 { "mine" } else { "pod" }).collect();
         assert_eq!(values.lines().collect::<Vec<_>>(), expected, "{version}");
@@ -305,7 +305,7 @@ fn a_killed_run_continues_and_overwrites_nothing_that_has_changed_since() {
     etcds.control(0, &["del", "/many/000/00"]);
     etcds.control(0, &["put", "/many/199/99", "mine"]);
     let resumed = cli.run(["resume", "--yes"]).code(1);
-    let _ = resumed.says(&["have changed 1 key since", "left as they are: /many/199/99"]);
+    let _ = resumed.says(&["skipped 1 key", "Skipped: /many/199/99"]);
     assert_eq!(count(), MANY - 1);
     assert_eq!([value(&etcds, "/many/000/00"), value(&etcds, "/many/199/99")], ["", "mine"]);
 }

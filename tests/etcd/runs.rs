@@ -115,7 +115,7 @@ fn resume_shows_what_remains_and_what_is_in_doubt_and_asks() {
 
     let mut asked = slow.0.terminal(&format!("resume {run}"));
     let shown = asked.sees(crate::support::terminal::PROCEED);
-    for words in ["2 of 2 steps remain", "in doubt: slow on etcd-1", "its end is not known", "run: touch"] {
+    for words in ["2 of 2 steps remain", "Outcome unknown, will be checked first: etcd-1: run: echo", "run: touch"] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
     asked.types("n\r");
