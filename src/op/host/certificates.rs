@@ -17,7 +17,7 @@ pub struct Certificates;
 
 impl Op for Certificates {
     fn what(&self) -> String {
-        "look at etcd's certificates".to_owned()
+        "read etcd's certificates".to_owned()
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {

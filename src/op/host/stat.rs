@@ -13,7 +13,7 @@ pub struct Stat {
 
 impl Op for Stat {
     fn what(&self) -> String {
-        format!("look at {}", self.path)
+        format!("check {}", self.path)
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
