@@ -164,8 +164,7 @@ fn debug_logging_starts_nothing_that_is_stopped() {
         let text = done(&world, &plan).text();
         assert_eq!(world.starts("etcd-1"), starts, "{version} {runbook}\n{text}");
         assert_eq!(world.model().healthy_voters(), 4, "{version} {runbook}");
-        let calls = plan.steps.iter().flat_map(|step| &step.calls);
-        let told = calls.filter(|call| call.describe.contains("etcd does not run on etcd-1"));
+        let told = plan.summary.warnings.iter().filter(|text| text.contains("etcd is not running on etcd-1"));
         assert_eq!(told.count(), usize::from(runbook == "debug-log-on"));
     }
 }
