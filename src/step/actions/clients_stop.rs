@@ -8,6 +8,10 @@ use crate::cluster::host::Clients;
 use crate::op::{Call, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, Site, not_yet};
 
+/// The note of a plan for a cluster without `clients` commands.
+pub const NOT_CONFIGURED: &str =
+    "Clients are not stopped or restarted, because the inventory has no `clients` commands.";
+
 /// Runs the inventory's `clients.stop` command on this machine, if there is one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -80,7 +84,7 @@ macro_rules! clients {
 
             fn nothing_to_do(&self, site: &Site<'_>) -> Option<&'static str> {
                 let none = site.cluster.clients.is_none();
-                none.then_some("Clients are not stopped or restarted, because the inventory has no `clients` commands.")
+                none.then_some(NOT_CONFIGURED)
             }
 
             fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

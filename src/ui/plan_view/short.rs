@@ -4,7 +4,7 @@ use super::outline::Outline;
 use super::{View, heading, impact, warnings};
 use crate::cluster::model::Model;
 use crate::engine::plan::types::{NO_HOST, Plan};
-use crate::step::actions::config_freeze;
+use crate::step::actions::{clients_stop, config_freeze};
 use crate::ui::paint::{Paint, Tone};
 use crate::ui::text;
 
@@ -44,7 +44,7 @@ fn checks(plan: &Plan, view: &View<'_>) -> Option<String> {
 /// Whether a note of the plan is worth a line outside the full plan. Saved plans hold their notes as text, so the
 /// routine ones are recognized by the constants that they are made from.
 pub fn is_worth_showing(note: &str) -> bool {
-    !note.ends_with(NO_HOST) && note != config_freeze::NOT_CONFIGURED
+    !note.ends_with(NO_HOST) && ![config_freeze::NOT_CONFIGURED, clients_stop::NOT_CONFIGURED].contains(&note)
 }
 
 /// `●●○ 2 of 3`.
