@@ -10,7 +10,6 @@ pub mod completions;
 pub mod config;
 pub mod converge;
 pub mod create_cluster;
-mod debug_log_status;
 pub mod generate;
 pub mod health;
 pub mod home;

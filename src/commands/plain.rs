@@ -1,10 +1,11 @@
 //! The commands that only run a runbook, such as `restart` and `defrag`. They are made from the `command:` headers of the built-in runbooks.
 
+mod debug_log_status;
+
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use serde_json::{Value, json};
 
-use super::debug_log_status;
 use crate::engine::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
 use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
 use crate::session::act::{act, given};

@@ -43,12 +43,13 @@ const LAYERS: [&str; 30] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 11] = [
+const PURE: [&str; 12] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
     "procedures/recovery/assess",
     "procedures/backup/choice",
+    "procedures/backup/naming",
     "procedures/backup/retention",
     "procedures/backup/off_site_retention",
     "engine/registry",

@@ -1,7 +1,7 @@
 //! `etcdops debug-log status` as a table. It only reads, so it records no run.
 
-use super::logs::{select_hosts, warn_if_misplaced};
 use crate::base::hint::{Hint, etcdops};
+use crate::commands::logs::{select_hosts, warn_if_misplaced};
 use crate::observe::{Depth, observe};
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::procedures::health::log_levels::{self, Until};
