@@ -13,6 +13,7 @@ pub mod commands;
 pub mod connect;
 pub mod engine;
 pub mod etcd_files;
+pub mod findings;
 pub mod host;
 pub mod observe;
 pub mod op;

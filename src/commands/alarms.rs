@@ -6,9 +6,9 @@ use serde_json::json;
 
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Standing};
+use crate::findings::problem::Problem;
 use crate::observe::alarms::Alarm;
 use crate::observe::compare::compare;
-use crate::observe::problem::Problem;
 use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::procedures::health::problems::{name, of_alarms};
 use crate::session::act::{act, given};

@@ -3,7 +3,7 @@
 use super::health::{self, HealthArgs};
 use crate::base::hint::Suggestion;
 use crate::base::quote::join;
-use crate::observe::problem::Problem;
+use crate::findings::problem::Problem;
 use crate::session::failure::NoCluster;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::Format;
@@ -85,7 +85,7 @@ fn offers(problems: &[Problem]) -> Vec<Offer> {
 mod tests {
     use super::*;
     use crate::base::hint::{Hint, etcdops};
-    use crate::observe::problem::{Code, warning};
+    use crate::findings::problem::{Code, warning};
 
     fn offered(hint: Hint) -> Vec<String> {
         let problem = warning(Code::MemberUnreachable, "it is down", hint);

@@ -6,7 +6,6 @@ pub mod answers;
 pub mod compare;
 pub mod losses;
 pub mod peer_ports;
-pub mod problem;
 pub mod record;
 pub mod rows;
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::engine::run::other::{OtherRun, RunProgress};
 use crate::engine::runbook::command::COMMANDS;
-use crate::observe::problem::{Code, Problem, Severity};
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::op::host::Marker;
 use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::verdict::Health;

@@ -4,7 +4,7 @@
 use super::Context;
 use super::marked_runs::MarkedRun;
 use crate::engine::run::other::{OtherRun, RunProgress};
-use crate::observe::problem::{Code, Problem, notice};
+use crate::findings::problem::{Code, Problem, notice};
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 
 /// The newest such run of the cluster. `marked`: runs that are reported because of their markers.

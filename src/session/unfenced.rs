@@ -18,7 +18,7 @@ use crate::cluster::observed::{Observed, OwnList, Standing};
 use crate::engine::plan::types::Plan;
 use crate::engine::run::left;
 use crate::engine::run::store::Store;
-use crate::observe::problem::{Code, Problem, Severity};
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::procedures::health::leftovers::LeftOnHost;
 
 /// Runbooks after which an old member that returns does harm: one that is replaced or removed is expelled by etcd itself.

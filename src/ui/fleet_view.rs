@@ -12,7 +12,7 @@ use super::table::{Cell, Column, Table};
 use super::text::{self, one_line};
 use crate::base::hint::etcdops;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::observe::problem::Severity;
+use crate::findings::problem::Severity;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 
 /// A cluster and its state.
@@ -251,7 +251,7 @@ fn labels(pairs: &[(&str, &str)]) -> String {
 mod tests {
     use super::*;
     use crate::cluster::member::{Id, Member};
-    use crate::observe::problem::{Code, warning};
+    use crate::findings::problem::{Code, warning};
     use crate::procedures::health::verdict::Quorum;
     use crate::procedures::health::writes::Writes;
 

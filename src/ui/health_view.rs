@@ -15,7 +15,7 @@ use crate::base::clock;
 use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
-use crate::observe::problem::{Problem, Severity};
+use crate::findings::problem::{Problem, Severity};
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::problems::name;
 use crate::procedures::health::summary;

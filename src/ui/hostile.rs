@@ -25,7 +25,7 @@ use crate::engine::run::consent::{Question, QuestionKind};
 use crate::engine::runbook::catalogue::{Catalogue, RunbookOrigin};
 use crate::engine::runbook::parse::parse;
 use crate::etcd_files::manifest::tests::sample as kept;
-use crate::observe::problem::{Code, Problem, Severity};
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault};
 use crate::procedures::backup::retention::BackupDecision;

@@ -6,9 +6,10 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 30] = [
+const LAYERS: [&str; 31] = [
     "base",
     "cluster",
+    "findings",
     "etcd_files",
     "host/systemd",
     "host/settings",

@@ -9,7 +9,7 @@ use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::Shelf;
 use crate::etcd_files::off_site::Sent;
-use crate::observe::problem::{Code, Problem, warning};
+use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::procedures::backup::{off_site_problems, problems, store};
 use crate::session::Context;

@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use super::{Mode, Rounds, examine, exit, nagios, time_limit};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
-use crate::observe::problem::{Code, critical};
+use crate::findings::problem::{Code, critical};
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::verdict::{ClusterVerdict, Health, Quorum};
 use crate::procedures::health::writes::Writes;

@@ -7,7 +7,7 @@ use super::recent_failures::recent_failures;
 use super::{ADDING, RecoverArgs, from_backup, from_copy, off_site, parameter, salvage, shelf_of};
 use crate::cluster::host::Host;
 use crate::etcd_files::Shelf;
-use crate::observe::problem::Severity;
+use crate::findings::problem::Severity;
 use crate::procedures::health::leftovers;
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};

@@ -7,7 +7,7 @@ use crate::base::counted::length;
 use crate::base::hint::etcdops;
 use crate::cluster::host::OffSite;
 use crate::etcd_files::off_site::Sent;
-use crate::observe::problem::{Code, Problem, warning};
+use crate::findings::problem::{Code, Problem, warning};
 
 /// Reports places whose last copy failed, is missing or is old.
 pub fn problems(places: &[OffSite], sent: &Sent, now: Timestamp) -> Vec<Problem> {

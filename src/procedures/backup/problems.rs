@@ -6,7 +6,7 @@ use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Id;
 use crate::etcd_files::{Manifest, Shelf};
-use crate::observe::problem::{Code, Problem, warning};
+use crate::findings::problem::{Code, Problem, warning};
 
 /// From this age on, in hours, the newest verified backup counts as old: one that is taken each day is never that old.
 const OLD: i64 = 25;
@@ -52,7 +52,7 @@ pub(super) fn too_old(hours: i64) -> Option<String> {
 mod tests {
     use super::*;
     use crate::etcd_files::manifest::tests::sample;
-    use crate::observe::problem::Severity;
+    use crate::findings::problem::Severity;
     use crate::observe::sample::assert_contains;
 
     #[test]

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Command, etcdops};
 use crate::cluster::certificate::Certificate;
-use crate::observe::problem::{Code, Problem, warning};
+use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
 

@@ -2,8 +2,8 @@
 
 use super::next_start::UnitOnHost;
 use crate::base::size::bytes;
+use crate::findings::problem::{Code, Problem, warning};
 use crate::host::service::{DiskSeen, ServiceSeen};
-use crate::observe::problem::{Code, Problem, warning};
 use crate::procedures::maintenance::steps::etcd_defragment::remove_left;
 
 /// A disk with less free space than this, in percent, is nearly full.

@@ -5,7 +5,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::Shelf;
-use crate::observe::problem::Code;
+use crate::findings::problem::Code;
 
 /// A fact, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -23,8 +23,8 @@ use super::verdict::{Circumstances, ClusterVerdict, Quorum, voters};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role};
+use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::Evidence;
-use crate::observe::problem::{Code, Problem, warning};
 
 use crate::step::explain::has_damaged_database;
 

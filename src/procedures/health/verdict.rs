@@ -11,10 +11,10 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
 use crate::etcd_files::Shelf;
+use crate::findings::problem::{Code, Problem};
 use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
-use crate::observe::problem::{Code, Problem};
 use crate::procedures::recovery::rehearsal::Rehearsal;
 
 /// The state of the cluster as a whole.

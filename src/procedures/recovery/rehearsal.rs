@@ -10,7 +10,7 @@ use crate::base::duration::in_seconds;
 use crate::base::files::{FileError, create_private_dir, safe_name, write_private};
 use crate::base::hint::etcdops;
 use crate::cluster::version::Version;
-use crate::observe::problem::{Code, Problem, notice, warning};
+use crate::findings::problem::{Code, Problem, notice, warning};
 
 /// The format of the file.
 pub const SCHEMA: &str = "etcdops/rehearsal/v1";
@@ -101,7 +101,7 @@ fn file_name(cluster: &str) -> String {
 #[cfg(test)]
 pub mod tests {
     use super::*;
-    use crate::observe::problem::Severity;
+    use crate::findings::problem::Severity;
 
     pub fn sample(at: Timestamp) -> Rehearsal {
         Rehearsal {

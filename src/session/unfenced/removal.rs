@@ -10,7 +10,7 @@ use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::store::Store;
-use crate::observe::problem::{Code, Problem, Severity};
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::op::InspectService;
 use crate::transport::{Transport, ask_host};
 

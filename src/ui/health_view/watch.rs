@@ -9,7 +9,7 @@ use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
-use crate::observe::problem::{Code, Problem, Severity};
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::procedures::health::events::Event;
 use crate::procedures::health::problems::and_list;
 use crate::procedures::health::verdict::Health;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use etcdops::observe::problem::Code;
+use etcdops::findings::problem::Code;
 use serde_json::{Value, json};
 
 use crate::support::cli::Cli;

@@ -5,7 +5,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Route};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::observed::MemberSeen;
-use crate::observe::problem::{Code, Severity};
+use crate::findings::problem::{Code, Severity};
 use crate::step::explain::HOST;
 
 pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<Trouble> {

@@ -3,8 +3,8 @@
 use super::{Evidence, and_list, difference, etcdctl, name, space};
 use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
+use crate::findings::problem::{Code, Problem, critical, notice};
 use crate::observe::alarms::Alarm;
-use crate::observe::problem::{Code, Problem, critical, notice};
 
 /// The members that raised an alarm of this kind, in words. `None`: there is no such alarm.
 fn raised_by(evidence: &Evidence, kind: &str) -> Option<String> {

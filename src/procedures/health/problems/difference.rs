@@ -4,9 +4,9 @@ use super::space::disarm;
 use super::{Evidence, and_list};
 use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::findings::problem::{Code, Problem, critical};
 use crate::observe::compare::{Comparison, EqualMembers};
 use crate::observe::losses::Lost;
-use crate::observe::problem::{Code, Problem, critical};
 
 /// `raised_by`: the members that raised the alarm CORRUPT, if there is one.
 pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {

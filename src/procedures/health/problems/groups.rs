@@ -6,8 +6,8 @@ use super::names::{host_or_name, name, subject, unique_name};
 use crate::base::hint::Hint;
 use crate::base::quote::quote;
 use crate::cluster::observed::MemberSeen;
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
-use crate::observe::problem::{Code, Problem, Severity};
 use crate::step::explain::{HOST, MEMBER, SINGLE_HOST, for_member};
 
 /// The template variable for the endpoint of a member, in prose.

@@ -8,7 +8,7 @@ use super::{and_list, host_or_name, name};
 use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{MemberSeen, Symptom};
-use crate::observe::problem::{Code, Problem, warning};
+use crate::findings::problem::{Code, Problem, warning};
 use crate::step::explain::HOST;
 
 /// Certificates that end sooner than this are reported.

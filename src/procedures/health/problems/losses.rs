@@ -5,9 +5,9 @@ use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Standing};
+use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::compare::Comparison;
 use crate::observe::losses::{Lost, UnexplainedLoss};
-use crate::observe::problem::{Code, Problem, critical, warning};
 use crate::observe::record::LastKnown;
 use crate::procedures::health::verdict::Alert;
 

@@ -7,8 +7,8 @@ use super::whole::has_no_names;
 use super::{GIVE_CREDENTIALS, is_ssh_down, lag, losses, moved, no_quorum, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
+use crate::findings::problem::{Code, Problem, Severity, warning};
 use crate::observe::Evidence;
-use crate::observe::problem::{Code, Problem, Severity, warning};
 
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
 use crate::step::explain::{Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};

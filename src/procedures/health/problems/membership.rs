@@ -5,8 +5,8 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Role, Standing};
+use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::observe::Evidence;
-use crate::observe::problem::{Code, Problem, notice, warning};
 use crate::observe::views::label;
 use crate::procedures::health::verdict::Quorum;
 

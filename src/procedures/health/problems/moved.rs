@@ -5,9 +5,9 @@ use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Symptom};
+use crate::findings::problem::{Code, Problem, critical};
 use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
-use crate::observe::problem::{Code, Problem, critical};
 use crate::procedures::health::verdict::{Quorum, answers_without_leader, voters};
 
 /// `None`: enough members are at the expected addresses, or too few run to decide.

@@ -6,9 +6,9 @@ use super::{and_list, host_or_name, is_ssh_down, moved, name, subject};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role, Standing, Symptom};
+use crate::findings::problem::{Code, Problem, critical};
 use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
-use crate::observe::problem::{Code, Problem, critical};
 use crate::procedures::health::verdict::{Quorum, voters};
 use crate::step::explain::{explain, is_hindered};
 

@@ -5,7 +5,7 @@ use crate::base::counted::counted;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberSeen;
-use crate::observe::problem::{Code, Problem, critical, warning};
+use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::separate::SeparateCluster;
 use crate::procedures::health::verdict::Alert;
 

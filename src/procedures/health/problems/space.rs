@@ -4,9 +4,9 @@ use super::{and_list, name};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
+use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::host::settings::quota::{self, DEFAULT};
 use crate::observe::Evidence;
-use crate::observe::problem::{Code, Problem, critical, warning};
 
 /// From this part of the quota on, in percent, a database is nearly full.
 const NEARLY: u64 = 80;

@@ -4,8 +4,8 @@ use super::{and_list, name};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::MemberSeen;
 use crate::cluster::version::Version;
+use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::observe::Evidence;
-use crate::observe::problem::{Code, Problem, notice, warning};
 
 pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
     let members = &evidence.observed.members;

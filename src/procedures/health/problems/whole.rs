@@ -8,8 +8,8 @@ use super::no_quorum::no_quorum;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberSeen};
+use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::Evidence;
-use crate::observe::problem::{Code, Problem, critical, warning};
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum, proved_stopped};
 
 /// The problem of the cluster as a whole. If all unhealthy members share one reason, it is moved from `ill` into this problem.

@@ -1,9 +1,9 @@
 use super::*;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, Observed, OwnList, Symptom};
+use crate::findings::problem::{Code, Severity};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::{Setting, SettingFrom};
-use crate::observe::problem::{Code, Severity};
 use crate::observe::sample::assert_contains;
 use crate::op::{CallError, Fault};
 

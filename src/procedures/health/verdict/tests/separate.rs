@@ -2,8 +2,8 @@
 
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
+use crate::findings::problem::Severity;
 use crate::observe::answers::{Answers, Counted, EndpointAnswers};
-use crate::observe::problem::Severity;
 use crate::observe::rows::evidence;
 use crate::observe::sample::{self, assert_contains};
 use crate::op::etcd::StatusAnswer;

@@ -1,0 +1,12 @@
+//! The results of health checks. `health` prints them, and every plan is checked against them.
+
+mod check;
+mod links;
+mod outcome;
+pub mod problem;
+mod report;
+
+pub use self::check::Check;
+pub use self::links::Links;
+pub use self::outcome::{Gap, Outcome};
+pub use self::report::{CheckResult, Report};
