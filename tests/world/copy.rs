@@ -93,6 +93,12 @@ impl State {
             None if applied.removed.contains(&copy.member) => MemberRole::Removed,
             None => MemberRole::Unknown,
         };
+        // As on a real host, old data is also reported next to data that has never served.
+        if seen.intact() && !seen.has_served() {
+            let mut old = self.beside(host, seen.data_dir.as_deref().unwrap_or_default());
+            old.retain(|old| old.cluster != seen.cluster || old.revision > seen.reaches());
+            seen.beside = old;
+        }
         seen
     }
 }

@@ -83,3 +83,19 @@ fn old_data_of_another_cluster_than_the_last_returns_only_if_that_is_named() {
     asked(json!({"of_cluster": "newest"})).refused(&world, &cluster, "`newest` is not the ID of a cluster");
     asked(json!({"of_cluster": "f00d"})).refused(&world, &cluster, "there are not enough of them");
 }
+
+#[test]
+fn old_data_returns_to_a_host_that_rebooted_and_started_empty() {
+    let (world, cluster) = backed_up(V35);
+    world.allow_quorum_loss();
+    for host in ["etcd-1", "etcd-2", "etcd-3"] {
+        world.put_data_aside(host);
+    }
+    world.power_off("etcd-2");
+    world.heal_all();
+    world.pass(std::time::Duration::from_secs(30));
+    let asked = Asked { runbook: "recover-put-back", parameters: json!({}), ..Asked::default() };
+    let plan = asked.planned(&world, &cluster);
+    assert!(saw(&plan, "old_copies").contains(".1 on etcd-2"), "{}", saw(&plan, "old_copies"));
+    assert!(afterwards(&plan).contains("replaced data on etcd-2"), "{}", afterwards(&plan));
+}
