@@ -102,14 +102,6 @@ running() {
   read -r s <"/proc/uptime"; put uptime "${s%%.*}"
   put btime "$(sed -n 's/^btime //p' /proc/stat)"
 }
-# The last 30 lines, and before them why this run ended: the stack trace after a panic may be longer.
-ending() {
-  awk '/^Starting |"msg":"Running: "|etcd Version: / { n = 0 }
-    /^panic: |^fatal error: |"level":"(fatal|panic)"/ { why[++n % 3] = $0; at[n % 3] = NR }
-    { last[NR % 30] = $0 }
-    END { for (i = n > 3 ? n - 2 : 1; i <= n; i++) if (at[i % 3] <= NR - 30) print why[i % 3]
-      for (i = NR > 30 ? NR - 29 : 1; i <= NR; i++) print last[i % 30] }'
-}
 # All settings that may name a folder (`D`) or a config file (`C`); etcdops decides which of them count.
 named() {
   set -- 's/.*ETCD_' '=\{0,1\}["'\'']\{0,1\}\([^ "'\'']*\).*/' 's/.*--\{0,1\}' '[= ]["'\'']\{0,1\}\([^ "'\'']*\).*/'
