@@ -7,6 +7,6 @@ pub mod problem;
 mod report;
 
 pub use self::check::Check;
-pub use self::links::Links;
+pub use self::links::{Links, Tolerance};
 pub use self::outcome::{Gap, Outcome};
 pub use self::report::{CheckResult, Report};
