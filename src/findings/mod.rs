@@ -1,12 +1,14 @@
 //! The results of health checks. `health` prints them, and every plan is checked against them.
 
 mod check;
+mod effect;
 mod links;
 mod outcome;
 pub mod problem;
 mod report;
 
 pub use self::check::Check;
+pub use self::effect::{Change, Effect, Override};
 pub use self::links::{Links, Tolerance};
 pub use self::outcome::{Gap, Outcome};
 pub use self::report::{CheckResult, Report};

@@ -1,0 +1,160 @@
+//! Which changes each finding forbids. The planner and the runner apply this table to every runbook.
+
+use super::problem::Code;
+
+/// A kind of change that findings can forbid. Starting a member is never forbidden, because it is how a cluster heals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// A stop, restart or reboot of a member.
+    Stop,
+    Remove,
+    /// A new member, which receives the leader's data.
+    Join,
+    Promote,
+    Backup,
+    Defragment,
+    Compact,
+}
+
+/// What a finding means for changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// The finding has no bearing on changes, or the quorum model already accounts for it.
+    None,
+    /// A plan with one of these changes shows the finding as a warning.
+    Warns(&'static [Change]),
+    /// The members on the finding's hosts would not come back after a stop.
+    PreventsStart(Override),
+    /// The members on the finding's hosts would lose their data when they stop.
+    StopLosesData,
+    /// It is not known which data is correct. These changes are forbidden, and all others get a warning.
+    DisputesData(&'static [Change]),
+}
+
+/// A group of findings that one `--accept` overrides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Override {
+    Peers,
+    NextStart,
+    Certificates,
+    DataFiles,
+    DataLoss,
+}
+
+impl Override {
+    pub const ALL: [Self; 5] = [Self::Peers, Self::NextStart, Self::Certificates, Self::DataFiles, Self::DataLoss];
+
+    /// The name after `--accept`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Peers => "peers",
+            Self::NextStart => "next_start",
+            Self::Certificates => "certificates",
+            Self::DataFiles => "data_files",
+            Self::DataLoss => "data_loss",
+        }
+    }
+
+    /// What must hold unless the operator overrides it.
+    pub const fn requirement(self) -> &'static str {
+        match self {
+            Self::Peers => "The remaining voters can open new connections to each other.",
+            Self::NextStart => "A member that is stopped can start again with its configuration.",
+            Self::Certificates => "A member that is stopped has valid certificates.",
+            Self::DataFiles => "A member that is stopped has its database and WAL on disk.",
+            Self::DataLoss => "No lost or diverged data is unresolved.",
+        }
+    }
+}
+
+impl Code {
+    /// The effect of a finding with this code. There is no default, so every new code needs a decision.
+    pub const fn effect(self) -> Effect {
+        use Change::{Backup, Compact, Defragment, Join, Promote, Remove, Stop};
+        match self {
+            Self::NextStartUnsafe | Self::PeerUrlWrong => Effect::PreventsStart(Override::NextStart),
+            Self::CertificateExpired | Self::CertificateNotYetValid => Effect::PreventsStart(Override::Certificates),
+
+            // A removed member may be the only one with the correct data, and a new one strengthens the wrong side.
+            Self::DataDiffers | Self::RevisionDecreased | Self::ClusterIdChanged => {
+                Effect::DisputesData(&[Remove, Join])
+            }
+            // The key history is the only copy of the deleted keys.
+            Self::KeysLost => Effect::DisputesData(&[Compact]),
+            // Stops and membership changes are the cure.
+            Self::SplitBrain => Effect::DisputesData(&[]),
+
+            // `Links` decides whether the quorum depends on the connection.
+            Self::PeerLinkDown => Effect::Warns(&[Stop, Remove, Join, Promote, Defragment]),
+            Self::RevisionRecovered | Self::MembersLost => Effect::Warns(&[Stop, Remove, Backup]),
+            Self::ForeignCluster => Effect::Warns(&[Backup]),
+            Self::DiskNearlyFull | Self::MemberBehind => Effect::Warns(&[Stop]),
+
+            // The quorum model counts members that are down.
+            Self::QuorumLost
+            | Self::MajorityUnreachable
+            | Self::PeerAddressesChanged
+            | Self::QuorumReadFailed
+            | Self::QuorumUnverified
+            | Self::ClusterUnreachable
+            | Self::NoEndpoints
+            | Self::NameNotResolved
+            | Self::AuthenticationFailed
+            | Self::TlsFailed
+            | Self::NotEtcd
+            | Self::MemberUnreachable
+            | Self::MemberUnhealthy
+            | Self::MemberStopped
+            | Self::MemberFenced
+            | Self::MemberCannotStart
+            | Self::MemberCrashLoop
+            | Self::MemberDatabaseCorrupt
+            | Self::MemberDataLost
+            | Self::MemberRemoved
+            | Self::MemberUnstarted
+            // The planner or the affected action has its own check.
+            | Self::HostUnreachable
+            | Self::InventoryMismatch
+            | Self::MemberNotInInventory
+            | Self::MemberListsDiffer
+            | Self::AlarmCorrupt
+            | Self::DatabaseFull
+            | Self::VersionsDiffer
+            | Self::DowngradeInProgress
+            | Self::StaleMemberStore
+            | Self::V2Data
+            | Self::V2RequestsInWal
+            | Self::RunUnfinished
+            | Self::HostFenced
+            // No change makes these worse.
+            | Self::StrayEndpoint
+            | Self::ClientUrlWrong
+            | Self::EvenVoterCount
+            | Self::LearnerNotPromoted
+            | Self::UnconfiguredEtcd
+            | Self::DatabaseNearlyFull
+            | Self::AlarmStale
+            | Self::AlarmOther
+            | Self::AlarmsUnknown
+            | Self::MembersRemoved
+            | Self::DefragLeftover
+            | Self::OldData
+            | Self::CertificateExpiring
+            | Self::RunMarkerStale
+            | Self::HostFrozen
+            | Self::OverrideActive
+            | Self::OverrideRevertFailed
+            | Self::DeadHostUnfenced
+            | Self::DeadHostServing
+            | Self::BackupMissing
+            | Self::BackupOld
+            | Self::BackupInFuture
+            | Self::BackupStoreUnavailable
+            | Self::OffSiteSyncFailed
+            | Self::OffSiteCopyMissing
+            | Self::OffSiteCopyOld
+            | Self::RehearsalFailed
+            | Self::RehearsalOld => Effect::None,
+        }
+    }
+}
