@@ -33,6 +33,8 @@ pub struct RealTransport {
     http: Http,
     hosts: Option<Arc<Hosts>>,
     library: Option<Library>,
+    /// In tests, the simulated cluster that answers all calls.
+    simulation: Option<Arc<dyn Transport>>,
 }
 
 impl RealTransport {
@@ -72,7 +74,14 @@ impl RealTransport {
             dialer,
             hosts,
             library: Library::of(cluster),
+            simulation: None,
         })
+    }
+
+    /// With a simulated cluster, passes all calls on to it and never connects to anything.
+    #[must_use]
+    pub(crate) fn or_simulated(self, simulation: Option<Arc<dyn Transport>>) -> Self {
+        Self { simulation, ..self }
     }
 
     /// The backup library of the cluster.
@@ -165,6 +174,9 @@ async fn run_locally(command: &str, bound: Duration) -> Result<RunOutput, CallEr
 
 impl Transport for RealTransport {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+        if let Some(simulation) = &self.simulation {
+            return simulation.perform(call, watch);
+        }
         Box::pin(async move {
             let watch = scrub::Watched(watch);
             let mut answer = self.carry_out(call, &watch).await;
@@ -174,6 +186,9 @@ impl Transport for RealTransport {
     }
 
     fn expect(&self, names: &[&str]) {
+        if self.simulation.is_some() {
+            return;
+        }
         for name in names.iter().take(MOST_EXPECTED) {
             if let Some(hosts) = self.hosts.clone() {
                 let name = (*name).to_owned();
@@ -191,10 +206,13 @@ impl Transport for RealTransport {
     }
 
     fn now(&self) -> jiff::Timestamp {
-        clock::now()
+        self.simulation.as_deref().map_or_else(clock::now, Transport::now)
     }
 
     fn pause<'a>(&'a self, how_long: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
-        Box::pin(tokio::time::sleep(how_long))
+        match &self.simulation {
+            Some(simulation) => simulation.pause(how_long),
+            None => Box::pin(tokio::time::sleep(how_long)),
+        }
     }
 }

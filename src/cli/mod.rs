@@ -11,6 +11,7 @@ mod mistakes;
 mod nagios;
 mod no_ssh;
 mod scan;
+mod simulation;
 mod spellings;
 mod values;
 
@@ -28,6 +29,7 @@ use crate::session::{Context, Exit, Failure};
 use crate::ui::error_view::ErrorView;
 use crate::ui::{Format, OutputOptions, Ui};
 use scan::Scan;
+pub use simulation::{Simulated, simulate};
 
 /// Run etcd maintenance and recovery procedures over SSH
 #[derive(Debug, Parser)]

@@ -55,12 +55,13 @@ impl Context {
 
     /// Makes the transport of a command; asks for the passwords that are needed and not given. Connects nothing yet.
     pub async fn connect(&self, settings: &Settings) -> Result<RealTransport, Failure> {
-        if self.global.no_ssh {
-            let credentials = self.credentials(settings).await?;
-            return RealTransport::new(&settings.cluster, credentials, None).map_err(|error| unusable(&error));
-        }
-        let Secrets { credentials, sudo_password } = self.secrets(settings).await?;
-        RealTransport::of_cluster(&settings.cluster, credentials, sudo_password).map_err(|error| unusable(&error))
+        let transport = if self.global.no_ssh {
+            RealTransport::new(&settings.cluster, self.credentials(settings).await?, None)
+        } else {
+            let Secrets { credentials, sudo_password } = self.secrets(settings).await?;
+            RealTransport::of_cluster(&settings.cluster, credentials, sudo_password)
+        };
+        Ok(transport.map_err(|error| unusable(&error))?.or_simulated(self.simulation.clone()))
     }
 
     pub(crate) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {

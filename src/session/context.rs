@@ -6,17 +6,20 @@ use super::folders;
 use super::settings::GlobalOptions;
 use crate::base::clock;
 use crate::engine::run::store::Store;
+use crate::transport::Transport;
 use crate::ui::Ui;
 
 /// The common inputs of all commands.
 pub struct Context {
     pub ui: Arc<Ui>,
     pub global: GlobalOptions,
+    /// In tests, the simulated cluster that replaces the network and the clock.
+    pub simulation: Option<Arc<dyn Transport>>,
 }
 
 impl Context {
     pub fn new(global: GlobalOptions) -> Self {
-        Self { ui: Ui::about(global.manner(), global.flags()), global }
+        Self { ui: Ui::about(global.manner(), global.flags()), global, simulation: None }
     }
 
     /// The runs of this machine.
@@ -25,6 +28,6 @@ impl Context {
     }
 
     pub fn now(&self) -> jiff::Timestamp {
-        clock::now()
+        self.simulation.as_deref().map_or_else(clock::now, Transport::now)
     }
 }

@@ -5,6 +5,7 @@ pub mod cli;
 pub mod dns;
 pub mod etcd;
 pub mod fakes;
+pub mod hints;
 pub mod hostile;
 pub mod keys;
 pub mod lab;

@@ -1,5 +1,6 @@
 //! The backup library of the bastion, held as values.
 
+use super::data::Snapshot;
 use super::disk::Trouble;
 use super::machine::refused;
 use super::state::{FileEntry, State};
@@ -8,7 +9,7 @@ use etcdops::cluster::version::Version;
 use etcdops::etcd_files::off_site::SentTo;
 use etcdops::etcd_files::wal::Position;
 use etcdops::etcd_files::{
-    BackupContent, BackupSource, Forced, Form, How, Manifest, Proof, Shelf, StoredBackup, Verified, manifest,
+    BackupContent, BackupSource, Extracted, Forced, Form, How, Manifest, Proof, Shelf, StoredBackup, Verified, manifest,
 };
 use etcdops::op::library::{Fetch, Salvage, TakeSnapshot};
 use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer, LibraryOp};
@@ -63,10 +64,8 @@ impl State {
                 let manifest = self.salvaged(salvage)?;
                 self.keep(manifest);
             }
-            LibraryOp::Extract { from: name, .. }
-            | LibraryOp::Rewrite { from: name, .. }
-            | LibraryOp::Copy { name, .. }
-            | LibraryOp::Bring { name } => {
+            LibraryOp::Extract { from, name } => self.extract(from, name, &op.what())?,
+            LibraryOp::Rewrite { from: name, .. } | LibraryOp::Copy { name, .. } | LibraryOp::Bring { name } => {
                 self.kept(name, &op.what())?;
             }
             LibraryOp::Remove { names } => self.remove_backups(names),
@@ -79,6 +78,34 @@ impl State {
         found
             .map(|kept| &mut kept.manifest)
             .ok_or_else(|| refused(Fault::Missing, what, "the library", "there is no such backup"))
+    }
+
+    /// Adds the database of an archived data directory as a backup of its own.
+    fn extract(&mut self, from: &str, name: &str, what: &str) -> Result<(), CallError> {
+        let archive = self.kept(from, what)?.clone();
+        let sha256 = format!("{}-db", archive.sha256);
+        if let Some(copy) = self.archives.get(&archive.sha256).map(|copy| &self.copies[*copy]) {
+            let (writes, bumped) = (copy.applied.writes.clone(), copy.applied.bumped);
+            let content = Snapshot { writes, bumped, version: copy.version, alarms: self.alarms.clone() };
+            self.snapshots.insert(sha256.clone(), content);
+        }
+        let extracted = Extracted {
+            from: from.to_owned(),
+            applied_entries: 0,
+            missing_entries: 0,
+            uncertain_entries: 0,
+            logical: false,
+        };
+        self.keep(Manifest {
+            name: name.to_owned(),
+            form: Form::Database,
+            file: "snapshot.db".to_owned(),
+            sha256,
+            forced: None,
+            extracted: Some(extracted),
+            ..archive
+        });
+        Ok(())
     }
 
     fn remove_backups(&mut self, names: &[String]) {

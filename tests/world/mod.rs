@@ -3,6 +3,7 @@
 //! It is deterministic and answers at once. Time passes only in [`Transport::pause`] and [`World::pass`]. If it differs from real hosts,
 //! the world is wrong and is corrected.
 
+mod accidents;
 mod boot;
 mod build;
 mod certificates;

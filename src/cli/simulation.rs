@@ -1,0 +1,42 @@
+//! Runs a command line against a simulated cluster, for tests.
+
+use std::ffi::OsString;
+use std::sync::Arc;
+
+use super::{Cli, Rejected, dispatch, parse, show, subcommands};
+use crate::session::settings::GlobalOptions;
+use crate::session::{Context, Exit, Failure};
+use crate::transport::Transport;
+use crate::ui::screen::Screen;
+use crate::ui::{OutputOptions, Ui};
+
+/// The exit code and the output of a simulated command.
+#[derive(Clone, Debug)]
+pub struct Simulated {
+    pub exit: Exit,
+    pub stdout: String,
+    pub stderr: String,
+}
+
+/// Runs a command line, whose first word is the binary. `cluster` answers the calls of [`Context::connect`] and provides
+/// the time. The inventory and the local state are those of this process.
+pub async fn simulate(words: &[String], cluster: Arc<dyn Transport>) -> Simulated {
+    let parsed = parse(&mut words.iter().map(OsString::from).collect());
+    let manner = parsed.as_ref().map_or_else(|_| OutputOptions::default(), |cli| cli.global.manner());
+    let (ui, output) = Ui::captured(manner, Screen::plain(80));
+    let result = match parsed {
+        Ok(Cli { global, command: Some(command) }) => {
+            let global = GlobalOptions { subcommands: subcommands(), ..global };
+            let context = Context { ui: Arc::clone(&ui), global, simulation: Some(cluster) };
+            Box::pin(dispatch(&context, &command)).await
+        }
+        Ok(_) => Err(Failure::usage("missing command")),
+        Err(Rejected::Parser(error)) => Err(Failure::usage(error.to_string())),
+        Err(Rejected::Spelling(failure)) => Err(failure),
+    };
+    let exit = result.unwrap_or_else(|failure| {
+        show(&ui, &failure);
+        failure.exit
+    });
+    Simulated { exit, stdout: output.data(), stderr: output.talk() }
+}

@@ -1,0 +1,164 @@
+//! The hints of `health` lead to a healthy cluster with its data, after every fault and at every cluster size.
+//!
+//! Commands run in this process, through the real argument parser. `ETCDOPS_HINTS=TEXT` runs only the cases whose name
+//! contains the text, in every setup, and prints their transcripts. `ETCDOPS_HINTS=/` selects all cases.
+
+mod bastion;
+mod faults;
+mod operator;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use etcdops::cluster::version::Version;
+
+use self::bastion::{Bastion, Inventory};
+use self::faults::{FAULTS, Fault, Scene};
+use self::operator::Operator;
+use crate::world::World;
+
+/// The home directory of the child process that runs the cases.
+const HOME: &str = "HINTS_TEST_HOME";
+
+const OLD: Version = Version::new(3, 4, 23);
+const NEW: Version = Version::new(3, 6, 16);
+
+/// Each case runs in one pair of setups, so that it meets both inventories and both versions.
+static SETUPS: [[(Inventory, Version); 2]; 2] =
+    [[(Inventory::Smallest, OLD), (Inventory::Full, NEW)], [(Inventory::Smallest, NEW), (Inventory::Full, OLD)]];
+
+/// Long enough for an election, and for systemd to stop restarting a unit.
+const SETTLE: Duration = Duration::from_secs(30);
+
+struct Case {
+    fault: &'static Fault,
+    members: usize,
+    /// The number of members that have the fault.
+    affected: usize,
+    inventory: Inventory,
+    version: Version,
+}
+
+impl Case {
+    fn name(&self) -> String {
+        format!("{}/{}-of-{}/{:?}/{}", self.fault.name, self.affected, self.members, self.inventory, self.version)
+    }
+
+    /// The transcript, as an error if the hints do not lead to the end.
+    fn run(&self, home: &Path) -> Result<String, String> {
+        let spares = usize::from(self.inventory == Inventory::Full || self.fault.needs_spare);
+        let builder = World::of(self.version, self.members).spare(spares);
+        let builder = if self.fault.needs_agent { builder.agent() } else { builder };
+        let (world, _) = builder.build();
+        world.leap();
+        world.allow_quorum_loss();
+        let bastion = Bastion::new(home, &world);
+        bastion.write_inventory(self.inventory, self.members, spares, self.fault.needs_agent);
+        let write = || assert!((0..5).all(|_| world.write()));
+        write();
+        world.take_backup("nightly");
+        let (earlier, in_backup) = (world.fork(), world.last_write());
+        write();
+        let acknowledged = world.last_write();
+        let mut operator = Operator::new(&bastion, &world);
+        operator.expect_no_problem()?;
+
+        let hosts = (self.members - self.affected + 1..=self.members).map(|number| format!("etcd-{number}"));
+        let spare = format!("etcd-{}", self.members + 1);
+        let scene = Scene { world: &world, earlier, bastion: &bastion, hosts: hosts.collect(), spare };
+        (self.fault.cause)(&scene);
+        world.pass(SETTLE);
+        let has_intact_copy = !self.fault.destroys_data || self.affected < self.members;
+        let may_need_decision = self.fault.is_ambiguous && self.affected * 2 >= self.members;
+        let repair = self.fault.repair.map(|repair| move || repair(&scene));
+        operator.follow(repair, may_need_decision, if has_intact_copy { acknowledged } else { in_backup })
+    }
+}
+
+fn cases(members: usize, filter: Option<&str>) -> Vec<Case> {
+    let mut counts = vec![1, members / 2, members / 2 + 1, members];
+    counts.retain(|count| *count > 0);
+    counts.dedup();
+    let mut all = Vec::new();
+    for (index, fault) in FAULTS.iter().enumerate() {
+        for &affected in counts.iter().filter(|affected| (fault.applies)(**affected, members)) {
+            let pair = &SETUPS[(index + affected + members) % 2];
+            let setups = if filter.is_some() { SETUPS.as_flattened() } else { pair.as_slice() };
+            all.extend(setups.iter().map(|&(inventory, version)| Case {
+                fault,
+                members,
+                affected,
+                inventory,
+                version,
+            }));
+        }
+    }
+    all.retain(|case| filter.is_none_or(|filter| case.name().contains(filter)));
+    all
+}
+
+fn run_cases(members: usize, home: &Path) {
+    let filter = std::env::var("ETCDOPS_HINTS").ok();
+    let cases = cases(members, filter.as_deref());
+    let mut failed = Vec::new();
+    for case in &cases {
+        match catch_unwind(AssertUnwindSafe(|| case.run(home))).unwrap_or_else(|_| Err("panicked".to_owned())) {
+            Ok(transcript) if filter.is_some() => println!("=== passed {}\n{transcript}", case.name()),
+            Ok(_) => {}
+            Err(transcript) => {
+                println!("=== FAILED {}\n{transcript}", case.name());
+                failed.push(case.name());
+            }
+        }
+    }
+    assert!(failed.is_empty(), "{} of {} cases failed", failed.len(), cases.len());
+}
+
+/// Runs the test again in a child process, because the environment determines the directories of the local state.
+fn check(test: &str, members: usize) {
+    if let Some(home) = std::env::var_os(HOME) {
+        return run_cases(members, Path::new(&home));
+    }
+    // Journals are synced after every record, which takes no time in memory.
+    let home = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+    let output = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", &format!("sim::hints::{test}"), "--nocapture"])
+        .env_clear()
+        .envs(std::env::var_os("ETCDOPS_HINTS").map(|filter| ("ETCDOPS_HINTS", filter)))
+        .envs([(HOME, home.path()), ("HOME", home.path())])
+        .env("RUST_MIN_STACK", "33554432")
+        .current_dir(home.path())
+        .output()
+        .unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    println!("{stdout}");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(stdout.contains("1 passed"), "the child process did not run {test}");
+}
+
+#[test]
+fn one_member() {
+    check("one_member", 1);
+}
+
+#[test]
+fn two_members() {
+    check("two_members", 2);
+}
+
+#[test]
+fn three_members() {
+    check("three_members", 3);
+}
+
+#[test]
+fn four_members() {
+    check("four_members", 4);
+}
+
+#[test]
+fn five_members() {
+    check("five_members", 5);
+}

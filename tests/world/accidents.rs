@@ -1,0 +1,67 @@
+//! Faults that need more than one change, and the data that is left afterwards.
+
+use super::World;
+use super::service::ENV_FILE;
+
+const FORCE_NEW_CLUSTER: &str = "ETCD_FORCE_NEW_CLUSTER=true\n";
+
+impl World {
+    /// Stops etcd, and replaces its data directory with the one that the host has in `earlier`.
+    pub fn restore_disk_image(&self, host: &str, earlier: &Self) {
+        let image = earlier.touch(host, |state, place| state.copies[state.copy_in_place(place).unwrap()].clone());
+        self.stop_etcd(host);
+        self.touch(host, |state, place| {
+            let copy = state.copy_in_place(place).unwrap();
+            state.copies[copy] = image;
+        });
+    }
+
+    /// Drops the packets between the host and all other hosts. The bastion still reaches it.
+    pub fn isolate_from_peers(&self, host: &str) {
+        self.touch(host, |state, place| {
+            let others = (0..state.hosts.len()).filter(|other| *other != place);
+            state.cuts.extend(others.map(|other| (place.min(other), place.max(other))));
+        });
+    }
+
+    /// Drops the packets between two hosts.
+    pub fn sever(&self, one: &str, other: &str) {
+        self.touch(one, |state, place| {
+            let other = state.find(other).unwrap();
+            state.cuts.insert((place.min(other), place.max(other)));
+        });
+    }
+
+    /// Adds `force-new-cluster` to the host's configuration, or removes it.
+    pub fn configure_force_new_cluster(&self, host: &str, on: bool) {
+        let text = self.read_file(host, ENV_FILE).unwrap().replace(FORCE_NEW_CLUSTER, "");
+        self.write_file(host, ENV_FILE, &(text + if on { FORCE_NEW_CLUSTER } else { "" }));
+    }
+
+    /// Pauses configuration management, as an abandoned run leaves it.
+    pub fn leave_frozen(&self, host: &str) {
+        self.touch(host, |state, place| state.hosts[place].frozen = true);
+    }
+
+    /// `systemctl unmask etcd`.
+    pub fn unmask_unit(&self, host: &str) {
+        self.touch(host, |state, place| {
+            let unit = &mut state.hosts[place].unit;
+            (unit.exists, unit.masked) = (true, false);
+        });
+    }
+
+    /// The number of the last write of a client. Writes are numbered in ascending order.
+    pub fn last_write(&self) -> u64 {
+        self.state().acknowledged.last().map_or(0, |(number, _)| *number)
+    }
+
+    /// The hosts whose running member lacks acknowledged writes up to this number.
+    pub fn hosts_without_writes(&self, until: u64) -> Vec<String> {
+        let state = self.state();
+        let wanted = || state.acknowledged.iter().map(|(number, _)| number).filter(|number| **number <= until);
+        let lacks = |copy: usize| wanted().any(|number| !state.copies[copy].applied.writes.contains(number));
+        let hosts = state.hosts.iter().filter(|host| host.process.as_ref().is_some_and(|process| lacks(process.copy)));
+        hosts.map(|host| host.name.clone()).collect()
+    }
+}
