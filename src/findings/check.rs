@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use super::problem::Code;
+
 /// Defines the enum together with the list of its variants, so that no check can be left out.
 macro_rules! checks {
     ($($variant:ident: $subject:literal,)*) => {
@@ -46,4 +48,79 @@ checks! {
     // Answered by the records of etcdops
     Runs: "runs",
     Backups: "backups",
+}
+
+impl Check {
+    /// The check that reports a problem.
+    pub const fn of(code: Code) -> Self {
+        match code {
+            Code::QuorumLost
+            | Code::MajorityUnreachable
+            | Code::PeerAddressesChanged
+            | Code::QuorumReadFailed
+            | Code::QuorumUnverified
+            | Code::ClusterUnreachable
+            | Code::NoEndpoints => Self::Quorum,
+            Code::NameNotResolved
+            | Code::AuthenticationFailed
+            | Code::TlsFailed
+            | Code::NotEtcd
+            | Code::ClientUrlWrong
+            | Code::MemberUnreachable
+            | Code::MemberUnhealthy
+            | Code::MemberStopped
+            | Code::MemberFenced
+            | Code::MemberCannotStart
+            | Code::MemberCrashLoop
+            | Code::MemberDatabaseCorrupt
+            | Code::MemberDataLost
+            | Code::MemberRemoved
+            | Code::MemberUnstarted
+            | Code::MemberBehind => Self::Members,
+            Code::StrayEndpoint
+            | Code::MemberNotInInventory
+            | Code::MemberListsDiffer
+            | Code::EvenVoterCount
+            | Code::LearnerNotPromoted
+            | Code::SplitBrain
+            | Code::ForeignCluster
+            | Code::UnconfiguredEtcd
+            | Code::DeadHostServing => Self::Membership,
+            Code::AlarmCorrupt | Code::AlarmStale | Code::AlarmOther | Code::AlarmsUnknown => Self::Alarms,
+            Code::DatabaseFull | Code::DatabaseNearlyFull => Self::DatabaseSize,
+            Code::DataDiffers => Self::Consistency,
+            Code::RevisionDecreased
+            | Code::RevisionRecovered
+            | Code::KeysLost
+            | Code::ClusterIdChanged
+            | Code::MembersRemoved
+            | Code::MembersLost => Self::DataLoss,
+            Code::VersionsDiffer
+            | Code::DowngradeInProgress
+            | Code::StaleMemberStore
+            | Code::V2Data
+            | Code::V2RequestsInWal => Self::Versions,
+            Code::PeerLinkDown => Self::PeerLinks,
+            Code::PeerUrlWrong | Code::NextStartUnsafe | Code::InventoryMismatch => Self::Configuration,
+            Code::CertificateExpiring | Code::CertificateExpired | Code::CertificateNotYetValid => Self::Certificates,
+            Code::DiskNearlyFull | Code::DefragLeftover | Code::OldData => Self::DiskSpace,
+            Code::HostUnreachable
+            | Code::RunUnfinished
+            | Code::RunMarkerStale
+            | Code::HostFenced
+            | Code::HostFrozen
+            | Code::OverrideActive
+            | Code::OverrideRevertFailed
+            | Code::DeadHostUnfenced => Self::Runs,
+            Code::BackupMissing
+            | Code::BackupOld
+            | Code::BackupInFuture
+            | Code::BackupStoreUnavailable
+            | Code::OffSiteSyncFailed
+            | Code::OffSiteCopyMissing
+            | Code::OffSiteCopyOld
+            | Code::RehearsalFailed
+            | Code::RehearsalOld => Self::Backups,
+        }
+    }
 }

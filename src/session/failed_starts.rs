@@ -39,7 +39,7 @@ impl RecentRun {
 
 /// Replaces the advice to start members whose start has just failed.
 pub(crate) fn replace_advice(context: &Context, cluster: &str, health: &mut Health) {
-    if !health.problems.iter().any(|problem| hosts_to_start(&problem.hint).is_some()) {
+    if !health.report.problems().any(|problem| hosts_to_start(&problem.hint).is_some()) {
         return;
     }
     let attempts: Vec<RecentRun> = recent_runs(context, cluster, NEWEST)
@@ -47,7 +47,7 @@ pub(crate) fn replace_advice(context: &Context, cluster: &str, health: &mut Heal
         .filter(|run| run.state.changes_began)
         .map(|run| RecentRun::of(&run))
         .collect();
-    for problem in &mut health.problems {
+    for problem in health.problems_mut() {
         if let Some(hint) = advice_after_failure(&problem.hint, &attempts) {
             problem.hint = hint;
         }

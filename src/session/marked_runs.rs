@@ -6,6 +6,7 @@ use crate::base::id::RunId;
 use crate::engine::run::other::{OtherRun, RunProgress};
 use crate::engine::runbook::command::COMMANDS;
 use crate::findings::problem::{Code, Problem, Severity};
+use crate::findings::{Check, CheckResult, Outcome};
 use crate::op::host::Marker;
 use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::verdict::Health;
@@ -98,16 +99,23 @@ pub(crate) fn put_first(health: &mut Health, runs: &[MarkedRun]) {
     health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
     let unfinished = |marked: &&MarkedRun| matches!(marked.other.progress, RunProgress::Unfinished(_));
     if let Some(first) = runs.iter().find(unfinished) {
-        for problem in &mut health.problems {
+        for problem in health.problems_mut() {
             if is_blocked(&problem.hint) {
                 problem.hint = Hint::when(format!("once run {} has finished", first.other.run), etcdops("health"));
             }
         }
     }
     // Problems stay in the order of their severity.
-    let severity = health.problems.first().map_or(Severity::Warning, |worst| worst.severity.min(Severity::Warning));
-    let open = runs.iter().filter(|marked| !is_over(marked)).map(|marked| marked.problem(severity));
-    health.problems.splice(..0, open.collect::<Vec<_>>());
+    let severity = health.problems().first().map_or(Severity::Warning, |worst| worst.severity.min(Severity::Warning));
+    let open = runs
+        .iter()
+        .filter(|marked| !is_over(marked))
+        .map(|marked| CheckResult::failed(marked.hosts.clone(), marked.problem(severity)));
+    health
+        .report
+        .results
+        .retain(|result| result.check != Check::Runs || result.outcome != Outcome::Passed || runs.is_empty());
+    health.report.results.splice(..0, open.collect::<Vec<_>>());
 }
 
 /// Refuses what cannot begin before such a run has ended.
@@ -156,12 +164,12 @@ mod tests {
             quorum: Quorum::default(),
             writes: Writes { accepted: Some(true), reason: None },
             alert: None,
-            problems: vec![problem("stop"), problem("logs")],
+            report: [problem("stop"), problem("logs")].into_iter().collect(),
             rehearsed: None,
         };
         put_first(&mut health, &[marked(progress)]);
-        assert!(health.problems.is_sorted_by_key(|problem| problem.severity), "{health:?}");
-        health.problems.into_iter().map(|problem| problem.hint.to_string()).collect()
+        assert!(health.problems().is_sorted_by_key(|problem| problem.severity), "{health:?}");
+        health.problems().into_iter().map(|problem| problem.hint.to_string()).collect()
     }
 
     #[test]

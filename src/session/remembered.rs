@@ -30,10 +30,15 @@ pub(crate) fn compare(
     // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
     let is_explained = |before: &LastKnown, lost: &Lost| settings.file.is_none() || is_explained(context, before, lost);
     let record = LastKnown::after(before.as_ref(), &seen, &is_explained)?;
-    if before.is_none_or(|before| !record.says_the_same(&before)) {
-        write(context, &record);
-    }
+    save(context, before.as_ref(), &record);
     (!record.findings.is_empty()).then_some(record)
+}
+
+/// Saves the record, unless it says the same as the previous one.
+pub(crate) fn save(context: &Context, before: Option<&LastKnown>, record: &LastKnown) {
+    if before.is_none_or(|before| !record.says_the_same(before)) {
+        write(context, record);
+    }
 }
 
 /// Saves the members after a run of this machine, so that completion does not offer one that has just left. Any other loss is left to `health`.
@@ -80,7 +85,7 @@ pub(crate) fn forget(cluster: &str) {
 }
 
 /// Whether a run of this machine since that record explains the loss.
-fn is_explained(context: &Context, before: &LastKnown, lost: &Lost) -> bool {
+pub(crate) fn is_explained(context: &Context, before: &LastKnown, lost: &Lost) -> bool {
     let store = context.runs();
     let Ok(since) = before.at.parse::<jiff::Timestamp>() else {
         return false;

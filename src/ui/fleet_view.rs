@@ -26,7 +26,7 @@ impl ClusterRow {
     /// The lower, the worse.
     fn rank(&self) -> u8 {
         let is_critical = |severity| severity == Severity::Critical;
-        let mut severities = self.health.problems.iter().map(|problem| problem.severity);
+        let mut severities = self.health.report.problems().map(|problem| problem.severity);
         match self.health.verdict {
             ClusterVerdict::NoQuorum => 0,
             ClusterVerdict::Unknown => 2,
@@ -99,11 +99,11 @@ fn word(verdict: ClusterVerdict) -> &'static str {
 }
 
 fn first_problem(health: &Health) -> String {
-    let Some(first) = health.problems.first() else {
+    let Some(first) = health.report.problems().next() else {
         return String::new();
     };
     // The end of the line may be cut.
-    match health.problems.len() {
+    match health.problems().len() {
         1 => first.text.clone(),
         count => format!("({count}) {}", first.text),
     }
@@ -220,7 +220,7 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
         by_cluster("etcdops_cluster_failures_tolerated", "How many more voters may fail.", |health| {
             Some(health.quorum.tolerates)
         }),
-        by_cluster("etcdops_cluster_problems", "Problems that `health` shows.", |health| Some(health.problems.len())),
+        by_cluster("etcdops_cluster_problems", "Problems that `health` shows.", |health| Some(health.problems().len())),
         by_member("etcdops_member_healthy", "1 if the member is healthy.", |seen| {
             Some(u64::from(seen.standing == Standing::Healthy))
         }),
@@ -263,7 +263,7 @@ mod tests {
             quorum: Quorum::default(),
             writes: Writes::default(),
             alert: None,
-            problems: vec![problem],
+            report: std::iter::once(problem).collect(),
             rehearsed: None,
         };
         let rows = [ClusterRow { cluster: "a".to_owned(), observed: Observed::default(), health }];

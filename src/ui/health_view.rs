@@ -158,7 +158,7 @@ fn overview(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Heal
 pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health) -> String {
     let prose = ui.screen.prose_width();
     let mut parts = vec![overview(ui, cluster, observed, health)];
-    parts.extend(problem_lines(&health.problems, ui.paint(), prose));
+    parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
     let now = clock::now();
     if let Some(rehearsed) = health.rehearsed.as_ref().filter(|last| last.problems(now).is_empty()) {
         parts.push(text::wrap("", &rehearsed.words(now), prose));
@@ -223,8 +223,8 @@ fn url_cells(seen: &MemberSeen) -> Vec<Cell> {
 /// A monitoring plugin's line: `ETCD OK - … | performance data`.
 pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health, code: u8) -> String {
     let word = ["OK", "WARNING", "CRITICAL", "UNKNOWN"][usize::from(code.min(3))];
-    let first = health.problems.first().map_or_else(String::new, |problem| {
-        let more = match health.problems.len() {
+    let first = health.problems().first().map_or_else(String::new, |problem| {
+        let more = match health.problems().len() {
             1 => String::new(),
             several => format!(" (and {} more)", several - 1),
         };
@@ -238,7 +238,7 @@ pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health
     let mut data = vec![
         format!("voters={};;;0", quorum.voters),
         format!("healthy={};{}:;{}:;0;{}", quorum.healthy, quorum.voters, quorum.needed, quorum.voters),
-        format!("problems={};;;0", health.problems.len()),
+        format!("problems={};;;0", health.problems().len()),
     ];
     let latencies = observed.members.iter().filter_map(|seen| seen.latency_ms);
     if let Some(took) = latencies.reduce(f64::max) {

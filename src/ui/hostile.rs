@@ -100,12 +100,13 @@ fn health() -> Health {
         quorum: Quorum::default(),
         writes: Writes::default(),
         alert: None,
-        problems: vec![Problem {
+        report: std::iter::once(Problem {
             severity: Severity::Critical,
             code: Code::MemberStopped,
             text: format!("{NAME} is ill"),
             hint: etcdops("start").arg(NAME).into(),
-        }],
+        })
+        .collect(),
         rehearsed: Some(Rehearsal {
             backup: NAME.to_owned(),
             failure: Some(NAME.to_owned()),

@@ -105,7 +105,7 @@ async fn three_healthy_members_with_tls_are_seen_whole() {
     assert!(started.elapsed() < Duration::from_secs(8), "everything has answered: nothing is waited for");
     let health = judged(&evidence, &one);
     assert_eq!(health.verdict, ClusterVerdict::Healthy, "{health:#?}");
-    assert_eq!(health.problems, [], "nothing to say");
+    assert_eq!(health.problems(), [], "nothing to say");
     assert_eq!(health.quorum.tolerates, 1);
     for seen in &evidence.observed.members {
         assert_eq!(seen.version, Some(USUAL.parse().unwrap()));
@@ -201,7 +201,7 @@ async fn a_full_database_is_an_alarm_of_its_member() {
     assert_eq!(row(&evidence, "e1").alarms, Some(vec!["NOSPACE".to_owned()]));
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::Degraded);
-    assert!(health.problems[0].text.contains("refuses all writes"), "{health:#?}");
+    assert!(health.problems()[0].text.contains("refuses all writes"), "{health:#?}");
 }
 
 #[tokio::test]

@@ -123,7 +123,7 @@ fn nospace() {
 fn a_single_member_without_a_backup_has_notes_and_no_problems() {
     let prod = Prod::of(1);
     let (evidence, health) = prod.examine();
-    assert_eq!(health.problems, []);
+    assert_eq!(health.problems(), []);
     let single = |dead: &[String]| notes::single_member(&prod.cluster, &evidence.observed, &health, dead);
     assert_eq!(single(&["etcd-2".to_owned()]), None, "a dead host is not a spare");
     let notes = [single(&[]).unwrap(), notes::no_backup(&prod.cluster, &health, &Shelf::default()).unwrap()];
@@ -145,7 +145,7 @@ fn watch() {
     prod.power_off("etcd-2");
     let mut lost = prod.check(&mut events, "16:11:40");
     screen("watch_no_quorum", &prod.frame(&lost, None, &events));
-    lost.health.problems = vec![lost.health.problems[0].clone(); 5];
+    lost.health.report.results = vec![lost.health.report.results[0].clone(); 5];
     let crowded = prod.frame(&lost, None, &events);
     assert!(crowded.contains("4 more problems") && crowded.ends_with("prod has no quorum"), "{crowded}");
 }

@@ -109,7 +109,7 @@ fn unknown(context: &Context, failure: &Failure, name: &str) -> Health {
         quorum: Quorum::default(),
         writes: Writes { accepted: None, reason: Some("the cluster could not be asked".to_owned()) },
         alert: None,
-        problems: vec![critical(Code::ClusterUnreachable, failure.one_line(), hint)],
+        report: std::iter::once(critical(Code::ClusterUnreachable, failure.one_line(), hint)).collect(),
         rehearsed: None,
     }
 }

@@ -124,7 +124,7 @@ fn needs_recovery(health: &Health) -> bool {
 
 fn report_no_recovery(context: &Context, cluster: &str, health: &Health) -> Exit {
     let ui = &context.ui;
-    let mut grave = health.problems.iter().filter(|problem| problem.severity == Severity::Critical);
+    let mut grave = health.report.problems().filter(|problem| problem.severity == Severity::Critical);
     if let Some(problem) = grave.next() {
         ui.warn(&problem.text);
         ui.hint(&problem.hint);

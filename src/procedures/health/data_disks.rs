@@ -2,7 +2,10 @@
 
 use super::next_start::UnitOnHost;
 use crate::base::size::bytes;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Observed;
 use crate::findings::problem::{Code, Problem, warning};
+use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::host::service::{DiskSeen, ServiceSeen};
 use crate::procedures::maintenance::steps::etcd_defragment::remove_left;
 
@@ -18,8 +21,23 @@ fn nearly_full(service: &ServiceSeen) -> Option<&DiskSeen> {
     (disk.free < ENOUGH && disk.free < disk.total / 100 * LEAST).then_some(disk)
 }
 
+/// Checks the data disk of each host.
+pub fn check(_cluster: &ClusterConfig, _observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
+    let result = |unit: &UnitOnHost| {
+        let (host, service) = unit;
+        let outcome = match problems(std::slice::from_ref(unit)).pop() {
+            Some(problem) => Outcome::Failed(problem),
+            None if service.main_pid.is_none() => Outcome::NotChecked(Gap::NotRequested("etcd is stopped".to_owned())),
+            None if service.data_disk.is_none() => Outcome::NotChecked(Gap::Failed("df gave no result".to_owned())),
+            None => Outcome::Passed,
+        };
+        CheckResult::of_host(Check::DiskSpace, host, outcome)
+    };
+    hosts.iter().map(result).collect()
+}
+
 /// One problem for each host that has any.
-pub fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
+fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
     let about = |(host, service): &UnitOnHost| {
         let left = (!service.defrag_left.is_empty()).then(|| remove_left(host, &service.defrag_left));
         let Some(disk) = nearly_full(service) else {

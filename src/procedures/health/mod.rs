@@ -7,6 +7,7 @@
 mod alert;
 pub mod data_disks;
 pub mod events;
+pub mod examine;
 pub mod leftovers;
 pub mod log_levels;
 pub mod next_start;

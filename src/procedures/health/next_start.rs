@@ -10,6 +10,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::version::Version;
 use crate::findings::problem::{Code, Problem, notice, warning};
+use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::host::misplaced::{Homes, Misplaced};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
@@ -26,18 +27,22 @@ pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Duration) ->
     answered(ask_hosts(hosts, op::InspectService, transport, Span(bound)).await)
 }
 
-/// The same with everything that `problems` reads.
-pub async fn ask_for_problems(hosts: &[&Host], transport: &dyn Transport, bound: Duration) -> Vec<UnitOnHost> {
-    answered(ask_hosts(hosts, op::InspectForUpgrade, transport, Span(bound)).await)
-}
-
 fn answered(answers: Vec<(String, Result<ServiceSeen, CallError>)>) -> Vec<UnitOnHost> {
     answers.into_iter().filter_map(|(host, service)| Some((host, service.ok()?))).collect()
 }
 
+/// Checks the configuration on each host.
+pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
+    let read = |(host, service): &UnitOnHost| {
+        let unread = service.unreadable.clone().map(Gap::Failed);
+        CheckResult::of_host(Check::Configuration, host, unread.map_or(Outcome::Passed, Outcome::NotChecked))
+    };
+    failures(cluster, hosts, observed).into_iter().chain(hosts.iter().map(read)).collect()
+}
+
 /// Members whose next start would differ from how they run now, with the file and line that causes it. Hosts with the same trouble share a
 /// problem. What is seen on a host that leads to another etcd is not about its member.
-pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observed) -> Vec<Problem> {
+fn failures(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observed) -> Vec<CheckResult> {
     let before = Remembered::default();
     let homes = Homes::new(cluster, observed, &before);
     let units = |name: &str| found.iter().find(|(host, _)| host == name).map(|(_, service)| service);
@@ -62,11 +67,23 @@ pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observ
             }
         }
     }
-    let troubles = all.into_iter().map(SharedTrouble::problem);
-    let moved = found.iter().filter_map(|(host, service)| listens_elsewhere(host, service, observed));
-    let misplaced =
-        misplaced.iter().map(|wrong| warning(Code::InventoryMismatch, &wrong.text, wrong.hint(&cluster.name)));
+    let troubles = all.into_iter().map(|shared| {
+        let hosts = shared.hosts.iter().map(|host| (*host).to_owned()).collect();
+        CheckResult::failed(hosts, shared.problem())
+    });
+    let moved = found.iter().filter_map(|(host, service)| {
+        Some(CheckResult::failed(vec![host.clone()], listens_elsewhere(host, service, observed)?))
+    });
+    let misplaced = misplaced.iter().map(|wrong| {
+        let problem = warning(Code::InventoryMismatch, &wrong.text, wrong.hint(&cluster.name));
+        CheckResult::failed(vec![wrong.host.clone()], problem)
+    });
     misplaced.chain(troubles).chain(moved).chain(before_upgrade(&found)).collect()
+}
+
+/// The problems that `check` finds.
+pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observed) -> Vec<Problem> {
+    Report { results: failures(cluster, found, observed), ..Report::default() }.problems().cloned().collect()
 }
 
 /// A member that does not listen at the port that the others connect to. It still connects to them, so the cluster looks healthy.
@@ -122,13 +139,13 @@ impl SharedTrouble<'_> {
 }
 
 /// Members whose log 3.6 would refuse.
-fn before_upgrade(found: &[&UnitOnHost]) -> Option<Problem> {
+fn before_upgrade(found: &[&UnitOnHost]) -> Option<CheckResult> {
     // A member of 3.6 has such requests for a while after its upgrade.
     let old = |(_, service): &&&UnitOnHost| service.version.is_some_and(Version::has_v2_api);
     let left = |(host, service): &&UnitOnHost| Some((host.clone(), service.ground.v2_before_upgrade.clone()?));
     let (hosts, requests): (Vec<String>, Vec<String>) = found.iter().filter(old).filter_map(left).unzip();
     let request = requests.first()?;
-    Some(notice(
+    let problem = notice(
         Code::V2RequestsInWal,
         format!(
             "etcd 3.6 would not start on {}. The WAL has v2 API requests ({request}) after the last raft snapshot.",
@@ -137,7 +154,8 @@ fn before_upgrade(found: &[&UnitOnHost]) -> Option<Problem> {
         Hint::text("`")
             + etcdops("upgrade").args(["--to", "3.6"])
             + "` avoids this by writing a new raft snapshot first.",
-    ))
+    );
+    Some(CheckResult::failed(hosts, problem))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod advertised;
 mod alarms;
+mod concerned;
 mod difference;
 mod etcdctl;
 pub(super) mod groups;
@@ -23,8 +24,10 @@ use super::verdict::{Circumstances, ClusterVerdict, Quorum, voters};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role};
+use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::Evidence;
+use crate::op::comparison::place_of;
 
 use crate::step::explain::has_damaged_database;
 
@@ -85,39 +88,44 @@ pub(super) fn all(
     cluster: &ClusterConfig,
     (verdict, quorum): (ClusterVerdict, Quorum),
     around: Circumstances,
-) -> Vec<Problem> {
+) -> Vec<CheckResult> {
     let members = &evidence.observed.members;
+    let placed = |problem: Problem| CheckResult::failed(concerned::hosts(evidence, problem.code), problem);
     let ill = members
         .iter()
         .filter(|seen| !separate::is_reported(evidence, seen) && !losses::is_reported(evidence, seen))
         .filter_map(|seen| Some((seen, member(evidence, seen, (verdict, quorum), around)?)));
     let mut ill = groups(evidence, ill);
-    let mut found = alarms::all(evidence);
+    let mut first = alarms::all(evidence);
     // A reason that refuses all writes comes first, unless there is no quorum: then only that counts.
-    found.splice(..0, whole(evidence, cluster, (verdict, quorum), &mut ill));
-    found.extend(losses::all(evidence, cluster));
-    found.extend(separate::all(evidence, cluster));
+    first.splice(..0, whole(evidence, cluster, (verdict, quorum), &mut ill));
+    first.extend(losses::all(evidence, cluster));
+    first.extend(separate::all(evidence, cluster));
+    let mut found: Vec<CheckResult> = first.into_iter().map(placed).collect();
     // A plugin's line has room for one problem: the reason for the verdict comes before a warning about the coming weeks.
-    found.extend(ill.iter().map(TroubledMembers::problem));
+    found.extend(ill.iter().map(TroubledMembers::result));
     let strays = members.iter().filter_map(|seen| Some((seen, stray(evidence, seen)?)));
-    found.extend(groups(evidence, strays).iter().map(TroubledMembers::problem));
-    found.extend(members.iter().filter_map(|seen| behind(evidence, seen)));
+    found.extend(groups(evidence, strays).iter().map(TroubledMembers::result));
+    let lagging = members.iter().filter_map(|seen| Some((place_of(seen), behind(evidence, seen)?)));
+    found.extend(lagging.map(|(host, problem)| CheckResult::failed(vec![host], problem)));
     let unreachable = members.iter().filter_map(|seen| Some((seen, advertised(cluster, seen)?)));
-    found.extend(groups(evidence, unreachable).iter().map(TroubledMembers::problem));
+    found.extend(groups(evidence, unreachable).iter().map(TroubledMembers::result));
     found.extend(certificates(members, around.now));
+    let mut last = Vec::new();
     if around.inventory {
-        found.extend(unknown_to_inventory(cluster, members));
+        last.extend(unknown_to_inventory(cluster, members));
     }
     if matches!(verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded) {
-        found.extend(alarms::unreported(evidence, cluster));
+        last.extend(alarms::unreported(evidence, cluster));
     }
-    found.extend(versions(evidence));
-    found.extend(stale_store(evidence));
+    last.extend(versions(evidence));
+    last.extend(stale_store(evidence));
     // An estimated number of voters is not a reason to change it.
-    found.extend(even(quorum).filter(|_| evidence.observed.member_list_known && evidence.lost.is_none()));
-    found.extend(learners(members));
-    found.extend(old_data(evidence));
-    found.extend(views(evidence));
+    last.extend(even(quorum).filter(|_| evidence.observed.member_list_known && evidence.lost.is_none()));
+    last.extend(learners(members));
+    last.extend(old_data(evidence));
+    last.extend(views(evidence));
+    found.extend(last.into_iter().map(placed));
     found
 }
 

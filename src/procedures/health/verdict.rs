@@ -12,6 +12,7 @@ use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
 use crate::etcd_files::Shelf;
 use crate::findings::problem::{Code, Problem};
+use crate::findings::{CheckResult, Outcome, Report};
 use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
@@ -60,7 +61,8 @@ pub struct Health {
     pub writes: Writes,
     /// The headline instead of the verdict's word, if it is more important than the number of healthy members.
     pub alert: Option<Alert>,
-    pub problems: Vec<Problem>,
+    /// The result of every check.
+    pub report: Report,
     /// The last rehearsal of a recovery, if there was one.
     pub rehearsed: Option<Rehearsal>,
 }
@@ -77,15 +79,27 @@ impl Health {
             return;
         }
         let needs_quorum = |problem: &&mut Problem| matches!(problem.code, Code::BackupMissing | Code::BackupOld);
-        for problem in self.problems.iter_mut().filter(needs_quorum) {
+        for problem in self.problems_mut().filter(needs_quorum) {
             problem.hint = Hint::text("Take a backup once the cluster has quorum.");
         }
     }
 
-    /// Adds problems, in the order of their severity.
+    /// The problems in the report, the most severe first.
+    pub fn problems(&self) -> Vec<Problem> {
+        self.report.problems().cloned().collect()
+    }
+
+    /// The problems in the report, for changing their hints.
+    pub fn problems_mut(&mut self) -> impl Iterator<Item = &mut Problem> {
+        self.report.results.iter_mut().filter_map(|result| match &mut result.outcome {
+            Outcome::Failed(problem) => Some(problem),
+            Outcome::Passed | Outcome::NotChecked(_) => None,
+        })
+    }
+
+    /// Adds problems of the cluster as a whole.
     pub fn add(&mut self, problems: Vec<Problem>) {
-        self.problems.extend(problems);
-        self.problems.sort_by_key(|problem| problem.severity);
+        self.report.add(problems.into_iter().map(|problem| CheckResult::failed(Vec::new(), problem)));
     }
 
     /// Completes hints with the names of backups in the library.
@@ -104,14 +118,14 @@ pub struct Circumstances {
     pub voters: Option<usize>,
 }
 
-/// Judges the observations.
+/// Judges what etcd reports. The report has only problems, and `examine` completes it.
 pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstances) -> Health {
     let quorum = count(evidence, cluster, around);
     let verdict = decide(evidence, quorum);
-    let mut problems = problems::all(evidence, cluster, (verdict, quorum), around);
-    problems.sort_by_key(|problem| problem.severity);
+    let mut report = Report::default();
+    report.add(problems::all(evidence, cluster, (verdict, quorum), around));
     let writes = writes(evidence, verdict);
-    Health { verdict, quorum, alert: alert(evidence, verdict, &writes), writes, problems, rehearsed: None }
+    Health { verdict, quorum, alert: alert(evidence, verdict, &writes), writes, report, rehearsed: None }
 }
 
 fn alert(evidence: &Evidence, verdict: ClusterVerdict, writes: &Writes) -> Option<Alert> {

@@ -60,7 +60,7 @@ pub(in crate::ui) fn health_document(cluster: &str, observed: &Observed, health:
         "leader": observed.leader,
         "writes": health.writes,
         "members": observed.members.iter().map(member).collect::<Vec<_>>(),
-        "problems": health.problems,
+        "problems": health.problems(),
         "rehearsed": health.rehearsed,
     })
 }

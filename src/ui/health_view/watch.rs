@@ -97,7 +97,7 @@ fn overdue_line(ui: &Ui, overdue: &Overdue) -> String {
 
 /// While a run changes the cluster, other advice would compete with it, and intermediate memberships are expected.
 fn problems(check: &Check) -> Vec<Problem> {
-    let mut problems = check.health.problems.clone();
+    let mut problems = check.health.problems();
     let holds_hosts = |problem: &Problem| problem.code == Code::RunUnfinished && problem.severity != Severity::Notice;
     if check.run.is_none() && !problems.iter().any(holds_hosts) {
         return problems;

@@ -6,8 +6,10 @@ use super::names::{host_or_name, name, subject, unique_name};
 use crate::base::hint::Hint;
 use crate::base::quote::quote;
 use crate::cluster::observed::MemberSeen;
+use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
+use crate::op::comparison::place_of;
 use crate::step::explain::{HOST, MEMBER, SINGLE_HOST, for_member};
 
 /// The template variable for the endpoint of a member, in prose.
@@ -30,6 +32,7 @@ pub(super) struct Trouble {
 /// The names of one member.
 struct NamesOfMember {
     shown: String,
+    place: String,
     host: String,
     member: String,
     endpoint: String,
@@ -39,6 +42,7 @@ impl NamesOfMember {
     fn of(evidence: &Evidence, seen: &MemberSeen) -> Self {
         Self {
             shown: if is_stray(evidence, seen) { format!("Endpoint {}", seen.endpoint) } else { name(seen) },
+            place: place_of(seen),
             host: host_or_name(seen),
             member: unique_name(evidence, seen),
             endpoint: seen.endpoint.clone(),
@@ -75,6 +79,10 @@ fn are_the_same(one: &Trouble, other: &Trouble) -> bool {
 }
 
 impl TroubledMembers {
+    pub(super) fn result(&self) -> CheckResult {
+        CheckResult::failed(self.names.iter().map(|names| names.place.clone()).collect(), self.problem())
+    }
+
     pub(super) fn problem(&self) -> Problem {
         Problem { severity: self.trouble.severity, code: self.trouble.code, text: self.text(), hint: self.hint() }
     }

@@ -12,7 +12,7 @@ use crate::procedures::health::verdict::{ClusterVerdict, Health};
 pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf, now: Timestamp) {
     if health.verdict == ClusterVerdict::NoQuorum && all_are_damaged(evidence) && !shelf.has_restorable(now) {
         let recover = Hint::from(etcdops("recover"));
-        for problem in health.problems.iter_mut().filter(|problem| problem.hint == recover) {
+        for problem in health.problems_mut().filter(|problem| problem.hint == recover) {
             problem.hint = etcdops("recover").arg("--salvage").into();
         }
     }
@@ -28,7 +28,7 @@ pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf, 
         ),
     };
     let unnamed = from_backup(None);
-    for problem in &mut health.problems {
+    for problem in health.problems_mut() {
         problem.hint = problem.hint.lines().map(|line| if line == unnamed { way.clone() } else { line }).collect();
     }
 }

@@ -8,14 +8,16 @@ use super::{and_list, host_or_name, name};
 use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{MemberSeen, Symptom};
-use crate::findings::problem::{Code, Problem, warning};
+use crate::findings::CheckResult;
+use crate::findings::problem::{Code, warning};
+use crate::op::comparison::place_of;
 use crate::step::explain::HOST;
 
 /// Certificates that end sooner than this are reported.
 const CERTIFICATE_DAYS: i64 = 30;
 
 /// Certificates that end on one day are one warning.
-pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<Problem> {
+pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<CheckResult> {
     let Ok(soon) = now.checked_add((24 * CERTIFICATE_DAYS).hours()) else {
         return Vec::new();
     };
@@ -38,11 +40,12 @@ pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<Proble
         };
         let left = days_left(first, now);
         let code = if first < now { Code::CertificateExpired } else { Code::CertificateExpiring };
-        warning(
+        let problem = warning(
             code,
             format!("The server {whose} of {} {verb} {left} ({}).", and_list(&names), rfc3339(first)),
             etcdops("certs renew").args(hosts),
-        )
+        );
+        CheckResult::failed(ending.iter().map(|(seen, _)| place_of(seen)).collect(), problem)
     });
     warnings.collect()
 }

@@ -76,6 +76,10 @@ pub(crate) fn is_full(evidence: &Evidence) -> bool {
     rooms(evidence).any(|room| !room.assumed && room.size >= room.quota)
 }
 
+pub(super) fn is_nearly_full(evidence: &Evidence, seen: &MemberSeen) -> bool {
+    QuotaUse::of(evidence, seen).is_some_and(|room| room.percent(room.size) > NEARLY)
+}
+
 /// The alarm NOSPACE, or a database that raises it at the next write.
 pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
     if raised_by.is_none() && !is_full(evidence) {

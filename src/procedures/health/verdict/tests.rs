@@ -110,7 +110,7 @@ fn judge(evidence: &Evidence) -> Health {
 fn judge_in(cluster: &ClusterConfig, evidence: &Evidence) -> Health {
     let around = Circumstances { now: "2026-11-20T12:00:00Z".parse().unwrap(), inventory: true, voters: None };
     let health = verdict(evidence, cluster, around);
-    for problem in &health.problems {
+    for problem in health.report.problems() {
         assert_eq!(
             problem.hint.to_string().matches("etcdops ").count(),
             problem.hint.commands().count(),
@@ -134,7 +134,7 @@ fn service(active: &str, log: &[&str]) -> ServiceSeen {
 
 fn hints(health: &Health) -> String {
     let all: Vec<String> =
-        health.problems.iter().map(|problem| format!("{} -> {}", problem.text, problem.hint)).collect();
+        health.report.problems().map(|problem| format!("{} -> {}", problem.text, problem.hint)).collect();
     all.join("\n")
 }
 
@@ -188,8 +188,8 @@ fn silent_members_whose_units_never_became_ready_have_no_quorum() {
     }
     let health = judge(&evidence);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
-    assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-    assert_contains(&health.problems[0].hint.to_string(), "etcdops logs h1 h2 h3");
+    assert_eq!(health.problems().len(), 1, "{}", hints(&health));
+    assert_contains(&health.problems()[0].hint.to_string(), "etcdops logs h1 h2 h3");
 }
 
 #[test]
@@ -200,8 +200,13 @@ fn an_unreachable_majority_leads_to_recover_only_as_the_last_resort() {
         off.services.insert(host.to_owned(), Err(CallError::new(Fault::Timeout, "inspect", host, "timed out")));
     }
     let health = judge(&off);
-    assert_eq!((health.problems.len(), health.problems[0].code), (1, Code::MajorityUnreachable), "{}", hints(&health));
-    let offered = health.problems[0].hint.suggestions();
+    assert_eq!(
+        (health.problems().len(), health.problems()[0].code),
+        (1, Code::MajorityUnreachable),
+        "{}",
+        hints(&health)
+    );
+    let offered = health.problems()[0].hint.suggestions();
     assert_eq!((offered.len(), offered[0].argv.join(" ")), (1, "etcdops recover".to_owned()));
     assert_eq!(offered[0].when.as_deref(), Some("If they are gone for good"));
     let unknown = judge(&evidence(false, vec![silent(1), silent(2), silent(3)]));
@@ -211,11 +216,11 @@ fn an_unreachable_majority_leads_to_recover_only_as_the_last_resort() {
 #[test]
 fn what_is_stopped_is_started_before_anything_else() {
     let mut evidence = evidence(false, vec![leaderless(1), refused(2), refused(3)]);
-    assert_eq!(judge(&evidence).problems[0].hint.to_string(), "etcdops recover");
+    assert_eq!(judge(&evidence).problems()[0].hint.to_string(), "etcdops recover");
     for host in ["h2", "h3"] {
         evidence.services.insert(host.to_owned(), Ok(service("inactive", &[])));
     }
-    assert_eq!(judge(&evidence).problems[0].hint.to_string(), "etcdops start h2 h3");
+    assert_eq!(judge(&evidence).problems()[0].hint.to_string(), "etcdops start h2 h3");
     // One that has its data would stay alone.
     evidence.observed.members[0] = refused(1);
     for host in ["h1", "h2"] {
@@ -228,7 +233,7 @@ fn what_is_stopped_is_started_before_anything_else() {
         evidence.services.insert(host.to_owned(), Ok(empty));
     }
     let health = judge(&evidence);
-    assert_eq!(health.problems[0].hint.to_string(), "etcdops recover", "{}", hints(&health));
+    assert_eq!(health.problems()[0].hint.to_string(), "etcdops recover", "{}", hints(&health));
 }
 
 #[test]
@@ -246,7 +251,7 @@ fn a_member_without_its_data_is_not_started_even_if_it_is_set_to_join() {
         evidence.services.insert(host.to_owned(), Ok(stopped));
     }
     let health = judge(&evidence);
-    assert_eq!(health.problems[0].hint.to_string(), "etcdops start h2", "{}", hints(&health));
+    assert_eq!(health.problems()[0].hint.to_string(), "etcdops start h2", "{}", hints(&health));
 }
 
 #[test]
@@ -294,7 +299,7 @@ fn lag_degrades_and_warnings_do_not() {
     {
         assert!(hints(&health).contains(part), "no `{part}` in {}", hints(&health));
     }
-    assert!(health.problems.iter().all(|problem| problem.severity == Severity::Warning));
+    assert!(health.report.problems().all(|problem| problem.severity == Severity::Warning));
     assert!(hints(&health).contains("etcdops upgrade --to 3.5.35"));
 }
 
@@ -337,14 +342,14 @@ fn a_host_that_is_off_is_switched_on_and_a_member_that_never_started_is_added() 
 fn members_that_run_and_do_not_find_each_other_are_not_given_up() {
     let expired = |number| showing(Symptom::CertificateExpired, gone(number, CauseKind::Tls, "too old"));
     let all = judge(&evidence(false, vec![expired(1), expired(2), expired(3)]));
-    assert!(all.problems[0].text.contains("have expired"), "{}", hints(&all));
+    assert!(all.problems()[0].text.contains("have expired"), "{}", hints(&all));
     let mut restarted = evidence(false, vec![expired(1), expired(2), expired(3)]);
     restarted.mute = vec!["http://10.0.0.1:2379".to_owned()];
     let cut = evidence(false, vec![leaderless(1), leaderless(2), refused(3)]);
     for (evidence, part) in [(restarted, "etcdops certs renew h1 h2 h3"), (cut, "etcdops logs h1 h2")] {
         let health = judge(&evidence);
         assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
-        assert!(health.problems[0].hint.to_string().contains(part), "{}", hints(&health));
+        assert!(health.problems()[0].hint.to_string().contains(part), "{}", hints(&health));
     }
 }
 
@@ -413,5 +418,5 @@ fn without_rights_only_what_was_learned_is_said() {
     evidence.read_denied = true;
     let health = judge(&evidence);
     assert_eq!(health.verdict, ClusterVerdict::Unknown);
-    assert!(health.problems[0].hint.to_string().contains("--user"), "{}", hints(&health));
+    assert!(health.problems()[0].hint.to_string().contains("--user"), "{}", hints(&health));
 }

@@ -9,8 +9,8 @@ use crate::observe::record::LastKnown;
 #[test]
 fn hosts_that_are_off_are_switched_on_and_not_given_up() {
     let health = judge(&evidence(false, vec![leaderless(1), silent(2), silent(3)]));
-    assert_eq!(health.problems.len(), 1, "one cause, one line: {}", hints(&health));
-    let hint = &health.problems[0].hint.to_string();
+    assert_eq!(health.problems().len(), 1, "one cause, one line: {}", hints(&health));
+    let hint = &health.problems()[0].hint.to_string();
     assert!(hint.contains("If they are powered off, start one of them"), "{hint}");
 }
 
@@ -24,14 +24,14 @@ fn members_that_look_for_each_other_at_old_addresses_have_lost_nothing() {
         cluster.hosts.push(host);
     }
     let health = judge_in(&cluster, &moved);
-    let text = &health.problems[0].text;
+    let text = &health.problems()[0].text;
     assert_contains(text, "still use the peer URLs http://10.0.0.1:2380, http://10.0.0.2:2380");
-    assert_eq!(health.problems[0].hint.to_string(), "etcdops recover");
+    assert_eq!(health.problems()[0].hint.to_string(), "etcdops recover");
     for number in 1..=3 {
         cluster.hosts[number - 1].peer_url = Some(format!("http://10.0.0.{number}:2380/"));
     }
     let met = judge_in(&cluster, &moved);
-    assert!(met.problems[0].hint.to_string().contains("etcdops logs"), "{}", hints(&met));
+    assert!(met.problems()[0].hint.to_string().contains("etcdops logs"), "{}", hints(&met));
 }
 
 /// Without a quorum no start ends, so that systemd ends etcd every 90 s: the cause stays the same while no port is open.
@@ -49,8 +49,8 @@ fn a_start_that_systemd_ends_too_often_waits_for_the_other_members() {
     }
     let health = judge_in(&cluster, &evidence);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{}", hints(&health));
-    assert_contains(&health.problems[0].text, "still use the peer URLs http://10.0.0.1:2380");
-    assert_eq!(health.problems.len(), 1, "{}", hints(&health));
+    assert_contains(&health.problems()[0].text, "still use the peer URLs http://10.0.0.1:2380");
+    assert_eq!(health.problems().len(), 1, "{}", hints(&health));
 }
 
 #[test]
@@ -75,8 +75,8 @@ fn endpoints_whose_names_are_unknown_are_there_all_the_same() {
     let elsewhere: Vec<Member> = (7..=8).filter_map(|number| row(number).member).collect();
     let _ = evidence.recall(&cluster(), &elsewhere);
     let health = judge(&evidence);
-    assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-    assert_contains(&health.problems[0].text, "Cannot resolve the host name of any endpoint");
+    assert_eq!(health.problems().len(), 1, "{}", hints(&health));
+    assert_contains(&health.problems()[0].text, "Cannot resolve the host name of any endpoint");
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn certificates_that_end_on_one_day_are_one_warning() {
     let same = "2026-12-01T12:00:00Z";
     let later = ending(3, "2026-12-05T12:00:00Z");
     let health = judge(&evidence(true, vec![ending(1, same), ending(2, same), later]));
-    let reported: Vec<&str> = health.problems.iter().map(|problem| problem.text.as_str()).collect();
+    let reported: Vec<&str> = health.report.problems().map(|problem| problem.text.as_str()).collect();
     assert_eq!(
         reported,
         [
@@ -102,7 +102,7 @@ fn one_trouble_of_several_members_is_reported_once() {
         ..gone(number, CauseKind::Auth, "etcdserver: user name is empty")
     };
     let health = judge(&evidence(true, vec![row(1), denied(2), denied(3)]));
-    let reported: Vec<&str> = health.problems.iter().map(|problem| problem.text.as_str()).collect();
+    let reported: Vec<&str> = health.report.problems().map(|problem| problem.text.as_str()).collect();
     assert_eq!(reported, ["e2 and e3 are denying access: etcdserver: user name is empty."]);
 }
 
@@ -112,7 +112,7 @@ fn a_version_whose_store_misleads_3_6_is_reported_with_a_remedy() {
         let mut evidence = evidence(true, vec![row(1), row(2), row(3)]);
         evidence.observed.members[1].version = version.parse().ok();
         let mut health = judge(&evidence);
-        health.problems.retain(|problem| problem.severity == Severity::Notice);
+        health.report = health.problems().into_iter().filter(|problem| problem.severity == Severity::Notice).collect();
         assert_eq!(health.verdict, ClusterVerdict::Healthy);
         hints(&health)
     };
@@ -197,9 +197,9 @@ fn one_cause_that_hits_all_members_is_one_line_with_one_hint() {
     ] {
         let health = judge(&ended(line));
         assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
-        assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-        assert!(health.problems[0].text.contains(cause), "{}", hints(&health));
-        assert_eq!(health.problems[0].hint.to_string(), hint);
+        assert_eq!(health.problems().len(), 1, "{}", hints(&health));
+        assert!(health.problems()[0].text.contains(cause), "{}", hints(&health));
+        assert_eq!(health.problems()[0].hint.to_string(), hint);
     }
 }
 
@@ -210,9 +210,9 @@ fn one_cause_of_two_members_has_the_commands_for_both() {
     two.observed.members.remove(0);
     two.observed.quorum_proved = true;
     let health = judge(&two);
-    assert_eq!(health.problems.len(), 2, "an even number of voters is the other one: {}", hints(&health));
-    assert!(health.problems[0].text.starts_with("e2 and e3 are down: the disk was rolled back"));
-    assert_eq!(health.problems[0].hint.to_string(), "etcdops replace-member e2\netcdops replace-member e3");
+    assert_eq!(health.problems().len(), 2, "an even number of voters is the other one: {}", hints(&health));
+    assert!(health.problems()[0].text.starts_with("e2 and e3 are down: the disk was rolled back"));
+    assert_eq!(health.problems()[0].hint.to_string(), "etcdops replace-member e2\netcdops replace-member e3");
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn a_damaged_member_waits_until_the_stopped_ones_are_a_quorum_again() {
         one.services.insert(host.to_owned(), Ok(service("inactive", &[])));
     }
     let health = judge(&one);
-    assert_eq!(health.problems[0].hint.to_string(), "etcdops start h1 h2", "{}", hints(&health));
+    assert_eq!(health.problems()[0].hint.to_string(), "etcdops start h1 h2", "{}", hints(&health));
     assert_contains(&hints(&health), "Once the other members have quorum: etcdops replace-member e3");
 }
 
@@ -233,7 +233,7 @@ fn data_is_salvaged_only_if_no_copy_and_no_backup_is_whole() {
     let hint_with = |evidence: &Evidence, shelf: &Shelf| {
         let mut health = judge(evidence);
         health.with_library(evidence, shelf, now);
-        health.problems[0].hint.to_string()
+        health.problems()[0].hint.to_string()
     };
     let hint = |evidence: &Evidence| hint_with(evidence, &Shelf::default());
     let kept = Shelf { backups: vec![sample("kept", now)], broken: Vec::new() };
@@ -251,10 +251,10 @@ fn certificates_that_have_all_expired_are_one_line() {
         showing(Symptom::CertificateExpired, gone(number, CauseKind::Tls, &message))
     };
     let all = judge(&evidence(false, vec![expired(1), expired(2), expired(3)]));
-    assert_eq!(all.problems.len(), 1, "{}", hints(&all));
+    assert_eq!(all.problems().len(), 1, "{}", hints(&all));
     let some = judge(&evidence(true, vec![row(1), row(2), row(3), expired(4), expired(5)]));
-    assert_eq!(some.problems.len(), 1, "{}", hints(&some));
-    assert!(some.problems[0].hint.to_string() == "etcdops certs renew h4 h5", "{}", hints(&some));
+    assert_eq!(some.problems().len(), 1, "{}", hints(&some));
+    assert!(some.problems()[0].hint.to_string() == "etcdops certs renew h4 h5", "{}", hints(&some));
 }
 
 #[test]
@@ -263,8 +263,8 @@ fn hosts_that_the_inventory_lacks_are_one_line() {
     let mut cluster = cluster();
     cluster.hosts.push(crate::cluster::host::Host::named("h1"));
     let health = judge_in(&cluster, &evidence(true, vec![row(1), unknown(2), unknown(3)]));
-    assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-    assert_eq!(health.problems[0].text, "e2 and e3 run on hosts that are not in the inventory.");
+    assert_eq!(health.problems().len(), 1, "{}", hints(&health));
+    assert_eq!(health.problems()[0].text, "e2 and e3 run on hosts that are not in the inventory.");
 }
 
 #[test]
@@ -274,9 +274,9 @@ fn a_learner_that_was_not_promoted_is_a_notice() {
     learner.role = Some(Role::Learner);
     let health = judge(&evidence(true, vec![row(1), row(2), row(3), learner]));
     assert_eq!(health.verdict, ClusterVerdict::Healthy);
-    assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-    assert_eq!(health.problems[0].severity, Severity::Notice);
-    assert_eq!(health.problems[0].hint.to_string(), "etcdops promote-member e4");
+    assert_eq!(health.problems().len(), 1, "{}", hints(&health));
+    assert_eq!(health.problems()[0].severity, Severity::Notice);
+    assert_eq!(health.problems()[0].hint.to_string(), "etcdops promote-member e4");
 }
 
 #[test]
@@ -297,7 +297,7 @@ fn of_lost_data_the_backup_from_before_is_named() {
         let mut health = judge(&emptied);
         let shelf = Shelf { backups, broken: Vec::new() };
         health.with_library(&emptied, &shelf, at("2026-11-20T12:00:00Z"));
-        health.problems[0].hint.to_string()
+        health.problems()[0].hint.to_string()
     };
     let after = sample("after", at("2026-11-20T11:30:00Z"));
     let before = sample("before", at("2026-11-20T10:30:00Z"));
@@ -318,7 +318,7 @@ fn a_client_url_at_which_a_member_does_not_answer_is_reported_with_the_right_one
     let said = |members: Vec<MemberSeen>| {
         let health = judge(&evidence(true, members));
         assert_eq!(health.verdict, ClusterVerdict::Healthy);
-        let found = health.problems.into_iter().find(|problem| problem.text.contains("advertises"));
+        let found = health.problems().into_iter().find(|problem| problem.text.contains("advertises"));
         found.map(|problem| format!("{}\n{}", problem.text, problem.hint))
     };
     let secure = |number: u64| {
@@ -363,7 +363,7 @@ fn a_removed_member_is_a_warning_and_a_forced_start_is_critical() {
         let mut seen = evidence(true, members);
         seen.lost = Some(LastKnown { findings: vec![finding], ..record });
         let health = judge(&seen);
-        (health.problems[0].severity, health.alert)
+        (health.problems()[0].severity, health.alert)
     };
     assert_eq!(after(vec![row(1), row(2), row(3)]), (Severity::Warning, None));
     assert_eq!(after(vec![row(1)]), (Severity::Critical, Some(Alert::MembersLost)));

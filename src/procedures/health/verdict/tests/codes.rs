@@ -1,7 +1,7 @@
 use super::*;
 
 fn codes(evidence: &Evidence) -> Vec<Code> {
-    judge(evidence).problems.iter().map(|problem| problem.code).collect()
+    judge(evidence).report.problems().map(|problem| problem.code).collect()
 }
 
 fn with_third(seen: MemberSeen) -> Evidence {
@@ -44,7 +44,7 @@ fn the_wording_of_a_cause_does_not_change_the_diagnosis() {
     for kind in [CauseKind::Connect, CauseKind::Timeout, CauseKind::Tls, CauseKind::Etcd] {
         let diagnosis = |message: &str| {
             let health = judge(&evidence(false, vec![leaderless(1), gone(2, kind, message), gone(3, kind, message)]));
-            health.problems.into_iter().map(|problem| (problem.code, problem.hint)).collect::<Vec<_>>()
+            health.problems().into_iter().map(|problem| (problem.code, problem.hint)).collect::<Vec<_>>()
         };
         let misleading = "refused; its certificate has expired; the connection is accepted; not etcd";
         assert_eq!(diagnosis(misleading), diagnosis("failed"), "{kind:?}");
@@ -58,5 +58,5 @@ fn a_command_for_one_host_is_repeated_for_each_member() {
         let log = ["the member has been permanently removed from the cluster"];
         evidence.services.insert(host.to_owned(), Ok(service("failed", &log)));
     }
-    assert_eq!(judge(&evidence).problems[0].hint.to_string(), "etcdops add-member h4\netcdops add-member h5");
+    assert_eq!(judge(&evidence).problems()[0].hint.to_string(), "etcdops add-member h4\netcdops add-member h5");
 }

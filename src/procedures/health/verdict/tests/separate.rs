@@ -57,8 +57,8 @@ fn judged(cluster: &ClusterConfig, endpoints: Vec<EndpointAnswers>) -> Health {
 }
 
 fn only(health: &Health) -> (&str, Vec<String>) {
-    assert_eq!(health.problems.len(), 1, "{:#?}", health.problems);
-    let problem = &health.problems[0];
+    assert_eq!(health.problems().len(), 1, "{:#?}", health.problems());
+    let problem = health.report.problems().next().unwrap();
     (&problem.text, problem.hint.lines().map(|line| line.to_string()).collect())
 }
 
@@ -76,7 +76,7 @@ fn a_member_that_was_restored_alone_is_one_line_with_its_cure() {
     let (text, hint) = only(&health);
     assert_contains(text, "etcd-3 has become a separate cluster (21 keys, revision 22)");
     assert_eq!(hint[0], "etcdops replace-member etcd-3");
-    assert_eq!((health.verdict, health.problems[0].severity), (ClusterVerdict::Degraded, Severity::Critical));
+    assert_eq!((health.verdict, health.problems()[0].severity), (ClusterVerdict::Degraded, Severity::Critical));
     assert_eq!((health.quorum.voters, health.quorum.healthy), (3, 2));
     assert_eq!(health.state(), "split: etcd-3 on its own");
 }
@@ -90,7 +90,7 @@ fn an_empty_cluster_started_by_a_package_on_a_spare_host_is_a_warning() {
     let (text, hint) = only(&health);
     assert!(text.contains("etcd-4 runs a separate cluster (0 keys"), "{text}");
     assert_eq!(hint, ["etcdops stop etcd-4", "etcdops add-member etcd-4"]);
-    assert_eq!((health.verdict, health.problems[0].severity), (ClusterVerdict::Healthy, Severity::Warning));
+    assert_eq!((health.verdict, health.problems()[0].severity), (ClusterVerdict::Healthy, Severity::Warning));
 }
 
 #[test]

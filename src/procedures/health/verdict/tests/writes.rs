@@ -28,10 +28,10 @@ fn a_full_database_is_said_first_and_its_hint_can_be_pasted() {
     let health = judge(&full);
     assert_eq!(health.verdict, ClusterVerdict::Degraded);
     assert_eq!(health.state(), "refuses all writes: database full");
-    assert_eq!(health.problems.len(), 1, "{}", hints(&health));
-    assert_eq!(health.problems[0].severity, Severity::Critical);
-    assert!(health.problems[0].text.contains("raised by e2"), "{}", hints(&health));
-    assert_eq!(health.problems[0].hint.to_string(), "etcdops defrag --compact");
+    assert_eq!(health.problems().len(), 1, "{}", hints(&health));
+    assert_eq!(health.problems()[0].severity, Severity::Critical);
+    assert!(health.problems()[0].text.contains("raised by e2"), "{}", hints(&health));
+    assert_eq!(health.problems()[0].hint.to_string(), "etcdops defrag --compact");
 }
 
 #[test]
@@ -53,15 +53,15 @@ fn an_alarm_that_is_left_over_is_only_taken_back() {
     let mut left = sized(122_880, 100_000);
     left.alarms = vec![alarm("NOSPACE", None)];
     let health = judge(&left);
-    assert_eq!(health.problems[0].code, Code::AlarmStale);
-    assert_eq!(health.problems[0].hint.lines().count(), 1, "{}", hints(&health));
-    assert!(health.problems[0].hint.to_string().ends_with("etcdops alarms disarm"), "{}", hints(&health));
+    assert_eq!(health.problems()[0].code, Code::AlarmStale);
+    assert_eq!(health.problems()[0].hint.lines().count(), 1, "{}", hints(&health));
+    assert!(health.problems()[0].hint.to_string().ends_with("etcdops alarms disarm"), "{}", hints(&health));
 }
 
 #[test]
 fn a_database_that_is_nearly_full_is_one_warning_with_numbers() {
     let health = judge(&sized(QUOTA * 9 / 10, QUOTA * 89 / 100));
-    assert_eq!((health.verdict, health.problems.len()), (ClusterVerdict::Healthy, 1));
+    assert_eq!((health.verdict, health.problems().len()), (ClusterVerdict::Healthy, 1));
     let said = hints(&health);
     for part in [
         "e1, e2 and e3 is 89% full",
@@ -71,7 +71,7 @@ fn a_database_that_is_nearly_full_is_one_warning_with_numbers() {
         assert!(said.contains(part), "no `{part}` in {said}");
     }
     let roomy = judge(&sized(QUOTA / 2, QUOTA / 2));
-    assert_eq!(roomy.problems, []);
+    assert_eq!(roomy.problems(), []);
     assert_eq!(roomy.writes.accepted, Some(true));
 }
 
@@ -91,8 +91,8 @@ fn a_version_that_reports_no_alarms_leaves_it_open() {
     let health = judge(&silent);
     assert_eq!(health.verdict, ClusterVerdict::Healthy);
     assert_eq!(health.writes.accepted, None);
-    assert_eq!(health.problems[0].severity, Severity::Notice, "{}", hints(&health));
-    let hint = &health.problems[0].hint.to_string();
+    assert_eq!(health.problems()[0].severity, Severity::Notice, "{}", hints(&health));
+    let hint = &health.problems()[0].hint.to_string();
     assert!(hint.starts_with("ETCDCTL_API=3 etcdctl ") && hint.ends_with(" alarm list"), "{hint}");
 }
 

@@ -1,0 +1,192 @@
+//! One health check: the examination of the cluster, and what the records of this machine add to it.
+
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+
+use super::backups::LibraryReading;
+use super::{LATE, Mode};
+use crate::base::duration::Span;
+use crate::cluster::host::Host;
+use crate::findings::{Check, CheckResult, Gap, Outcome};
+use crate::observe::losses::Lost;
+use crate::observe::record::LastKnown;
+use crate::observe::{Depth, Evidence};
+use crate::procedures::health::examine::{self, Examined, HostAnswer, Request};
+use crate::procedures::health::leftovers::{self, LeftOnHost};
+use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::procedures::maintenance::old_copies;
+use crate::procedures::recovery::rehearsal::Rehearsal;
+use crate::session::remembered::{self, last_record};
+use crate::session::settings::Settings;
+use crate::session::{Context, failed_starts, folders, marked_runs, stopped_run, unfenced, visited_hosts};
+use crate::transport::Transport;
+
+/// `--watch` inspects the hosts of a healthy cluster at most this often, because each inspection runs a script as root.
+const INSPECT_EVERY: Duration = Duration::from_secs(10);
+
+/// What one round of `--watch` passes on to the next.
+#[derive(Default)]
+pub(super) struct Rounds {
+    pub(super) library: LibraryReading,
+    /// The last inspection, with the hosts that responded. It is kept only while the cluster is healthy.
+    inspected: Option<(Instant, Vec<HostAnswer>)>,
+}
+
+/// Runs every check once.
+pub(super) async fn examine(
+    context: &Context,
+    settings: &Settings,
+    transport: &dyn Transport,
+    bound: Span,
+    rounds: &mut Rounds,
+    mode: Mode,
+) -> (Evidence, Health) {
+    let started = Instant::now();
+    let remaining = || Span(bound.0.saturating_sub(started.elapsed()));
+    let cluster = &settings.cluster;
+    rounds.library.look(settings);
+    let (asked, verbose) = (mode != Mode::InFleet, context.ui.manner.verbose > 0);
+    let (suspects, others) = hosts_by_suspicion(settings, asked, verbose);
+    let before = last_record(&cluster.name);
+    // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
+    let is_explained = |before: &LastKnown, lost: &Lost| {
+        mode == Mode::Accepting || settings.file.is_none() || remembered::is_explained(context, before, lost)
+    };
+    let (healthy, is_healthy) = watch::channel(None);
+    let progress = |_: &Evidence, health: &Health, _: &[String]| {
+        healthy.send_replace(Some(health.verdict == ClusterVerdict::Healthy));
+    };
+    let recent = rounds.inspected.take().filter(|(at, _)| at.elapsed() < INSPECT_EVERY);
+    let request = Request {
+        inventory: settings.file.is_some(),
+        no_hosts: (!asked).then_some("--all"),
+        inspected: recent.as_ref().map_or(&[][..], |(_, hosts)| hosts),
+        deep: mode == Mode::Deep,
+        before: before.as_ref(),
+        is_explained: &is_explained,
+        progress: Some(&progress),
+        ..Request::new(bound, Depth::Thorough)
+    };
+    let (Examined { evidence, mut health, mut hosts, record }, mut left, early, old_copies) = tokio::join!(
+        examine::examine(cluster, transport, request),
+        leftovers::ask(&suspects, transport, bound),
+        leftovers_unless_healthy(&others, transport, bound, is_healthy),
+        old_copies::ask(if verbose { &suspects[..] } else { &[] }, transport, bound, false)
+    );
+    if mode == Mode::Accepting {
+        accept(context, settings, &evidence);
+    } else if let Some(record) = &record {
+        remembered::save(context, before.as_ref(), record);
+    }
+    if health.verdict != ClusterVerdict::Healthy {
+        left.extend(match early {
+            Some(early) => early,
+            None => leftovers::ask(&others, transport, remaining()).await,
+        });
+    } else if mode == Mode::Again {
+        hosts.retain(|(host, answer)| answer.is_ok() && !has_findings(&health, host));
+        rounds.inspected = Some((recent.map_or(started, |(at, _)| at), hosts));
+    }
+    health.add(old_copies::problems(&old_copies));
+    add_backups(context, settings, &evidence, &mut health, &mut rounds.library, remaining()).await;
+    add_runs(context, settings, transport, (&evidence, &mut health), &left, asked).await;
+    (evidence, health)
+}
+
+fn has_findings(health: &Health, host: &str) -> bool {
+    let mut results = health.report.results.iter();
+    results.any(|result| {
+        matches!(result.outcome, Outcome::Failed(_) | Outcome::NotChecked(Gap::Failed(_)))
+            && result.hosts.iter().any(|own| own == host)
+    })
+}
+
+/// The hosts on which runs may have left something, and the other hosts. The search costs a second SSH round trip.
+fn hosts_by_suspicion(settings: &Settings, asked: bool, verbose: bool) -> (Vec<&Host>, Vec<&Host>) {
+    let cluster = &settings.cluster;
+    let mut visited = visited_hosts::hosts(&cluster.name);
+    visited.extend(unfenced::hosts(&cluster.name));
+    let hosts = cluster.hosts.iter().filter(|_| asked && settings.file.is_some());
+    hosts.partition(|host| verbose || visited.contains(&host.name))
+}
+
+/// Searches the hosts for leftovers of runs as soon as the cluster turns out to be unhealthy or slow to respond.
+async fn leftovers_unless_healthy(
+    hosts: &[&Host],
+    transport: &dyn Transport,
+    bound: Span,
+    mut is_healthy: watch::Receiver<Option<bool>>,
+) -> Option<Vec<LeftOnHost>> {
+    let started = Instant::now();
+    let _ = tokio::time::timeout(LATE.min(bound.0 / 3), is_healthy.changed()).await;
+    if *is_healthy.borrow() == Some(true) {
+        return None;
+    }
+    let remaining = Span(bound.0.saturating_sub(started.elapsed()));
+    tokio::select! {
+        found = leftovers::ask(hosts, transport, remaining) => Some(found),
+        _ = is_healthy.wait_for(|healthy| *healthy == Some(true)) => None,
+    }
+}
+
+/// Replaces the placeholder that `examine` has for a check of this machine's records.
+fn begin(health: &mut Health, check: Check) {
+    health.report.results.retain(|result| result.check != check || !matches!(result.outcome, Outcome::NotChecked(_)));
+    health.report.add([CheckResult::of_cluster(check, Outcome::Passed)]);
+}
+
+async fn add_backups(
+    context: &Context,
+    settings: &Settings,
+    evidence: &Evidence,
+    health: &mut Health,
+    library: &mut LibraryReading,
+    remaining: Span,
+) {
+    begin(health, Check::Backups);
+    health.add(library.problems(context, settings, &evidence.observed, remaining.0).await);
+    if let Some(found) = &library.found {
+        health.with_library(evidence, found, context.now());
+    }
+    health.rehearsed = Rehearsal::read(&folders::rehearsals(), &settings.cluster.name);
+    if let Some(rehearsed) = &health.rehearsed {
+        let problems = rehearsed.problems(context.now());
+        health.add(problems);
+    }
+    health.defer_backups();
+}
+
+async fn add_runs(
+    context: &Context,
+    settings: &Settings,
+    transport: &dyn Transport,
+    (evidence, health): (&Evidence, &mut Health),
+    left: &[LeftOnHost],
+    asked: bool,
+) {
+    let name = &settings.cluster.name;
+    begin(health, Check::Runs);
+    if health.verdict != ClusterVerdict::Healthy {
+        health.add(leftovers::unanswered_host(left, &evidence.observed));
+    }
+    visited_hosts::forget_clean(name, left);
+    let marked = marked_runs::find(context, left, transport).await;
+    health.add(leftovers::problems(left, &|run| marked_runs::commands(&marked, run)));
+    health.add(unfenced::problems(settings, &evidence.observed, left));
+    failed_starts::replace_advice(context, name, health);
+    marked_runs::put_first(health, &marked);
+    if asked {
+        health.add(stopped_run::problem(context, name, &marked).into_iter().collect());
+    }
+}
+
+fn accept(context: &Context, settings: &Settings, evidence: &Evidence) {
+    let ui = &context.ui;
+    let name = &settings.cluster.name;
+    if remembered::accept(context, settings, &evidence.observed, evidence.keys()) {
+        ui.say(&format!("Accepted the current state of {name}."));
+    } else {
+        ui.warn(&format!("cannot accept the state of {name}: no member reports the cluster ID and member list"));
+    }
+}

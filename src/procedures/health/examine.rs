@@ -1,0 +1,181 @@
+//! Examines a cluster: queries etcd and the hosts in parallel, and runs every check on the answers.
+//!
+//! `health` prints the result, and the guards of a run are evaluated against it.
+
+mod coverage;
+mod hosts;
+mod member_list;
+
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+
+use self::hosts::Inspection;
+pub use self::hosts::{HostAnswer, host_gap};
+use self::member_list::MemberListTap;
+use super::verdict::{Circumstances, Health, verdict};
+use super::{data_disks, next_start};
+use crate::base::duration::Span;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Member;
+use crate::cluster::observed::Standing;
+use crate::findings::Gap;
+use crate::host::service::ServiceSeen;
+use crate::observe::compare::compare;
+use crate::observe::losses::{LookResult, Lost};
+use crate::observe::record::LastKnown;
+use crate::observe::{Depth, Evidence, observe_with_evidence};
+use crate::transport::Transport;
+
+/// How long the inspection of hosts waits for the member list. After that, it uses the last known list.
+const MEMBER_LIST_WAIT: Duration = Duration::from_secs(1);
+
+/// Receives the result so far, and the hosts that have not responded yet.
+pub type Progress<'a> = &'a dyn Fn(&Evidence, &Health, &[String]);
+
+/// What to examine, and what the caller knows already. Start from `Request::new`.
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    /// The time limit of the whole examination.
+    pub limit: Span,
+    /// `Brief` does not wait long for a member that is down, or for its host.
+    pub depth: Depth,
+    /// The hosts come from an inventory. Otherwise they are guessed from endpoints, and are not inspected.
+    pub inventory: bool,
+    /// Why no host is inspected. `--no-ssh` needs no entry, because the transport reports it.
+    pub no_hosts: Option<&'a str>,
+    /// Hosts that are declared dead. They are not inspected.
+    pub dead: &'a [String],
+    /// Recent answers of hosts, which are used instead of a new inspection.
+    pub inspected: &'a [HostAnswer],
+    /// Compare the members' hashes even if nothing suggests a difference.
+    pub deep: bool,
+    /// The last known state of the cluster.
+    pub before: Option<&'a LastKnown>,
+    /// Whether a run explains a loss since that state.
+    pub is_explained: &'a dyn Fn(&LastKnown, &Lost) -> bool,
+    /// Called once etcd has been queried, and again whenever a host responds.
+    pub progress: Option<Progress<'a>>,
+}
+
+impl Request<'_> {
+    /// An examination of all hosts of an inventory, without a last known state.
+    pub fn new(limit: Span, depth: Depth) -> Self {
+        Self {
+            limit,
+            depth,
+            inventory: true,
+            no_hosts: None,
+            dead: &[],
+            inspected: &[],
+            deep: false,
+            before: None,
+            is_explained: &|_, _| false,
+            progress: None,
+        }
+    }
+}
+
+/// The result of an examination.
+#[derive(Clone, Debug)]
+pub struct Examined {
+    pub evidence: Evidence,
+    /// Its report has at least one result for every check.
+    pub health: Health,
+    /// One answer for each host of the cluster.
+    pub hosts: Vec<HostAnswer>,
+    /// The new last known state, which the caller may save. `None`: no member reported the member list.
+    pub record: Option<LastKnown>,
+}
+
+/// What etcd itself reports.
+struct EtcdState {
+    evidence: Evidence,
+    record: Option<LastKnown>,
+    around: Circumstances,
+}
+
+/// Examines the cluster within the time limit. Boxed, so that the future is not compiled again for each caller.
+pub fn examine<'a>(
+    cluster: &'a ClusterConfig,
+    transport: &'a dyn Transport,
+    request: Request<'a>,
+) -> LocalBoxFuture<'a, Examined> {
+    Box::pin(async move {
+        let mut inspection = Inspection::new(cluster, transport, request);
+        let (tap, first_list) = MemberListTap::new(cluster, transport);
+        let mut etcd = Box::pin(query_etcd(cluster, &tap, request));
+        let last_known = || request.before.map(|record| record.members.clone()).unwrap_or_default();
+        let mut finished = None;
+        let members = tokio::select! {
+            biased;
+            state = &mut etcd => {
+                finished = Some(state);
+                last_known()
+            }
+            Ok(members) = first_list => members,
+            () = transport.pause(MEMBER_LIST_WAIT.min(request.limit.0 / 5)) => last_known(),
+        };
+        let state = if let Some(state) = finished {
+            state
+        } else {
+            inspection.start(&members);
+            inspection.during(etcd).await
+        };
+        // The first list may have been outdated, or that of a separate cluster.
+        let listed: Vec<Member> =
+            state.evidence.observed.members.iter().filter_map(|seen| seen.member.clone()).collect();
+        inspection.start(if listed.is_empty() { &members } else { &listed });
+        loop {
+            if let Some(progress) = request.progress {
+                let (evidence, health) = judge(cluster, &state, &inspection.answers());
+                progress(&evidence, &health, &inspection.awaited());
+            }
+            if !inspection.advance(&state.evidence).await {
+                break;
+            }
+        }
+        let hosts = inspection.answers();
+        let (evidence, health) = judge(cluster, &state, &hosts);
+        Examined { evidence, health, hosts, record: state.record }
+    })
+}
+
+async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request: Request<'_>) -> EtcdState {
+    let started = transport.now();
+    let remaining = || Span(request.limit.0.saturating_sub(transport.now().duration_since(started).unsigned_abs()));
+    let mut evidence = observe_with_evidence(cluster, transport, request.limit, request.depth).await;
+    let voters = evidence.recall(cluster, request.before.map_or(&[][..], |record| &record.members));
+    let seen = LookResult { cluster, observed: &evidence.observed, keys: evidence.keys(), now: transport.now() };
+    let record = LastKnown::after(request.before, &seen, request.is_explained);
+    evidence.lost = record.clone().filter(|record| !record.findings.is_empty());
+    evidence.compared = compare(&evidence, cluster, transport, remaining(), request.deep).await;
+    let around = Circumstances { now: transport.now(), inventory: request.inventory, voters };
+    EtcdState { evidence, record, around }
+}
+
+/// Runs every check. Pure.
+fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> (Evidence, Health) {
+    let answered = answers.iter().filter_map(|(host, answer)| Some((host.clone(), answer.as_ref().ok()?.clone())));
+    let hosts: Vec<(String, ServiceSeen)> = answered.collect();
+    let gaps = answers.iter().filter_map(|(host, answer)| Some((host.as_str(), answer.as_ref().err()?)));
+    let gaps: Vec<(&str, &Gap)> = gaps.collect();
+    let evidence = with_services(state.evidence.clone(), &hosts);
+    let observed = &evidence.observed;
+    let mut health = verdict(&evidence, cluster, state.around);
+    health.report.add(next_start::check(cluster, observed, &hosts));
+    health.report.add(data_disks::check(cluster, observed, &hosts));
+    coverage::complete(&mut health, &evidence, &hosts, &gaps);
+    (evidence, health)
+}
+
+/// Adds the services of unhealthy members, which explain their state. A brief query does not collect them.
+fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceSeen)]) -> Evidence {
+    for (host, service) in hosts {
+        let is_unhealthy = evidence.observed.on_host(host).is_some_and(|seen| seen.standing != Standing::Healthy);
+        if is_unhealthy && !matches!(evidence.services.get(host), Some(Ok(_))) {
+            evidence.services.insert(host.clone(), Ok(service.clone()));
+        }
+    }
+    evidence
+}

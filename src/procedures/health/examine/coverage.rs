@@ -1,0 +1,148 @@
+//! Says for every check where it passed and where it could not run. The failures are in the report already.
+
+use crate::cluster::observed::{CauseKind, MemberSeen, Standing};
+use crate::findings::{Check, CheckResult, Gap, Outcome};
+use crate::host::service::ServiceSeen;
+use crate::observe::Evidence;
+use crate::op::comparison::{place_of, votes};
+use crate::procedures::health::verdict::{ClusterVerdict, Health};
+
+/// Completes the report, so that every check has at least one result.
+pub(super) fn complete(
+    health: &mut Health,
+    evidence: &Evidence,
+    hosts: &[(String, ServiceSeen)],
+    gaps: &[(&str, &Gap)],
+) {
+    for &check in Check::ALL {
+        let whole = |outcome| vec![CheckResult::of_cluster(check, outcome)];
+        let members = |outcome: &dyn Fn(&MemberSeen) -> Outcome| on_members(check, evidence, outcome);
+        let results = match check {
+            Check::Quorum if health.verdict == ClusterVerdict::NoQuorum => Vec::new(),
+            Check::Quorum => whole(passed_if(evidence.observed.quorum_proved, || no_read(evidence))),
+            Check::Members | Check::Certificates | Check::DatabaseSize | Check::Consistency | Check::Versions => {
+                members(&|_| Outcome::Passed)
+            }
+            Check::Membership => whole(passed_if(evidence.observed.member_list_known, || no_status(evidence))),
+            Check::Alarms => whole(alarms(evidence)),
+            Check::Writes => whole(Outcome::NotChecked(Gap::NotRequested("needs --try-write".to_owned()))),
+            Check::Hashes => hashes(evidence),
+            Check::DataLoss => whole(passed_if(evidence.observed.read_revision.is_some(), || no_read(evidence))),
+            Check::PeerLinks | Check::Configuration | Check::DataFiles | Check::DiskSpace => {
+                on_hosts(check, evidence, hosts, gaps)
+            }
+            Check::Runs | Check::Backups => {
+                whole(Outcome::NotChecked(Gap::NotRequested("needs the records of this machine".to_owned())))
+            }
+        };
+        health.report.add(results);
+        if health.report.of(check).next().is_none() {
+            health.report.add(whole(Outcome::NotChecked(Gap::NotRequested("nothing to check".to_owned()))));
+        }
+    }
+}
+
+fn passed_if(passed: bool, gap: impl FnOnce() -> Gap) -> Outcome {
+    if passed { Outcome::Passed } else { Outcome::NotChecked(gap()) }
+}
+
+/// The rows of members. Without a member list, every endpoint may be a member.
+fn members(evidence: &Evidence) -> impl Iterator<Item = &MemberSeen> {
+    let observed = &evidence.observed;
+    observed.members.iter().filter(|seen| seen.member.is_some() || !observed.member_list_known)
+}
+
+fn has_status(seen: &MemberSeen) -> bool {
+    seen.raft_term.is_some()
+}
+
+fn is_denied(seen: &MemberSeen) -> bool {
+    seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth)
+}
+
+fn denied() -> Gap {
+    Gap::Failed("etcd denied access".to_owned())
+}
+
+fn silent() -> Gap {
+    Gap::Failed("no status from etcd".to_owned())
+}
+
+fn no_status(evidence: &Evidence) -> Gap {
+    if members(evidence).any(is_denied) { denied() } else { silent() }
+}
+
+fn no_read(evidence: &Evidence) -> Gap {
+    if evidence.read_denied {
+        denied()
+    } else if members(evidence).any(has_status) {
+        Gap::Failed("no linearizable read succeeded".to_owned())
+    } else {
+        no_status(evidence)
+    }
+}
+
+/// A check of each member's status.
+fn on_members(check: Check, evidence: &Evidence, outcome: &dyn Fn(&MemberSeen) -> Outcome) -> Vec<CheckResult> {
+    if !members(evidence).any(has_status) {
+        return vec![CheckResult::of_cluster(check, Outcome::NotChecked(no_status(evidence)))];
+    }
+    let result = |seen: &MemberSeen| {
+        let outcome = match (has_status(seen), is_denied(seen)) {
+            // An unhealthy member has a problem, which may be reported for the cluster as a whole.
+            _ if check == Check::Members && seen.standing != Standing::Healthy => return None,
+            (true, _) => outcome(seen),
+            (false, true) => Outcome::NotChecked(denied()),
+            (false, false) => Outcome::NotChecked(silent()),
+        };
+        Some(CheckResult::of_host(check, &place_of(seen), outcome))
+    };
+    members(evidence).filter_map(result).collect()
+}
+
+/// Every member reports all alarms of the cluster.
+fn alarms(evidence: &Evidence) -> Outcome {
+    if !members(evidence).any(has_status) {
+        return Outcome::NotChecked(no_status(evidence));
+    }
+    let reported = members(evidence).any(|seen| seen.alarms.is_some());
+    passed_if(reported, || Gap::Unavailable("etcd 3.3 needs --try-write".to_owned()))
+}
+
+fn hashes(evidence: &Evidence) -> Vec<CheckResult> {
+    let Some(compared) = &evidence.compared else {
+        let gap = Gap::NotRequested("needs --deep".to_owned());
+        return vec![CheckResult::of_cluster(Check::Hashes, Outcome::NotChecked(gap))];
+    };
+    // Learners report no hash.
+    let voters: Vec<String> = members(evidence).filter(|seen| votes(seen)).map(place_of).collect();
+    let verified = compared.verified_among(&voters);
+    let equal = verified.groups.iter().filter(|_| !compared.differs()).flat_map(|group| &group.places);
+    let passed = equal.map(|place| CheckResult::of_host(Check::Hashes, place, Outcome::Passed));
+    let unknown = verified.unknown.iter();
+    let gap = |why: &String| Outcome::NotChecked(Gap::Failed(why.clone()));
+    passed.chain(unknown.map(|(place, why)| CheckResult::of_host(Check::Hashes, place, gap(why)))).collect()
+}
+
+/// The gaps of a check on hosts. The check itself reports on the hosts that responded.
+fn on_hosts(
+    check: Check,
+    evidence: &Evidence,
+    hosts: &[(String, ServiceSeen)],
+    gaps: &[(&str, &Gap)],
+) -> Vec<CheckResult> {
+    let observed = &evidence.observed;
+    let not_listed = Gap::Unavailable("not in the inventory".to_owned());
+    let first = gaps.first().map_or(&not_listed, |(_, gap)| *gap);
+    if hosts.is_empty() && matches!(first, Gap::Unavailable(_)) && gaps.iter().all(|(_, gap)| *gap == first) {
+        return vec![CheckResult::of_cluster(check, Outcome::NotChecked(first.clone()))];
+    }
+    let of_host = |(host, gap): &(&str, &Gap)| {
+        let is_spare = observed.on_host(host).is_none() && observed.member_list_known;
+        let gap = if is_spare { Gap::NotRequested(format!("spare host, {}", gap.reason())) } else { (*gap).clone() };
+        CheckResult::of_host(check, host, Outcome::NotChecked(gap))
+    };
+    let strangers = observed.members.iter().filter(|seen| seen.member.is_some() && seen.host.is_none());
+    let of_stranger = |seen| CheckResult::of_host(check, &place_of(seen), Outcome::NotChecked(not_listed.clone()));
+    gaps.iter().map(of_host).chain(strangers.map(of_stranger)).collect()
+}

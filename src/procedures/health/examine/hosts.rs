@@ -1,0 +1,174 @@
+//! Inspects the hosts in parallel, with one SSH round trip each. A host without an answer has a reason instead.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::FuturesUnordered;
+use jiff::Timestamp;
+
+use super::Request;
+use crate::base::duration::Span;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Member;
+use crate::cluster::observed::{Standing, Symptom};
+use crate::findings::Gap;
+use crate::host::service::ServiceSeen;
+use crate::observe::{Depth, Evidence};
+use crate::op::{self, CallError, Fault};
+use crate::transport::{SUSPICIOUS, Transport, ask_host};
+
+/// How long a thorough examination waits for a host without a member.
+const SPARE_WAIT: Duration = Duration::from_secs(2);
+
+/// How long a brief examination waits for a host whose member does not respond.
+const DOWN_WAIT: Duration = Duration::from_secs(1);
+
+/// A host with its service, or with the reason why it was not inspected.
+pub type HostAnswer = (String, Result<ServiceSeen, Gap>);
+
+/// The gap that a failed query to a host leaves. `limit` is the time limit that the operator knows.
+pub fn host_gap(error: &CallError, limit: Span) -> Gap {
+    match error.fault {
+        Fault::Timeout | Fault::Silent => timed_out(limit.0),
+        Fault::Unsupported => Gap::Unavailable(error.message.clone()),
+        _ => Gap::Failed(error.message.clone()),
+    }
+}
+
+fn timed_out(limit: Duration) -> Gap {
+    let seconds = format!("{:.1}", limit.as_secs_f64());
+    Gap::Failed(format!("SSH timed out after {}s", seconds.trim_end_matches(".0")))
+}
+
+/// The one query that a host gets. `members` has the peer URLs that it should be able to reach.
+async fn inspect(
+    host: &str,
+    _cluster: &ClusterConfig,
+    _members: &[Member],
+    transport: &dyn Transport,
+    timeout: Span,
+) -> Result<ServiceSeen, CallError> {
+    ask_host(host, op::InspectForUpgrade, transport, timeout).await
+}
+
+/// The inspection of all hosts of a cluster.
+pub(super) struct Inspection<'a> {
+    cluster: &'a ClusterConfig,
+    transport: &'a dyn Transport,
+    request: Request<'a>,
+    started: Timestamp,
+    /// The hosts that are queried.
+    wanted: Vec<&'a str>,
+    /// The peer URLs of the member list that the queries are based on. `None`: no query was sent yet.
+    peer_urls: Option<BTreeSet<String>>,
+    pending: FuturesUnordered<LocalBoxFuture<'a, HostAnswer>>,
+    answers: BTreeMap<String, Result<ServiceSeen, Gap>>,
+}
+
+impl<'a> Inspection<'a> {
+    /// Opens the SSH connections, but sends nothing yet.
+    pub(super) fn new(cluster: &'a ClusterConfig, transport: &'a dyn Transport, request: Request<'a>) -> Self {
+        let no_hosts = (!request.inventory).then_some("no inventory");
+        let no_hosts = no_hosts.or(request.no_hosts).or((!transport.reaches_hosts()).then_some("--no-ssh"));
+        let mut answers: BTreeMap<_, _> = request.inspected.iter().cloned().collect();
+        for host in &cluster.hosts {
+            if let Some(reason) = no_hosts.or(request.dead.contains(&host.name).then_some("declared dead")) {
+                answers.insert(host.name.clone(), Err(Gap::Unavailable(reason.to_owned())));
+            }
+        }
+        let names = cluster.hosts.iter().map(|host| host.name.as_str());
+        let wanted: Vec<&str> = names.filter(|host| !answers.contains_key(*host)).collect();
+        transport.expect(&wanted);
+        let pending = FuturesUnordered::new();
+        Self { cluster, transport, request, started: transport.now(), wanted, peer_urls: None, pending, answers }
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.transport.now().duration_since(self.started).unsigned_abs()
+    }
+
+    /// Sends the queries. They are sent again only if `members` has new peer URLs and there is enough time left.
+    pub(super) fn start(&mut self, members: &[Member]) {
+        let peer_urls: BTreeSet<String> = members.iter().flat_map(|member| member.peer_urls.clone()).collect();
+        let (limit, transport, cluster) = (self.request.limit, self.transport, self.cluster);
+        let remaining = limit.0.saturating_sub(self.elapsed());
+        if self.peer_urls.as_ref().is_some_and(|sent| peer_urls.is_subset(sent) || remaining < limit.0 / 2) {
+            return;
+        }
+        self.peer_urls = Some(peer_urls);
+        self.pending.clear();
+        for &host in &self.wanted {
+            self.answers.remove(host);
+            let members = members.to_vec();
+            self.pending.push(Box::pin(async move {
+                let answer = inspect(host, cluster, &members, transport, Span(remaining)).await;
+                (host.to_owned(), answer.map_err(|error| host_gap(&error, limit)))
+            }));
+        }
+    }
+
+    /// Collects answers until `work` is done.
+    pub(super) async fn during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        loop {
+            tokio::select! {
+                biased;
+                Some((host, answer)) = self.pending.next() => {
+                    self.answers.insert(host, answer);
+                }
+                done = &mut work => return done,
+            }
+        }
+    }
+
+    /// The hosts that have not responded yet.
+    pub(super) fn awaited(&self) -> Vec<String> {
+        let open = self.wanted.iter().filter(|host| !self.answers.contains_key(**host));
+        open.map(|host| (*host).to_owned()).collect()
+    }
+
+    /// Waits for the next answer. Returns whether more answers are expected.
+    pub(super) async fn advance(&mut self, evidence: &Evidence) -> bool {
+        let awaited = self.awaited();
+        if !awaited.is_empty() {
+            let timeouts: Option<Vec<Duration>> =
+                awaited.iter().map(|host| self.short_timeout(host, evidence)).collect();
+            let timeout = timeouts.and_then(|timeouts| timeouts.into_iter().max());
+            let (left, transport) = (timeout.map(|timeout| timeout.saturating_sub(self.elapsed())), self.transport);
+            let answer = tokio::select! {
+                biased;
+                answer = self.pending.next() => answer,
+                () = transport.pause(left.unwrap_or_default()), if left.is_some() => None,
+            };
+            if let Some((host, answer)) = answer {
+                self.answers.insert(host, answer);
+            } else {
+                let gap = timed_out(timeout.unwrap_or(self.request.limit.0).max(DOWN_WAIT));
+                self.answers.extend(awaited.into_iter().map(|host| (host, Err(gap.clone()))));
+            }
+        }
+        !self.awaited().is_empty()
+    }
+
+    /// The timeout of a host that does not get the whole time limit.
+    fn short_timeout(&self, host: &str, evidence: &Evidence) -> Option<Duration> {
+        let is_brief = self.request.depth == Depth::Brief;
+        let Some(seen) = evidence.observed.on_host(host) else {
+            return evidence.observed.member_list_known.then_some(if is_brief { Duration::ZERO } else { SPARE_WAIT });
+        };
+        // A host that refuses the connection is up.
+        let is_down = seen.standing == Standing::Unreachable && seen.symptom() != Some(Symptom::ConnectionRefused);
+        let was_down = self.transport.silent_for(&seen.endpoint) >= SUSPICIOUS + self.elapsed();
+        (is_brief && is_down).then_some(if was_down { Duration::ZERO } else { DOWN_WAIT })
+    }
+
+    /// One answer for each host, in the order of the inventory.
+    pub(super) fn answers(&self) -> Vec<HostAnswer> {
+        let waiting = || Err(Gap::Unavailable("no response yet".to_owned()));
+        let names = self.cluster.hosts.iter().map(|host| &host.name);
+        names.map(|host| (host.clone(), self.answers.get(host).cloned().unwrap_or_else(waiting))).collect()
+    }
+}

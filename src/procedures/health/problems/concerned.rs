@@ -1,0 +1,33 @@
+//! The hosts that a problem is about, for problems that are derived from the evidence as a whole.
+
+use super::space;
+use crate::cluster::observed::{MemberSeen, Role, Standing};
+use crate::cluster::version::Version;
+use crate::findings::problem::Code;
+use crate::observe::Evidence;
+use crate::op::comparison::{Comparison, place_of};
+
+/// The hosts, or the endpoints of members without a host. Empty: the problem is about the cluster as a whole.
+pub(super) fn hosts(evidence: &Evidence, code: Code) -> Vec<String> {
+    let members = |is_affected: &dyn Fn(&MemberSeen) -> bool| -> Vec<String> {
+        let rows = evidence.observed.members.iter();
+        rows.filter(|seen| seen.member.is_some() && is_affected(seen)).map(place_of).collect()
+    };
+    match code {
+        Code::DataDiffers => {
+            let majority = evidence.compared.as_ref().and_then(Comparison::majority);
+            majority.iter().flat_map(|(_, others)| *others).flat_map(|group| group.places.clone()).collect()
+        }
+        Code::SplitBrain | Code::ForeignCluster | Code::UnconfiguredEtcd => {
+            let separate = evidence.separate.iter();
+            separate.map(|found| found.host.clone().unwrap_or_else(|| found.endpoint.clone())).collect()
+        }
+        Code::DatabaseNearlyFull => members(&|seen| space::is_nearly_full(evidence, seen)),
+        Code::MemberNotInInventory => members(&|seen| seen.host.is_none()),
+        Code::StaleMemberStore => members(&|seen| seen.version.is_some_and(Version::keeps_zombies)),
+        Code::LearnerNotPromoted => {
+            members(&|seen| seen.role == Some(Role::Learner) && seen.standing == Standing::Healthy)
+        }
+        _ => Vec::new(),
+    }
+}
