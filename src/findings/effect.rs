@@ -62,7 +62,7 @@ impl Override {
             Self::NextStart => "A member that is stopped can start again with its configuration.",
             Self::Certificates => "A member that is stopped has valid certificates.",
             Self::DataFiles => "A member that is stopped has its database and WAL on disk.",
-            Self::DataLoss => "No lost or diverged data is unresolved.",
+            Self::DataLoss => "The key history is not needed to undo a loss of keys.",
         }
     }
 }
@@ -75,14 +75,12 @@ impl Code {
             Self::NextStartUnsafe | Self::PeerUrlWrong => Effect::PreventsStart(Override::NextStart),
             Self::CertificateExpired | Self::CertificateNotYetValid => Effect::PreventsStart(Override::Certificates),
 
-            // A removed member may be the only one with the correct data, and a new one strengthens the wrong side.
-            Self::DataDiffers | Self::RevisionDecreased | Self::ClusterIdChanged => {
-                Effect::DisputesData(&[Remove, Join])
+            // `step::majority` guards membership changes and marks backups, because it knows which member has which data.
+            Self::DataDiffers | Self::RevisionDecreased | Self::ClusterIdChanged | Self::SplitBrain => {
+                Effect::DisputesData(&[])
             }
             // The key history is the only copy of the deleted keys.
             Self::KeysLost => Effect::DisputesData(&[Compact]),
-            // Stops and membership changes are the cure.
-            Self::SplitBrain => Effect::DisputesData(&[]),
 
             // `Links` decides whether the quorum depends on the connection.
             Self::PeerLinkDown => Effect::Warns(&[Stop, Remove, Join, Promote, Defragment]),

@@ -28,7 +28,7 @@ use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::host::service::ServiceSeen;
 use crate::op::host::HostOp;
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{Call, CallError, Look, Observation, Query, To, Unwatched};
+use crate::op::{Call, CallError, Fault, Look, Observation, Query, To, Unwatched};
 use crate::transport::{Transport, ask_host};
 
 use self::alarms::Alarm;
@@ -191,6 +191,10 @@ pub fn see<'a>(
             }
             Look::Comparison => {
                 return Observation::Comparison(Box::pin(compare::compare_voters(cluster, transport, bound)).await);
+            }
+            Look::Health { .. } => {
+                let why = "only plans and runs can ask for the health checks";
+                return Observation::Blind(CallError::new(Fault::Unsupported, "check the cluster", &cluster.name, why));
             }
             Look::Host { host, op } => To::Host { host: host.clone(), op: op.clone(), tag: None },
             Look::Http(request) => To::Http(request.clone()),

@@ -17,6 +17,7 @@ use super::look::{Observation, StoresSeen};
 use crate::cluster::observed::Observed;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
 use crate::etcd_files::{Shelf, StoredBackup};
+use crate::findings::Report;
 use crate::host::service::{DiskSeen, ServiceSeen};
 use crate::host::settings::ConfigSeen;
 use crate::op::THIS_MACHINE;
@@ -104,6 +105,7 @@ answers! {
     HttpAnswer: Observation::Http(seen) => seen,
     StoresSeen: Observation::Hashes(seen) => seen,
     Comparison: Observation::Comparison(seen) => seen,
+    Report: Observation::Health(seen) => seen,
     Shelf: Observation::Library(LibraryAnswer::Shelf(seen)) => seen,
     Sent: Observation::Library(LibraryAnswer::Sent(seen)) => seen,
     Vec<OffSiteCopies>: Observation::Library(LibraryAnswer::Copies(seen)) => seen,

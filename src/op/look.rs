@@ -8,6 +8,7 @@ use super::http::{HttpAnswer, HttpRequest};
 use super::library::{LibraryAnswer, LibraryOp};
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
+use crate::findings::Report;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Look {
@@ -31,6 +32,10 @@ pub enum Look {
     },
     /// The voters, grouped by the data that they hold.
     Comparison,
+    /// All health checks. Only these hosts are inspected.
+    Health {
+        hosts: Vec<String>,
+    },
     /// A read-only operation on the library.
     Library(LibraryOp),
 }
@@ -44,6 +49,7 @@ pub enum Observation {
     /// Host (endpoint, if the inventory has no host for it) → the summary of its store, or the reason why there is none.
     Hashes(StoresSeen),
     Comparison(Comparison),
+    Health(Report),
     Library(LibraryAnswer),
     Ran(RunOutput),
     /// The look failed.

@@ -5,6 +5,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{Action, Output};
+use crate::findings::Change;
 
 /// A kind of action, as it appears to authors of runbooks.
 pub struct ActionKind {
@@ -17,6 +18,8 @@ pub struct ActionKind {
     pub in_library: bool,
     /// It starts an existing member: its data and settings are checked before, and the member list afterwards.
     pub starts_member: bool,
+    /// The change that findings can forbid. Every action that takes a member down is a `Change::Stop` without this.
+    pub change: Option<Change>,
     pub schema: fn() -> Schema,
     /// The fields of its output, for expressions.
     pub output: &'static [Output],
@@ -32,6 +35,7 @@ impl ActionKind {
             holds: false,
             in_library: false,
             starts_member: false,
+            change: None,
             schema: || schema_for!(T),
             output: &[],
             build: |with| build::<T>(with).map(|action| Box::new(action) as Box<dyn Action>),
@@ -65,6 +69,12 @@ impl ActionKind {
     #[must_use]
     pub const fn starts_member(self) -> Self {
         Self { starts_member: true, ..self }
+    }
+
+    /// Declares its kind of change. The parameter `member` names the member that is removed or defragmented.
+    #[must_use]
+    pub const fn changes(self, change: Change) -> Self {
+        Self { change: Some(change), ..self }
     }
 
     /// What it does, and what an author must know.

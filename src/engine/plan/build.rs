@@ -6,6 +6,7 @@ mod checks;
 mod conditions;
 mod deletions;
 mod facts;
+mod findings;
 mod skipped;
 mod steps;
 mod summary;
@@ -61,6 +62,10 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     builder.build();
     builder.look_at_hosts();
     let misplaced = builder.misplaced(written);
+    builder.report_hosts_once();
+    if misplaced.is_empty() {
+        builder.check_findings();
+    }
     let missing = known.take_missing();
     if !missing.is_empty() {
         return Built::Missing(missing);
@@ -102,6 +107,8 @@ struct Builder<'a> {
     refusals: Vec<Refusal>,
     /// By reason: the index of its refusal, and the hosts on which it prevents a step.
     unsupported: BTreeMap<String, (usize, Vec<String>)>,
+    /// By host that cannot be accessed: the index of its refusal.
+    inaccessible: BTreeMap<String, usize>,
     /// The first host that caused a refusal because its peer URL is not known.
     without_peer_url: Option<String>,
     /// A step was refused, so the model no longer matches a real cluster, and refusals that follow from it are not reported.
@@ -144,6 +151,7 @@ impl<'a> Builder<'a> {
             accepted: BTreeSet::new(),
             refusals: Vec::new(),
             unsupported: BTreeMap::new(),
+            inaccessible: BTreeMap::new(),
             without_peer_url: None,
             impossible: false,
             moved_from: None,

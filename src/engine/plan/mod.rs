@@ -3,6 +3,7 @@
 pub mod bind;
 pub mod build;
 pub mod drift;
+pub mod guarded;
 mod hosts;
 pub mod impact;
 pub mod parameters;

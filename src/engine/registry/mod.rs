@@ -10,6 +10,7 @@ use schemars::Schema;
 use serde_json::{Value, json};
 
 use crate::base::size;
+use crate::findings::Override;
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
 use crate::step::kind::ActionKind;
@@ -50,7 +51,9 @@ pub fn is_acceptable(name: &str) -> bool {
 
 /// The names for `--accept`, with their description.
 pub fn acceptable() -> impl Iterator<Item = (&'static str, String)> {
-    CONDITIONS.iter().filter(|kind| kind.acceptable).map(|kind| (kind.name, kind.doc()))
+    let conditions = CONDITIONS.iter().filter(|kind| kind.acceptable).map(|kind| (kind.name, kind.doc()));
+    let findings = Override::ALL.into_iter().filter(|guard| !is_acceptable(guard.name()));
+    conditions.chain(findings.map(|guard| (guard.name(), guard.requirement().to_owned())))
 }
 
 pub fn condition_kind(name: &str) -> Option<&'static ConditionKind> {
@@ -151,8 +154,8 @@ mod tests {
         names.sort_unstable();
         assert_eq!(
             names.join(" "),
-            "backup bootstrap certificates clock defrag_room disk listens members_listen next_start peers quorum quota room strangers \
-             v2_data version"
+            "backup bootstrap certificates clock data_files data_loss defrag_room disk listens members_listen next_start \
+             peers quorum quota room strangers v2_data version"
         );
     }
 

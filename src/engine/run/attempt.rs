@@ -2,11 +2,13 @@
 //! still runs → probe → done? otherwise guards → record "started" → call → probe until done or out of time → record "ended".
 
 mod doubt;
+mod findings;
 mod guards;
 mod holding;
 mod patience;
 mod release;
 mod reply;
+mod revert;
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -102,9 +104,15 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             if let Some(end) = self.drain().await? {
                 return Ok(end);
             }
+            if self.with_so_far(|so_far| so_far.reverting) {
+                return Box::pin(self.revert()).await;
+            }
             match self.turn().await? {
                 Turn::Again => self.pause().await?,
                 Turn::End(CallEnd::Done { output, already }) => {
+                    if let Some(end) = Box::pin(self.keep_quorum()).await? {
+                        return Ok(end);
+                    }
                     let end = self.expectations(output, already).await?;
                     return self.check_member_list(end).await;
                 }

@@ -4,6 +4,7 @@ use crate::engine::event::{Outcome, RunOutcome};
 use crate::engine::plan::types::{Hold, Plan, PlannedStep};
 use crate::step::ReleaseWhen;
 
+use super::reverted;
 use super::state::{State, given_early};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +44,8 @@ pub fn next(plan: &Plan, state: &State) -> Next {
 fn owed_give_back(plan: &Plan, state: &State) -> Option<usize> {
     let is_owed = |hold: &Hold| {
         let has_ended = state.steps.contains_key(&plan.steps[hold.give].path);
-        hold.give_back == ReleaseWhen::Always && state.is_begun(&plan.steps[hold.take]) && !has_ended
+        let is_due = hold.give_back == ReleaseWhen::Always || reverted::releases(plan, state, hold);
+        is_due && state.is_begun(&plan.steps[hold.take]) && !has_ended
     };
     plan.holds().find(is_owed).map(|hold| hold.give)
 }

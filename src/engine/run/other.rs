@@ -135,7 +135,9 @@ fn progress(stored: &Stored) -> RunProgress {
             Some(false) => {}
         }
     }
-    let is_over = state.abandoned || !state.changes_began || state.ended == Some(RunOutcome::Done);
+    // A reverted stop can be resumed, but that must not be recommended: it would cost the quorum again.
+    let is_settled = state.ended == Some(RunOutcome::Done) || state.has_reverted_stop();
+    let is_over = state.abandoned || !state.changes_began || is_settled;
     match (holds.is_empty(), is_over) {
         (false, _) => RunProgress::Unfinished(holds),
         (true, true) => RunProgress::Over,

@@ -216,7 +216,7 @@ fn is_proof(look: &Look) -> bool {
 async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Transport, time_limit: Span) -> Observation {
     let until = transport.now().checked_add(LONGEST_ELECTION);
     loop {
-        let observation = observe::see(look, cluster, transport, time_limit_of(look, time_limit)).await;
+        let observation = super::looks::see(look, cluster, transport, time_limit_of(look, time_limit)).await;
         let unsettled =
             matches!(&observation, Observation::Cluster(observed) if is_electing(observed) || is_behind(observed));
         if !unsettled || until.as_ref().is_ok_and(|until| transport.now() >= *until) {

@@ -8,6 +8,7 @@ use crate::engine::event::{CallEnd, Event, EventKind, Operator, Outcome, RunOutc
 use crate::engine::plan::types::{Hold, Plan, PlannedCall, PlannedStep, StepCall};
 use crate::step::deferred::Slot;
 
+use super::reverted;
 use super::transition::Phase;
 
 /// One call of a step, so far.
@@ -20,6 +21,8 @@ pub struct CallState {
     pub before: Option<Value>,
     pub started_at: Option<jiff::Timestamp>,
     pub end: Option<CallEnd>,
+    /// The last attempt reverts the call instead of making it.
+    pub reverting: bool,
 }
 
 impl CallState {
@@ -151,6 +154,7 @@ impl State {
                 let call = self.calls.entry((step.clone(), host.clone())).or_default();
                 call.attempts = attempt.saturating_sub(call.earlier).max(1);
                 call.before.get_or_insert_with(|| before.clone());
+                call.reverting = reverted::is_mark(before);
                 call.started_at = Some(event.at);
                 call.end = None;
                 self.changes_began = true;
@@ -187,7 +191,15 @@ impl State {
         self.open = None;
         self.stopping = false;
         self.steps.retain(|_, outcome| *outcome == Outcome::Done);
+        // The host of a reverted stop was thawed, and is frozen again before the next attempt.
+        let reverted_stops = self.calls.iter().filter(|(_, call)| call.is_reverted());
+        let freezes =
+            reverted_stops.filter_map(|((step, host), _)| reverted::lasting_freeze(plan, step, host.as_deref()));
+        for (step, call) in freezes.collect::<Vec<_>>() {
+            self.undo(&step.path, call.host.as_deref());
+        }
         for ((step, _), call) in &mut self.calls {
+            call.reverting &= !call.is_reverted();
             // A failed call starts from the beginning, with a new observation from before it. A reboot that took too long is finished by
             // now: it keeps its observation, so that the host is not rebooted a second time.
             if matches!(call.end, Some(CallEnd::Failed { .. })) && !is_reboot(plan, step) {

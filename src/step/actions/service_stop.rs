@@ -116,6 +116,12 @@ impl Action for ServiceStop {
         Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SAYS: killed }))
     }
 
+    /// A stop that is reverted enables the unit again.
+    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
+        let must_disable = seen.service(site.host_name()).is_ok_and(|service| self.must_disable(service));
+        if must_disable { json!({ "enabled": true }) } else { Value::Null }
+    }
+
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let service = seen.service(site.host_name()).ok()?;
         // The fence is in place before the stop: otherwise a tool that ignores the freeze could start etcd in between.

@@ -161,7 +161,8 @@ impl Builder<'_> {
                     format!("test the connection: etcdops config check\nif {host} is gone for good, add: --dead {host}")
                 }
             });
-            if !self.refusals.iter().any(|refusal| refusal.why == why) {
+            if !self.inaccessible.contains_key(host) {
+                self.inaccessible.insert(host.to_owned(), self.refusals.len());
                 self.refusals.push(Refusal { hint, ..Refusal::at(path, why) });
             }
         }

@@ -17,6 +17,7 @@ use crate::op;
 use crate::step::checks::next_start::{NEXT_START, prepares};
 
 use super::Builder;
+use super::conditions::not_checked;
 use crate::engine::plan::request::Refusal;
 
 impl Builder<'_> {
@@ -65,7 +66,8 @@ impl Builder<'_> {
         for host in planned.calls.iter().filter(needs_unit).filter_map(|call| call.host.as_deref()) {
             let kind = self.request.cluster.host(host).map(|host| host.service.kind);
             let is_named = self.request.words().any(|word| word == host);
-            if is_named && kind != Some(ServiceKind::Process) && !self.is_prepared(host) {
+            let has_unit = kind != Some(ServiceKind::Process);
+            if is_named && has_unit && !self.is_prepared(host) && !self.inaccessible.contains_key(host) {
                 self.check(&planned.path, "service", json!({ "on": host, "exists": true }));
             }
         }
@@ -106,15 +108,19 @@ impl Builder<'_> {
         earlier.any(|call| call.host.as_deref() == Some(host) && prepares(&call.action))
     }
 
-    /// Refuses the plan if this condition does not hold, although no runbook names it.
+    /// Refuses the plan if this condition does not hold or cannot be evaluated, although no runbook names it.
     fn check(&mut self, path: &str, name: &str, with: Value) {
         let named = Named { name: name.to_owned(), with };
         let Ok(condition) = condition(&named) else {
             return;
         };
         let site = self.site(None, path);
-        let Some(Err(Unmet::No { saw, hint })) = self.known.decide(|seen| condition.judge(&site, seen, None)) else {
-            return;
+        let (saw, hint) = match self.known.decide(|seen| condition.judge(&site, seen, None)) {
+            None | Some(Ok(_)) => return,
+            Some(Err(Unmet::No { saw, hint })) => (saw, hint),
+            Some(Err(Unmet::Unknown(why))) => {
+                (not_checked(&why), Some("test the connection: etcdops config check".to_owned()))
+            }
         };
         let may_accept = condition.may_accept(&site, self.known);
         let found = Checked { text: condition.text(&site), condition: named, saw, accepted: false };

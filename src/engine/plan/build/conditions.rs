@@ -111,7 +111,7 @@ impl Builder<'_> {
         let site = self.site(host, at);
         let text = self.in_names(&condition.text(&site));
         let untouched = self.steps.iter().all(|step| step.model_before.is_none());
-        let (mut blind, mut may_accept) = (None, true);
+        let (mut silent, mut may_accept) = (Vec::new(), true);
         let verdict = match condition.on_model(&site, &self.model) {
             Some(verdict) if !untouched => verdict,
             _ => {
@@ -120,7 +120,7 @@ impl Builder<'_> {
                     return Ok(());
                 };
                 if matches!(verdict, Err(Unmet::Unknown(_))) {
-                    blind = self.beyond_reach(&Observations::wanted(judge));
+                    silent = self.silent_hosts(&Observations::wanted(judge));
                 }
                 may_accept = condition.may_accept(&site, self.known);
                 verdict
@@ -136,28 +136,53 @@ impl Builder<'_> {
                 return Ok(());
             }
             Err(Unmet::No { saw, hint }) => (saw, hint),
-            Err(Unmet::Unknown(why)) => (format!("a check could not run: {why}"), blind),
+            Err(Unmet::Unknown(why)) => (not_checked(&why), self.beyond_reach(&silent)),
         };
         let found = Checked { condition: named, text, saw, accepted: false };
         let (missing_peer_url, refused_before) = (condition.missing_peer_url(&site), self.refusals.len());
         self.unmet(at, found, hint, may_accept);
-        if self.refusals.len() > refused_before && self.without_peer_url.is_none() {
-            self.without_peer_url = missing_peer_url;
+        if let Some(refusal) = self.refusals.get_mut(refused_before) {
+            refusal.detail.silent_hosts = silent;
+            self.without_peer_url = self.without_peer_url.take().or(missing_peer_url);
         }
         Ok(())
     }
 
-    /// The advice for hosts that did not answer.
-    fn beyond_reach(&self, looks: &[Look]) -> Option<String> {
-        let mut hosts: Vec<&str> = Vec::new();
+    /// The hosts on which one of these looks has failed.
+    fn silent_hosts(&self, looks: &[Look]) -> Vec<String> {
+        let mut hosts = Vec::new();
         for look in looks {
             if let Look::Host { host, .. } = look
                 && self.known.has_failed(look)
-                && !hosts.contains(&host.as_str())
+                && !hosts.contains(host)
             {
-                hosts.push(host);
+                hosts.push(host.clone());
             }
         }
+        hosts
+    }
+
+    /// Drops the conditions that were not checked only because a host that the plan changes cannot be accessed. That
+    /// host has its own refusal, which no `--accept` overrides.
+    pub(super) fn report_hosts_once(&mut self) {
+        let inaccessible = std::mem::take(&mut self.inaccessible);
+        let is_repeated = |refusal: &Refusal| {
+            let hosts = &refusal.detail.silent_hosts;
+            !hosts.is_empty() && hosts.iter().all(|host| inaccessible.contains_key(host))
+        };
+        // Only the condition's hint has all options of a recovery.
+        let repeated = self.refusals.iter().find(|refusal| is_repeated(refusal) && self.takes_the_word_for_dead());
+        if let Some(Refusal { hint, detail, .. }) = repeated.cloned() {
+            for index in detail.silent_hosts.iter().filter_map(|host| inaccessible.get(host)) {
+                self.refusals[*index].hint.clone_from(&hint);
+            }
+        }
+        self.refusals.retain(|refusal| !is_repeated(refusal));
+    }
+
+    /// The advice for hosts that did not answer.
+    fn beyond_reach(&self, hosts: &[String]) -> Option<String> {
+        let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
         hosts.first()?;
         if let Some(dead) = hosts.iter().copied().find(|host| self.request.is_dead(host)) {
             return Some(format!("{dead} is declared dead, so leave it out of the arguments"));
@@ -167,6 +192,11 @@ impl Builder<'_> {
         }
         Some("test the connection: etcdops config check".to_owned())
     }
+}
+
+/// What was found by a condition that could not be evaluated.
+pub(super) fn not_checked(why: &str) -> String {
+    format!("not checked: {why}")
 }
 
 /// The condition is about hosts, and its list of hosts is empty.

@@ -1,4 +1,4 @@
-//! The conditions right before a call: the lock, the model, the step's own guards, and the data of an etcd that is started.
+//! The conditions right before a call: the lock, the model, the step's own guards, the findings of `health`, and the data of an etcd that is started.
 
 use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, ready, select};
@@ -10,12 +10,13 @@ use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::engine::event::{CallEnd, EventKind};
+use crate::engine::plan::guarded::Guarded;
 use crate::engine::plan::types::{HoldRole, PlannedCall};
 use crate::engine::registry::{action_kind, is_acceptable};
 use crate::engine::run::driver::{Driver, Halt};
 use crate::engine::run::guard;
 use crate::engine::run::lock::LockLost;
-use crate::engine::run::state::CallState;
+use crate::engine::run::state::{CallState, State};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::StartOutcome;
 use crate::op::{Look, Observation, Observations};
@@ -33,6 +34,8 @@ pub(super) struct Guards<'d> {
     own: Conditions,
     /// The model that the cluster must match, and the hosts whose member this step may have taken down already.
     model: Option<(&'d Model, Vec<String>)>,
+    /// The change that findings can forbid, with the examination that it needs.
+    health: Option<(Guarded<'d>, Look)>,
 }
 
 /// Guards whose looks were made together with those of the probe, so that one look at the cluster serves both. The lock is still being
@@ -145,7 +148,11 @@ impl<'d> Attempt<'d, '_, '_> {
             let Some(Observation::Cluster(observed)) = seen.first() else {
                 return Ok(end);
             };
-            let Some(why) = guard::members_removed(model, observed) else {
+            // If the others have no quorum on their own, none of them may respond until this member serves.
+            let is_silent = !observed.member_list_known && guard::without(model, &[self.place()]).has_quorum();
+            let silence =
+                || is_silent.then(|| "the member list was not checked, because no member responds".to_owned());
+            let Some(why) = guard::members_removed(model, observed).or_else(silence) else {
                 return Ok(end);
             };
             if self.driver.transport.now() >= until {
@@ -166,7 +173,10 @@ impl<'d> Attempt<'d, '_, '_> {
 
     /// Refuses to start etcd with settings that forbid it: they may have changed since the plan was made.
     pub(super) fn check_settings(&self, seen: &Observations) -> Option<Objection> {
-        let service = self.service_to_start(seen)?;
+        let service = match seen.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?) {
+            Ok(service) => service,
+            Err(error) => return Some(format!("not checked: the configuration of {} ({error})", self.place()).into()),
+        };
         // This action sets the override that forces a new cluster itself.
         let own = self.call.action.name == "etcd.force_new_cluster";
         let around = next_start::around(seen.peek(&Look::Cluster), &self.place());
@@ -197,7 +207,8 @@ impl<'d> Attempt<'d, '_, '_> {
             Ok(observed) => guard::differs(model, observed, down).or_else(|| self.costs_quorum(model, observed)),
             Err(error) => Some(error.to_string()),
         });
-        differs.map(Objection::from).or(own.err())
+        let finding = guards.health.as_ref().and_then(|(guarded, look)| self.forbidden(guarded, look, seen));
+        differs.map(Objection::from).or(own.err()).or(finding)
     }
 
     /// Why the call would cost the quorum, although the operator has agreed to no outage.
@@ -208,7 +219,7 @@ impl<'d> Attempt<'d, '_, '_> {
 
     fn guards_to_look_at(&self) -> Result<Guards<'d>, Halt> {
         let own = self.conditions(&self.own_guards()?)?;
-        Ok(Guards { own: Conditions(own), model: self.expected_model() })
+        Ok(Guards { own: Conditions(own), model: self.expected_model(), health: self.health_guard() })
     }
 
     /// The step works on a host on which the plan has stopped etcd: a restart of the host may have started it again.
@@ -241,6 +252,7 @@ impl<'d> Attempt<'d, '_, '_> {
     /// A hold that is given back in any case. The model cannot be compared then: it assumes that no earlier step has failed.
     fn always_gives_back(&self) -> bool {
         matches!(self.step.hold, Some(HoldRole::Give { give_back: ReleaseWhen::Always, .. }))
+            || self.step.gives_back() && self.driver.recorder.with_state(State::has_reverted_stop)
     }
 
     /// The model that the cluster must match now, with the hosts whose member may be down; `None`: it cannot be compared.
@@ -286,7 +298,7 @@ impl<'d> Attempt<'d, '_, '_> {
 
     /// The difference between the cluster and the model; `None` also if they cannot be compared.
     pub(super) async fn model_differs(&self) -> Option<String> {
-        let guards = Guards { own: Conditions::default(), model: Some(self.expected_model()?) };
+        let guards = Guards { own: Conditions::default(), model: Some(self.expected_model()?), health: None };
         let (refusal, _) = self.driver.observe(|seen| self.refusal(&guards, seen)).await;
         refusal.map(|refusal| refusal.saw)
     }

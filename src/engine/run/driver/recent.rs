@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Driver;
 use crate::engine::run::lock::LockLost;
-use crate::observe::together::together;
+use crate::engine::run::looks::together;
 use crate::op::host::HostOp;
 use crate::op::{Call, Look, Observation, Observations, To};
 

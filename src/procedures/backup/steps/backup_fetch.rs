@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::backup_take::output;
 use crate::etcd_files::{Agreement, BackupSource, Form};
+use crate::findings::Change;
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
 use crate::procedures::backup::naming::name;
@@ -28,7 +29,7 @@ pub struct BackupFetch {
     pub purpose: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<BackupFetch>("backup.fetch").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<BackupFetch>("backup.fetch").changes(Change::Backup).gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),

@@ -7,6 +7,7 @@ use crate::base::duration::Span;
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
+use crate::findings::Change;
 use crate::op::library::TakeSnapshot;
 use crate::op::{Call, CallError, Fault, LibraryOp, Observations, To};
 use crate::procedures::backup::naming::name;
@@ -24,7 +25,8 @@ pub struct BackupTake {
     pub purpose: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<BackupTake>("backup.take").in_library().gives(OUTPUT);
+pub const KIND: ActionKind =
+    ActionKind::of::<BackupTake>("backup.take").changes(Change::Backup).in_library().gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),

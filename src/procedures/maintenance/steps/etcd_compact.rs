@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_defragment::{largest, rewrite_timeout};
+use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Probe, Site, membership, not_yet, observation};
 
@@ -18,7 +19,7 @@ pub struct EtcdCompact {
     pub keep: u64,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<EtcdCompact>("etcd.compact");
+pub const KIND: ActionKind = ActionKind::of::<EtcdCompact>("etcd.compact").changes(Change::Compact);
 
 impl Action for EtcdCompact {
     fn describe(&self, _site: &Site<'_>) -> String {

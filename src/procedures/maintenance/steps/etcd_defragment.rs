@@ -10,6 +10,7 @@ use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::findings::Change;
 use crate::host::service::ServiceSeen;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, membership, not_yet, observation};
@@ -31,7 +32,8 @@ pub struct EtcdDefragment {
     pub min_gain: u64,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<EtcdDefragment>("etcd.defragment").gives(&[Output::SAYS]);
+pub const KIND: ActionKind =
+    ActionKind::of::<EtcdDefragment>("etcd.defragment").changes(Change::Defragment).gives(&[Output::SAYS]);
 
 impl Action for EtcdDefragment {
     fn describe(&self, _site: &Site<'_>) -> String {

@@ -9,6 +9,7 @@ use crate::base::duration::Span;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
+use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::majority::{DataRisk, Majority};
 use crate::step::membership::{self, listed, named_urls};
@@ -32,7 +33,7 @@ pub struct MemberAdd {
     pub name: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MemberAdd>("member.add").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::of::<MemberAdd>("member.add").changes(Change::Join).gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("id", "The new member's ID in hex."),

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::version::Version;
+use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::majority::{DataRisk, Majority};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, membership, not_yet, observation};
@@ -18,8 +19,9 @@ pub struct MemberPromote {
     pub id: Deferred<String>,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::of::<MemberPromote>("member.promote").gives(&[Output::text("id", "The member's ID in hex.")]);
+pub const KIND: ActionKind = ActionKind::of::<MemberPromote>("member.promote")
+    .changes(Change::Promote)
+    .gives(&[Output::text("id", "The member's ID in hex.")]);
 
 impl MemberPromote {
     /// The learner in the model: the one named, or else the one on the step's host.

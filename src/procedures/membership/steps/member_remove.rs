@@ -9,6 +9,7 @@ use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
+use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::majority::{DataRisk, Majority};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, membership, not_yet, observation};
@@ -21,7 +22,7 @@ pub struct MemberRemove {
     pub member: String,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MemberRemove>("member.remove").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::of::<MemberRemove>("member.remove").changes(Change::Remove).gives(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::text("id", "The removed member's ID in hex."), Output::number("members", "How many members are left.")];

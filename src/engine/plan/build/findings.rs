@@ -1,0 +1,88 @@
+//! Checks the whole plan against the findings of `health`, before its first change.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::Builder;
+use crate::cluster::model::Model;
+use crate::engine::plan::guarded::{Concern, Guarded};
+use crate::engine::plan::request::Refusal;
+use crate::engine::plan::types::Checked;
+use crate::findings::{Change, Override, Report};
+use crate::op::Look;
+use crate::step::Named;
+
+impl Builder<'_> {
+    pub(super) fn check_findings(&mut self) {
+        // No `--accept` would lead to this plan, and its model may be wrong.
+        if self.impossible || self.refusals.iter().any(|refusal| refusal.accept.is_none()) {
+            return;
+        }
+        let mut concerns = self.concerns();
+        // The checks of a start have reported the same cause already.
+        let is_reported = |name: Override| {
+            let refused = self.refusals.iter().any(|refusal| refusal.accept.as_deref() == Some(name.name()));
+            matches!(name, Override::NextStart | Override::Certificates)
+                && (refused || self.accepted.contains(name.name()))
+        };
+        concerns.retain(|(_, concern)| !concern.forbids.is_some_and(is_reported));
+        // A finding that forbids one change is not repeated as a warning for another.
+        concerns.sort_by_key(|(_, concern)| concern.forbids.is_none());
+        let mut shown = BTreeSet::new();
+        for (path, concern) in concerns {
+            if shown.insert(concern.text.clone()) {
+                self.report(&path, concern);
+            }
+        }
+    }
+
+    /// The concerns of all guarded calls, each with the path of its step. Empty until the cluster was examined.
+    fn concerns(&self) -> Vec<(String, Concern)> {
+        let guarded = Guarded::all(&self.steps).filter_map(|guarded| {
+            let model = guarded.step.model_before.as_ref().filter(|model| self.has_target(&guarded, model))?;
+            Some((guarded, model, guarded.hosts(model)?))
+        });
+        let guarded: Vec<_> = guarded.collect();
+        if guarded.is_empty() {
+            return Vec::new();
+        }
+        let hosts: BTreeSet<&String> = guarded.iter().flat_map(|(_, _, hosts)| hosts).collect();
+        let hosts = hosts.into_iter().filter(|host| !self.request.is_dead(host)).cloned().collect();
+        let Ok(report) = self.known.read::<Report>(&Look::Health { hosts }) else {
+            return Vec::new();
+        };
+        let now = self.observed.model();
+        let concerns = guarded.iter().flat_map(|(guarded, model, _)| {
+            let concerns = guarded.concerns(report, &guarded.expected_links(report, &now, model), model);
+            concerns.into_iter().map(move |concern| (guarded.step.path.clone(), concern))
+        });
+        concerns.collect()
+    }
+
+    /// Whether anything runs that the change could harm. A cluster that is down is slow to examine.
+    fn has_target(&self, guarded: &Guarded<'_>, model: &Model) -> bool {
+        let Some(host) = guarded.call.host.as_deref().filter(|_| guarded.change == Change::Stop) else {
+            return self.observed.member_list_known;
+        };
+        model.on_host(host).is_some_and(|member| member.up)
+            || matches!(self.service(host), Some(Ok(service)) if service.is_active())
+    }
+
+    fn report(&mut self, path: &str, concern: Concern) {
+        let Concern { text, hint, forbids } = concern;
+        let Some(guard) = forbids else {
+            self.summary.warnings.push(text);
+            return;
+        };
+        let name = guard.name().to_owned();
+        if self.request.accept.contains(&name) {
+            let condition = Named { name: name.clone(), with: json!({}) };
+            self.requires.push(Checked { condition, text: guard.requirement().to_owned(), saw: text, accepted: true });
+            self.accepted.insert(name);
+            return;
+        }
+        let hint = (!hint.is_empty()).then(|| hint.to_string());
+        self.refusals.push(Refusal { hint, accept: Some(name), ..Refusal::at(path, text) });
+    }
+}

@@ -1,0 +1,255 @@
+//! Applies the findings of `health` to one change of a plan. The planner does this for the whole plan, and the runner
+//! again right before the change.
+
+use super::types::{PlannedCall, PlannedStep};
+use crate::base::counted::and_list;
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::model::{Model, ModelMember, needed};
+use crate::engine::registry::action_kind;
+use crate::engine::runbook::types::Allow;
+use crate::findings::problem::{Code, Problem};
+use crate::findings::{Change, Check, CheckResult, Effect, Gap, Links, Outcome, Override, Report};
+use crate::step::checks::next_start::prepares;
+
+/// A finding, or a check without a result, that matters to a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Concern {
+    pub text: String,
+    pub hint: Hint,
+    /// The change is refused unless the operator overrides this. `None`: it is only a warning.
+    pub forbids: Option<Override>,
+}
+
+impl Concern {
+    fn of(problem: &Problem, forbids: Option<Override>) -> Self {
+        Self { text: problem.text.clone(), hint: problem.hint.clone(), forbids }
+    }
+
+    /// A check that was attempted forbids the change. One that this setup can never run is a warning.
+    fn not_checked(subject: &str, gap: &Gap, forbids: Option<Override>) -> Option<Self> {
+        let forbids = match gap {
+            Gap::NotRequested(_) => return None,
+            Gap::Unavailable(_) => None,
+            Gap::Failed(_) => forbids,
+        };
+        let text = format!("Not checked: {subject} ({}).", gap.reason());
+        Some(Self { text, hint: Hint::when("test the connection", etcdops("config check")), forbids })
+    }
+}
+
+/// A call that makes a change which findings can forbid.
+#[derive(Clone, Copy)]
+pub struct Guarded<'p> {
+    pub change: Change,
+    pub step: &'p PlannedStep,
+    pub call: &'p PlannedCall,
+    earlier: &'p [PlannedStep],
+    later: &'p [PlannedStep],
+}
+
+impl<'p> Guarded<'p> {
+    /// The guarded calls of a plan, in order. A recovery has none: it replaces the cluster that the findings are
+    /// about, and has its own assessment.
+    pub fn all(steps: &'p [PlannedStep]) -> impl Iterator<Item = Self> {
+        let guarded: &[PlannedStep] = if steps.iter().any(replaces_cluster) { &[] } else { steps };
+        guarded.iter().enumerate().flat_map(move |(place, step)| {
+            step.calls.iter().filter(move |_| !step.gives_back()).filter_map(move |call| {
+                let declared = || action_kind(&call.action.name)?.change;
+                let change = call.takes_member_down.then_some(Change::Stop).or_else(declared)?;
+                Some(Self { change, step, call, earlier: &steps[..place], later: &steps[place + 1..] })
+            })
+        })
+    }
+
+    /// The hosts that must be examined. `None`: the change does not affect the cluster.
+    pub fn hosts(&self, model: &Model) -> Option<Vec<String>> {
+        let mut hosts = Vec::new();
+        if self.change == Change::Stop {
+            hosts.push(self.stopped_host(model)?.to_owned());
+        }
+        if self.remaining_voters(model).is_some() {
+            hosts.extend(model.voters().filter(|voter| voter.up).filter_map(|voter| voter.host.clone()));
+        }
+        hosts.sort_unstable();
+        hosts.dedup();
+        Some(hosts)
+    }
+
+    /// Whether anything can forbid the change, so that it is worth checking again during the run.
+    pub fn can_be_forbidden(&self, model: &Model) -> bool {
+        let forbids = |code: &Code| matches!(code.effect(), Effect::DisputesData(all) if all.contains(&self.change));
+        self.change == Change::Stop || self.remaining_voters(model).is_some() || Code::ALL.iter().any(forbids)
+    }
+
+    /// What the report means for the change. `model` is the cluster right before it.
+    pub fn concerns(&self, report: &Report, links: &Links, model: &Model) -> Vec<Concern> {
+        let mut found: Vec<Concern> = self.loses_quorum(report, links, model).into_iter().collect();
+        found.extend(report.results.iter().filter_map(|result| match &result.outcome {
+            Outcome::Passed => None,
+            Outcome::Failed(problem) => self.finding(result, problem, model),
+            Outcome::NotChecked(gap) => self.gap(result, gap, model),
+        }));
+        found
+    }
+
+    /// The report's links as they are expected at this change. A member that the plan adds, starts or reconfigures
+    /// first cannot be tested yet, so only the runner checks its links. `now` is the cluster that was examined.
+    pub fn expected_links(&self, report: &Report, now: &Model, model: &Model) -> Links {
+        let is_tested = |member: &&ModelMember| {
+            let is_up = now.members.iter().any(|present| present.up && present.id == member.id);
+            is_up && !member.host.as_deref().is_some_and(|host| calls_on(self.earlier, host).any(rewrites))
+        };
+        let mut links = report.links.clone();
+        for untested in model.members.iter().filter(|member| !is_tested(member)) {
+            for other in &model.members {
+                links.tested.insert((link_name(untested), link_name(other)), Outcome::Passed);
+            }
+        }
+        links
+    }
+
+    fn finding(&self, result: &CheckResult, problem: &Problem, model: &Model) -> Option<Concern> {
+        let own = self.stopped_host(model).filter(|host| result.concerns(host));
+        let forbids = match problem.code.effect() {
+            Effect::None => return None,
+            Effect::Warns(changes) => return changes.contains(&self.change).then(|| Concern::of(problem, None)),
+            Effect::DisputesData(changes) => changes.contains(&self.change).then_some(Override::DataLoss),
+            Effect::StopLosesData => own.map(|_| Override::DataFiles),
+            Effect::PreventsStart(name) => {
+                self.must_start_as_it_is(own?, model)?;
+                (!self.may_stay_down(model)).then_some(name)
+            }
+        };
+        Some(Concern::of(problem, forbids))
+    }
+
+    fn gap(&self, result: &CheckResult, gap: &Gap, model: &Model) -> Option<Concern> {
+        let host = self.stopped_host(model).filter(|host| result.concerns(host))?;
+        let forbids = match result.check {
+            Check::Configuration => {
+                self.must_start_as_it_is(host, model)?;
+                (!self.may_stay_down(model)).then_some(Override::NextStart)
+            }
+            Check::DataFiles => {
+                model.on_host(host).filter(|member| member.up)?;
+                Some(Override::DataFiles)
+            }
+            _ => return None,
+        };
+        Concern::not_checked(&format!("{} of {host}", result.check.subject()), gap, forbids)
+    }
+
+    fn loses_quorum(&self, report: &Report, links: &Links, model: &Model) -> Option<Concern> {
+        let (remaining, needed) = self.remaining_voters(model)?;
+        let none: [&str; 0] = [];
+        match links.quorum_without(&remaining, &none, needed) {
+            Outcome::Passed => None,
+            Outcome::Failed(cause) => {
+                let without = and_list(&self.leaving(model).into_iter().map(link_name).collect::<Vec<_>>());
+                let finding = report.results.iter().find_map(|result| match &result.outcome {
+                    Outcome::Failed(problem) if result.check == Check::PeerLinks => Some(problem.hint.clone()),
+                    _ => None,
+                });
+                Some(Concern {
+                    text: format!("Quorum would be lost without {without}, because {cause}."),
+                    hint: finding.unwrap_or_else(|| etcdops("health").into()),
+                    forbids: Some(Override::Peers),
+                })
+            }
+            // A member keeps voting while it is defragmented, and the procedure must work without SSH.
+            Outcome::NotChecked(gap) => Concern::not_checked(
+                &format!("{} between {}", Check::PeerLinks.subject(), and_list(&remaining)),
+                &gap,
+                (self.change != Change::Defragment).then_some(Override::Peers),
+            ),
+        }
+    }
+
+    /// The host on which etcd is stopped, if it has a member or may have one.
+    fn stopped_host(&self, model: &Model) -> Option<&'p str> {
+        let host = self.call.host.as_deref().filter(|_| self.change == Change::Stop)?;
+        (model.members.is_empty() || model.on_host(host).is_some()).then_some(host)
+    }
+
+    /// The members that do not serve during or after the change.
+    fn leaving<'m>(&self, model: &'m Model) -> Vec<&'m ModelMember> {
+        let named = || model.find(self.call.action.with["member"].as_str()?).ok()?;
+        match self.change {
+            Change::Stop => {
+                let all_at_once = self.step.at_once.is_none_or(|limit| limit as usize >= self.step.calls.len());
+                let together = self.step.calls.iter().filter(|call| {
+                    let stays_down = call.takes_member_down && !call.starts_member();
+                    all_at_once || stays_down || call.host == self.call.host
+                });
+                together.filter_map(|call| model.on_host(call.host.as_deref()?)).collect()
+            }
+            Change::Remove => named().into_iter().collect(),
+            // Without a host, the runbook has found that SSH is not available.
+            Change::Defragment => named().filter(|_| self.call.action.with["host"].is_string()).into_iter().collect(),
+            Change::Join | Change::Promote | Change::Backup | Change::Compact => Vec::new(),
+        }
+    }
+
+    /// The voters on whose links the quorum depends, and how many of them it needs. `None`: no healthy voter leaves,
+    /// or the outcome does not depend on links.
+    fn remaining_voters(&self, model: &Model) -> Option<(Vec<String>, usize)> {
+        let leaving = self.leaving(model);
+        if !leaving.iter().any(|member| member.up && !member.learner) || self.is_outage_agreed() {
+            return None;
+        }
+        let remaining = model.voters().filter(|voter| voter.up && !leaving.contains(voter));
+        let remaining: Vec<String> = remaining.map(link_name).collect();
+        let needed = needed(model.voter_count() - usize::from(self.change == Change::Remove));
+        (needed > 1 && remaining.len() >= needed).then_some((remaining, needed))
+    }
+
+    /// The plan announces an outage for this step, or the operator has accepted one that follows it.
+    pub fn is_outage_agreed(&self) -> bool {
+        let is_accepted = |step: &PlannedStep| step.outage.is_some() && step.allow.contains(&Allow::QuorumLoss);
+        self.step.outage.is_some() || self.later.iter().any(is_accepted)
+    }
+
+    /// `Some` if the member serves now, and the plan does not change how it starts next.
+    fn must_start_as_it_is(&self, host: &str, model: &Model) -> Option<()> {
+        model.on_host(host).filter(|member| member.up)?;
+        let until_start = calls_on(self.later, host).take_while(|call| !call.starts_member());
+        let while_stopped = until_start.filter(|_| !self.call.starts_member());
+        (!calls_on(self.earlier, host).chain(while_stopped).any(rewrites)).then_some(())
+    }
+
+    /// The operator has agreed to an outage that lasts until they start the member themselves. The only member of a
+    /// cluster needs no peers, and the planner checks its own start separately.
+    fn may_stay_down(&self, model: &Model) -> bool {
+        let mut later = calls_on(self.later, self.call.host.as_deref().unwrap_or_default());
+        let is_started = self.call.starts_member() || later.any(PlannedCall::starts_member);
+        self.is_outage_agreed() && (!is_started || model.members.len() == 1)
+    }
+}
+
+fn calls_on<'s>(steps: &'s [PlannedStep], host: &'s str) -> impl Iterator<Item = &'s PlannedCall> {
+    steps.iter().flat_map(|step| &step.calls).filter(move |call| call.host.as_deref() == Some(host))
+}
+
+/// Whether the call may repair what keeps etcd from starting. A new override only adds a setting.
+fn rewrites(call: &PlannedCall) -> bool {
+    match call.action.name.as_str() {
+        "service.override" => call.action.with["off"] == true,
+        "certificates.renew" | "certificates.make" | "authorities.trust" => true,
+        _ => prepares(&call.action),
+    }
+}
+
+/// Whether the step puts another cluster in the place of the present one, or fences all members for that purpose.
+fn replaces_cluster(step: &PlannedStep) -> bool {
+    step.calls.iter().any(|call| match call.action.name.as_str() {
+        "etcd.swap" | "etcd.force_new_cluster" => true,
+        "etcd.configure" => call.action.with["state"] == "new",
+        "service.stop" => call.action.with["fence"] == true && step.allow.contains(&Allow::QuorumLoss),
+        _ => false,
+    })
+}
+
+/// The member's name in [`Links`].
+fn link_name(member: &ModelMember) -> String {
+    member.host.as_ref().or(member.client_urls.first()).unwrap_or(&member.name).clone()
+}

@@ -1,0 +1,44 @@
+//! Checks the findings of `health` again, right before a change that they can forbid.
+
+use super::Attempt;
+use super::holding::Objection;
+use crate::engine::plan::guarded::{Concern, Guarded};
+use crate::findings::{Change, Report};
+use crate::op::{Look, Observations};
+
+impl<'d> Attempt<'d, '_, '_> {
+    pub(super) fn guarded(&self) -> Option<Guarded<'d>> {
+        let mut all = Guarded::all(&self.driver.plan.steps);
+        all.find(|guarded| guarded.step.path == self.step.path && guarded.call.host == self.call.host)
+    }
+
+    /// The change, and the examination that it needs. Once this process has begun the change, it is completed.
+    pub(super) fn health_guard(&self) -> Option<(Guarded<'d>, Look)> {
+        let model = self.step.model_before.as_ref().filter(|_| self.made.is_empty())?;
+        let guarded = self.guarded().filter(|guarded| guarded.can_be_forbidden(model))?;
+        let mut hosts = guarded.hosts(model)?;
+        hosts.retain(|host| !self.driver.plan.dead.contains(host));
+        Some((guarded, Look::Health { hosts }))
+    }
+
+    /// The first finding that forbids the change and that the operator has not overridden.
+    pub(super) fn forbidden(&self, guarded: &Guarded<'_>, look: &Look, seen: &Observations) -> Option<Objection> {
+        if let Some(host) = self.call.host.as_deref().filter(|_| guarded.change == Change::Stop) {
+            // The unit of a member that is expected to be down decides whether the cluster is examined at all.
+            let is_down = self.step.model_before.as_ref()?.on_host(host).is_none_or(|member| !member.up);
+            let service = seen.service(host);
+            if service.map_or(is_down, |service| !service.is_active()) {
+                return None;
+            }
+        }
+        let (report, observed) = match (seen.read::<Report>(look), seen.cluster()) {
+            (Ok(report), Ok(observed)) => (report, observed),
+            (Err(error), _) | (_, Err(error)) => return Some(format!("not checked: {error}").into()),
+        };
+        let accepted = &self.driver.plan.accepted;
+        let refuses =
+            |concern: &Concern| concern.forbids.is_some_and(|guard| accepted.iter().all(|name| name != guard.name()));
+        let concern = guarded.concerns(report, &report.links, &observed.model()).into_iter().find(refuses)?;
+        Some(Objection { saw: concern.text, hint: (!concern.hint.is_empty()).then(|| concern.hint.to_string()) })
+    }
+}

@@ -1,0 +1,172 @@
+//! Starts a member again if its stop has cost the quorum although the plan promised no outage.
+
+use super::{Attempt, LONGEST_PAUSE};
+use crate::base::duration::Span;
+use crate::base::quote::quote;
+use crate::cluster::model::Model;
+use crate::engine::event::{CallEnd, EventKind};
+use crate::engine::run::driver::Halt;
+use crate::engine::run::lock::LockLost;
+use crate::engine::run::reverted;
+use crate::op::{self, Call, CallError, Observations};
+use crate::step::actions::service_start::ServiceStart;
+use crate::step::checks::next_start;
+use crate::step::explain::missing_data_dir;
+use crate::step::{Action, Undone, observation};
+
+/// Long enough for several elections, even with an election timeout of 5 s.
+const ELECTION: Span = Span::seconds(15);
+/// The time for the member to load its database and for the cluster to elect a leader.
+const RETURN: Span = Span::seconds(120);
+const THAW_ATTEMPTS: usize = 3;
+
+impl Attempt<'_, '_, '_> {
+    /// Verifies the quorum after a stop. `Some`: it was lost, and the call has failed.
+    pub(super) async fn keep_quorum(&self) -> Result<Option<CallEnd>, Halt> {
+        if self.so_far().attempts == 0 || !self.promises_quorum() || self.await_quorum(ELECTION).await {
+            return Ok(None);
+        }
+        let host = self.place();
+        if let (Some(why), _) = self.driver.observe(|seen| why_not_start(&host, seen)).await {
+            let why = format!("The cluster lost quorum when {host} stopped. It is not safe to start {host}: {why}");
+            return Ok(Some(failed(why)));
+        }
+        let text = format!("The cluster lost quorum when {host} stopped. Starting etcd on {host} again.");
+        self.driver.recorder.record(EventKind::Said { text })?;
+        self.revert().await.map(Some)
+    }
+
+    /// Starts the member, thaws its host and waits for quorum. Each part may have been done by an earlier process.
+    pub(super) async fn revert(&self) -> Result<CallEnd, Halt> {
+        if let Some(end) = self.start_again().await? {
+            return Ok(end);
+        }
+        let host = self.place();
+        let thawed = self.thaw().await?;
+        let outcome = if self.await_quorum(RETURN).await {
+            "Quorum is restored.".to_owned()
+        } else {
+            format!("Quorum has not returned after {RETURN}.")
+        };
+        let why = format!("The cluster lost quorum when {host} stopped, so etcd was started there again. {outcome}");
+        Ok(match thawed {
+            Ok(()) => failed(why),
+            Err(error) => CallEnd::Failed {
+                why: format!("{why} Configuration management is still frozen: {error}"),
+                hint: Some(format!("to thaw it: etcdops start {}", quote(&host))),
+            },
+        })
+    }
+
+    /// The call leaves a healthy voter stopped, and the operator expects the cluster to keep serving. A member that is
+    /// fenced or known to be damaged is never started.
+    fn promises_quorum(&self) -> bool {
+        let (Some(before), Some(after)) = (&self.step.model_before, &self.step.model_after) else {
+            return false;
+        };
+        let votes = |model: &Model| model.on_host(&self.place()).is_some_and(|member| member.up && !member.learner);
+        let with = &self.call.action.with;
+        self.call.takes_member_down
+            && votes(before)
+            && !votes(after)
+            && after.has_quorum()
+            && with["fence"] != true
+            && with["keep_stopped"] != true
+            && self.guarded().is_some_and(|guarded| !guarded.is_outage_agreed())
+    }
+
+    async fn await_quorum(&self, within: Span) -> bool {
+        let until = self.driver.deadline(within);
+        let mut claimed = false;
+        loop {
+            let read =
+                |seen: &Observations| seen.cluster().ok().map(|now| (now.quorum_proved, now.model().has_quorum()));
+            let (proved, claims) = self.driver.observe(read).await.0.unwrap_or_default();
+            // The credentials may not allow a read. One poll is not enough then, because members notice a loss late.
+            if proved || claimed && claims {
+                return true;
+            }
+            claimed = claims;
+            if self.driver.transport.now() >= until {
+                return false;
+            }
+            self.waiting("waiting for quorum");
+            self.driver.transport.pause(LONGEST_PAUSE).await;
+        }
+    }
+
+    /// `Some`: etcd does not run.
+    async fn start_again(&self) -> Result<Option<CallEnd>, Halt> {
+        let was_enabled = self.so_far().before.is_some_and(|before| before["enabled"] == true);
+        let start = ServiceStart { unfence: false, enable: was_enabled };
+        let lost = format!("The cluster lost quorum when {} stopped, and etcd did not start again", self.place());
+        let until = self.driver.deadline(start.patience());
+        let mut before = None;
+        loop {
+            let site = self.site();
+            let (probe, seen) = self.driver.observe(|seen| start.probe(&site, before.as_ref(), seen)).await;
+            let mut why = match probe {
+                Ok(_) => return Ok(None),
+                Err(Undone::Conflict(why)) => return Ok(Some(failed(format!("{lost}: {why}")))),
+                Err(Undone::NotYet(why) | Undone::Unknown(why)) => why,
+            };
+            if self.driver.transport.now() >= until {
+                return Ok(Some(CallEnd::InDoubt { why: format!("{lost}: {why}") }));
+            }
+            if let Some(call) = start.call(&site, &seen).filter(|_| before.is_none()) {
+                match self.perform_revert(call).await? {
+                    Ok(()) => {
+                        before = Some(start.before(&site, &seen));
+                        continue;
+                    }
+                    Err(error) => why = error.to_string(),
+                }
+            }
+            self.waiting(&why);
+            self.driver.transport.pause(LONGEST_PAUSE).await;
+        }
+    }
+
+    async fn thaw(&self) -> Result<Result<(), CallError>, Halt> {
+        let mut result = Ok(());
+        if reverted::lasting_freeze(self.driver.plan, &self.step.path, self.call.host.as_deref()).is_some() {
+            for _ in 0..THAW_ATTEMPTS {
+                result = self.perform_revert(observation::on_host(&self.site(), op::Thaw)).await?;
+                if result.is_ok() {
+                    break;
+                }
+                self.driver.transport.pause(LONGEST_PAUSE).await;
+            }
+        }
+        Ok(result)
+    }
+
+    /// Records and makes one call. A host that has missed the record does not delay it, because the cluster is down.
+    async fn perform_revert(&self, call: Call) -> Result<Result<(), CallError>, Halt> {
+        let attempt = self.so_far().last_attempt() + 1;
+        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before: reverted::mark() })?;
+        if !self.driver.copy_journal(true).await
+            && let Some(LockLost::Adopted(why) | LockLost::Gone(why)) = self.driver.lost().await
+        {
+            return Err(Halt::Taken(why));
+        }
+        Ok(self.driver.perform(&self.tagged(call, attempt), self).await.map(drop))
+    }
+}
+
+/// Why a start could do more harm than the outage, such as a setting that would force a new cluster.
+fn why_not_start(host: &str, seen: &Observations) -> Option<String> {
+    let (service, observed) = (seen.service(host), seen.cluster());
+    let service = match service {
+        Ok(service) => service,
+        Err(error) => return Some(format!("its configuration was not checked ({error})")),
+    };
+    let trouble = next_start::refused(service, &next_start::around(observed.ok(), host), false);
+    let empty = || missing_data_dir(service, false).map(|directory| format!("it has no data in {directory}"));
+    trouble.map(|trouble| trouble.to_string()).or_else(empty)
+}
+
+fn failed(why: String) -> CallEnd {
+    CallEnd::Failed { why, hint: Some("find the cause: etcdops health".to_owned()) }
+}

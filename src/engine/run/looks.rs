@@ -1,0 +1,52 @@
+//! Makes the looks of plans and runs. `observe` answers most of them, and the health checks answer `Look::Health`.
+
+use futures_util::future::{LocalBoxFuture, join_all};
+
+use crate::base::duration::Span;
+use crate::cluster::host::ClusterConfig;
+use crate::observe::{self, Depth};
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{Look, Observation};
+use crate::procedures::health::examine::{Request, examine};
+use crate::transport::Transport;
+
+pub(super) async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Transport, limit: Span) -> Observation {
+    match look {
+        Look::Health { hosts } => health(hosts, cluster, transport, limit).await,
+        _ => observe::see(look, cluster, transport, limit).await,
+    }
+}
+
+/// Makes all looks in parallel.
+pub(super) async fn together(
+    looks: &[Look],
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    limit: Span,
+) -> Vec<Observation> {
+    let is_health = |look: &Look| matches!(look, Look::Health { .. });
+    if !looks.iter().any(is_health) {
+        return observe::together::together(looks, cluster, transport, limit).await;
+    }
+    let (health, others): (Vec<Look>, Vec<Look>) = looks.iter().cloned().partition(is_health);
+    let (health, others) = tokio::join!(
+        join_all(health.iter().map(|look| see(look, cluster, transport, limit))),
+        Box::pin(observe::together::together(&others, cluster, transport, limit))
+    );
+    let (mut health, mut others) = (health.into_iter(), others.into_iter());
+    looks.iter().filter_map(|look| if is_health(look) { health.next() } else { others.next() }).collect()
+}
+
+fn health<'a>(
+    hosts: &'a [String],
+    cluster: &'a ClusterConfig,
+    transport: &'a dyn Transport,
+    limit: Span,
+) -> LocalBoxFuture<'a, Observation> {
+    Box::pin(async move {
+        let names = cluster.hosts.iter().map(|host| &host.name);
+        let skipped: Vec<String> = names.filter(|name| !hosts.contains(name)).cloned().collect();
+        let request = Request { dead: &skipped, ..Request::new(limit.max(HOST_LOOK_BOUND), Depth::Brief) };
+        Observation::Health(examine(cluster, transport, request).await.health.report)
+    })
+}

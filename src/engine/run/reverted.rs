@@ -1,0 +1,57 @@
+//! A stop that was reverted because it cost the quorum, as the journal shows it.
+//!
+//! The calls that start the member again are further attempts of the stop, with a mark in place of their observation.
+//! The stop then ends as failed. A run that is killed in between continues the revert when it is resumed.
+
+use serde_json::{Value, json};
+
+use super::state::{CallState, State};
+use crate::engine::event::CallEnd;
+use crate::engine::plan::types::{Hold, Plan, PlannedCall, PlannedStep, StepCall};
+use crate::step::Risk;
+
+const MARK: &str = "reverts";
+
+/// The `before` of an attempt that reverts its call.
+pub(super) fn mark() -> Value {
+    json!({ MARK: true })
+}
+
+pub(super) fn is_mark(before: &Value) -> bool {
+    before[MARK] == true
+}
+
+impl CallState {
+    pub(super) fn is_reverted(&self) -> bool {
+        self.reverting && matches!(self.end, Some(CallEnd::Failed { .. }))
+    }
+}
+
+impl State {
+    /// Whether this life of the run has reverted a stop.
+    pub fn has_reverted_stop(&self) -> bool {
+        self.calls.values().any(CallState::is_reverted)
+    }
+}
+
+fn is_freeze(call: &PlannedCall) -> bool {
+    call.action.name == "config.freeze"
+}
+
+/// The freeze that belongs to a stop and would outlast the run: the last change on the host before the stop.
+pub(super) fn lasting_freeze<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Option<StepCall<'p>> {
+    let earlier = plan.calls().take_while(|(step, _)| step.path != stop);
+    let last = earlier.filter(|(step, call)| step.risk > Risk::Look && call.host.as_deref() == host).last();
+    last.filter(|(step, call)| step.hold.is_none() && is_freeze(call))
+}
+
+/// Whether the hold is a freeze that protects nothing any more, because the first change inside it was reverted.
+pub(super) fn releases(plan: &Plan, state: &State, hold: &Hold) -> bool {
+    let lasts =
+        |step: &&PlannedStep| step.risk > Risk::Look && step.calls.iter().any(|call| call.action.name != "leader.move");
+    let is_reverted = |step: &PlannedStep| {
+        step.calls.iter().all(|call| state.call(&step.path, call.host.as_deref()).is_some_and(CallState::is_reverted))
+    };
+    plan.steps[hold.take].calls.iter().all(is_freeze)
+        && plan.steps[hold.take + 1..hold.give].iter().find(lasts).is_some_and(is_reverted)
+}
