@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::cluster::member::{Id, Member};
 use crate::host::service::ServiceSeen;
 use crate::op::etcd::{MemberList, StatusAnswer};
+use crate::op::host::RecentLog;
 use crate::op::{CallError, EtcdAnswer, HttpAnswer};
 
 /// A question to one endpoint, or about it.
@@ -34,6 +35,8 @@ pub enum EndpointQuestion {
     Keys,
     /// The unit, through the host's shell.
     Service,
+    /// The known messages in the recent log, through the host's shell.
+    Log,
 }
 
 /// A client URL, with all answers from there.
@@ -99,4 +102,5 @@ impl EndpointAnswers {
 pub struct Answers {
     pub endpoints: Vec<EndpointAnswers>,
     pub services: BTreeMap<String, Result<ServiceSeen, CallError>>,
+    pub logs: BTreeMap<String, RecentLog>,
 }

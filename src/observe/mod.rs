@@ -26,7 +26,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::host::service::ServiceSeen;
-use crate::op::host::HostOp;
+use crate::op::host::{HostOp, RecentLog};
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{Call, CallError, Fault, Look, Observation, Query, To, Unwatched};
 use crate::transport::{Transport, ask_host};
@@ -57,6 +57,8 @@ pub struct Evidence {
     pub observed: Observed,
     /// Units of hosts whose member is not healthy, if the host's shell could be used.
     pub services: BTreeMap<String, Result<ServiceSeen, CallError>>,
+    /// The recent logs by host. They are searched only if a member runs and is not healthy.
+    pub logs: BTreeMap<String, RecentLog>,
     /// `/v2/keys` is not empty: a v3 snapshot holds none of it. `None`: not asked or no answer.
     pub v2_data: Option<bool>,
     /// Endpoints whose port accepts connections and says nothing while the member's peer port is alive.

@@ -3,6 +3,7 @@
 mod destination;
 mod enough;
 mod follow;
+mod logs;
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -61,6 +62,7 @@ pub struct Survey<'a> {
     outstanding: BTreeSet<(usize, EndpointQuestion)>,
     asked_twice: BTreeSet<(usize, EndpointQuestion)>,
     services_asked: BTreeSet<String>,
+    logs_asked: BTreeSet<String>,
     /// An endpoint is still to be asked for keys of the v2 API: none was asked yet, or none has answered.
     asks_old_keys: bool,
     /// Failed endpoints that may have no member. Their hosts are asked only if a member is unhealthy.
@@ -85,6 +87,7 @@ impl<'a> Survey<'a> {
             outstanding: BTreeSet::new(),
             asked_twice: BTreeSet::new(),
             services_asked: BTreeSet::new(),
+            logs_asked: BTreeSet::new(),
             asks_old_keys: true,
             strays: Vec::new(),
             pending: FuturesUnordered::new(),
@@ -269,6 +272,7 @@ impl<'a> Survey<'a> {
                 }
             }
             EndpointQuestion::Service => self.take_service(endpoint, reply),
+            EndpointQuestion::Log => self.take_log(endpoint, reply),
             _ => self.take_http(endpoint, question, reply),
         }
     }
@@ -312,6 +316,7 @@ impl<'a> Survey<'a> {
             return;
         };
         self.answers.services.insert(host, answer_in(reply));
+        self.search_logs();
         let error = self.answers.endpoints[endpoint].status_error();
         if error.is_some_and(follow::is_timeout) {
             self.ask(endpoint, EndpointQuestion::Metrics, self.short_timeout());

@@ -8,7 +8,7 @@ use super::copy::CopySeen;
 use super::error::{CallError, Fault};
 use super::host::{
     AuthoritySeen, CertificatesSeen, ClockSeen, DetachedState, FilePart, LeftoversSeen, LogSeen, Marker, OldCopiesSeen,
-    OldDataSeen, PeerSeen, RunOutput, ShownSeen, StatSeen,
+    OldDataSeen, PeerSeen, RecentLog, RunOutput, ShownSeen, StatSeen,
 };
 use super::http::HttpAnswer;
 use super::keys::KeysCompared;
@@ -132,6 +132,7 @@ host_answers! {
     OldData(OldDataSeen),
     Part(FilePart),
     Peer(PeerSeen),
+    RecentLog(RecentLog),
     Service(ServiceSeen, in Box<ServiceSeen>),
     ServiceRecords(Vec<String>),
     ShownCertificates(Vec<ShownSeen>),

@@ -52,6 +52,7 @@ pub mod restore;
 pub mod run;
 pub mod run_look;
 pub mod script;
+pub mod search_log;
 pub mod send_data;
 pub mod service_records;
 pub mod set_override;
@@ -89,6 +90,7 @@ pub use peer::{PeerProof, PeerSeen};
 pub use read_part::FilePart;
 pub use reboot::BOOT_ID;
 pub use renew_certificates::{Issuer, Renewed};
+pub use search_log::RecentLog;
 pub use shown_certificates::{ShownSeen, certificate_mismatch};
 pub use stat::StatSeen;
 pub use tag::Tag;
@@ -246,6 +248,7 @@ operations! {
         read_marker::ReadMarker,
         read_part::ReadPart,
         run_look::RunLook,
+        search_log::SearchLog,
         service_records::ServiceRecords,
         shown_certificates::ShownCertificates,
         stat::Stat,

@@ -1,42 +1,21 @@
-//! Explains why a member does not work, from its unit and its last log lines.
+//! Explains why a member does not work. This file reads its unit and the log of its last start. [`Case`] adds the recent logs of its peers.
 
-mod signs;
+mod case;
+mod line;
+mod peers;
+mod schemes;
 
-use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::host::service::ServiceSeen;
+use crate::host::service::signs::{
+    self, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
+};
 use crate::host::settings::next_start::SharedPort;
 
-use self::signs::{ID_MISMATCH, PORT_IN_USE, REFUSED, SIGNS, Sign};
-
-/// The template variable for the host of a member. It stands for all hosts that share an explanation.
-pub const HOST: &str = "{host}";
-/// The template variable for the host in a command that takes only one.
-pub const SINGLE_HOST: &str = "{single host}";
-/// The template variable for the name of a member.
-pub const MEMBER: &str = "{member}";
-
-/// Why a member does not work, as far as its host shows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
-    Stopped,
-    Fenced,
-    /// The data is intact, but a fault on the host stops etcd.
-    CannotStart,
-    CrashLoop,
-    PeersUnreachable,
-    DatabaseCorrupt,
-    /// The data directory is empty, or unusable for another reason than a corrupt database.
-    DataLost,
-    Removed,
-}
-
-impl Reason {
-    /// Whether a restart cannot help, because the data or the membership is lost.
-    pub fn is_lost(self) -> bool {
-        matches!(self, Self::DatabaseCorrupt | Self::DataLost | Self::Removed)
-    }
-}
+pub use self::case::{Case, Party};
+use self::line::{is_fatal, plain, sign_in};
+pub use crate::host::service::signs::{HOST, MEMBER, Reason, SINGLE_HOST};
 
 /// A reason and its remedy. `{host}` and `{member}` stay as placeholders, so that equal explanations of several hosts can be combined.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +23,10 @@ pub struct Explanation {
     pub text: String,
     pub hint: Hint,
     pub reason: Reason,
+    /// The fault stays until someone repairs it, so waiting does not help.
+    pub is_permanent: bool,
+    /// The log line that shows the cause, as a sentence without a full stop.
+    pub evidence: Option<String>,
 }
 
 /// Lines that systemd logs for every unit, whatever the reason for its end.
@@ -55,25 +38,40 @@ const GENERIC_LINES: &[&str] = &[
     "Start request repeated too quickly",
 ];
 
-/// Logged when a client asks for more than its role allows.
-const DENIED_TO_CLIENTS: [&str; 2] = ["auth: permission denied", "etcdserver: permission denied"];
+/// The log that tells how etcd ended. In a crash loop, the current start has not failed yet.
+fn last_finished_log(service: &ServiceSeen) -> &[String] {
+    if service.has_just_crashed() { &service.previous_log } else { &service.last_log }
+}
 
-/// The newest log line with a known sign, and the sign.
+/// The newest log line with a known sign that still applies, and the sign.
 fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
-    // Faults of other members, such as a refused certificate or a foreign cluster ID, do not end etcd. But they can block its start for ever.
     let is_starting = service.active == "activating";
-    // Only members connect to an etcd that is starting, not clients.
-    let is_refused = |line: &str| is_starting && line.contains(REFUSED);
-    let of_others = |line: &str| {
-        line.contains("rejected connection") && !is_refused(line)
-            || line.contains(ID_MISMATCH) && !is_starting
-            || DENIED_TO_CLIENTS.iter().any(|words| line.contains(words))
-    };
-    let mut own = service.last_log.iter().rev().filter(|line| !of_others(line));
-    own.find_map(|line| {
-        let matches = |sign: &&Sign| sign.words.iter().all(|word| line.contains(word));
-        SIGNS.iter().find(matches).map(|sign| (sign, line.as_str()))
+    let is_alive = service.is_active() && service.main_pid.is_some() && !service.has_just_crashed();
+    let (mut got_ready, mut was_stopped) = (false, false);
+    last_finished_log(service).iter().rev().find_map(|line| {
+        got_ready |= line.contains(READY);
+        was_stopped |= STOPPING.iter().any(|words| line.contains(words));
+        let applies = |sign: &&Sign| match sign.when {
+            When::Always => true,
+            When::Starting => is_starting && !got_ready,
+            When::Exited => !got_ready && !was_stopped && !is_alive,
+            When::ExitedOrRunning => !got_ready && !was_stopped,
+        };
+        sign_in(line, is_starting).filter(applies).map(|sign| (sign, line.as_str()))
     })
+}
+
+/// The explanation that a sign in this line gives.
+fn from_sign(sign: &Sign, line: &str, service: &ServiceSeen, is_new: bool) -> Explanation {
+    let (text, hint) = match sign.reason {
+        // The host has a member with a new ID, but etcd runs with the old ID from its data directory or from initial-cluster.
+        Reason::Removed if !is_new => {
+            ("etcd starts with the ID of a member that was removed".to_owned(), signs::replace().into())
+        }
+        _ => meaning(sign, service),
+    };
+    let evidence = Some(format!("Log: {}", plain(line)));
+    Explanation { text, hint, reason: sign.reason, is_permanent: sign.is_permanent, evidence }
 }
 
 /// What a sign means on this host, and the remedy.
@@ -94,9 +92,9 @@ pub fn killed(service: &ServiceSeen) -> Option<&'static str> {
     if service.exit_status != Some(137) {
         return None;
     }
-    Some(if logged("State 'stop-sigterm' timed out. Killing.") {
+    Some(if logged(STOP_TIMED_OUT) {
         "systemd had to kill etcd because it did not stop in time"
-    } else if logged("start operation timed out") {
+    } else if logged(START_TIMED_OUT) {
         "systemd killed etcd because it was not ready in time"
     } else if logged("oom-kill") {
         "the kernel killed etcd (out of memory)"
@@ -113,8 +111,7 @@ pub fn how_it_ended(service: &ServiceSeen, host: &str) -> String {
 /// [`how_it_ended`], with `{host}` as a placeholder.
 fn ending(service: &ServiceSeen) -> String {
     let status = service.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
-    let plain = |line: &str| message_in_json(line).unwrap_or_else(|| line.to_owned());
-    let newest_first = || service.last_log.iter().rev().map(|line| line.trim());
+    let newest_first = || last_finished_log(service).iter().rev().map(|line| line.trim());
     let is_specific = |line: &&str| !line.is_empty() && !GENERIC_LINES.iter().any(|words| line.contains(words));
     // The lines after a panic are only its stack trace.
     let fatal = newest_first().find(|line| is_fatal(line));
@@ -122,25 +119,12 @@ fn ending(service: &ServiceSeen) -> String {
         (Some((sign, line)), _) => {
             format!("{status}: {}. Log: {}", meaning(sign, service).0, plain(line))
         }
+        (None, Some(line)) if service.exit_status != Some(0) => {
+            format!("{status}. The cause is unknown. Last log line: {}", plain(line))
+        }
         (None, Some(line)) => format!("{status}. Last log line: {}", plain(line)),
         (None, None) => status,
     }
-}
-
-/// Whether the program ended itself with this message.
-fn is_fatal(line: &str) -> bool {
-    let marks = ["panic: ", "fatal error: "];
-    marks.iter().any(|mark| line.starts_with(mark))
-        || line.contains(r#""level":"fatal""#)
-        || line.contains(r#""level":"panic""#)
-}
-
-/// The message in a log line of etcd 3.5 or later, which are JSON.
-fn message_in_json(line: &str) -> Option<String> {
-    let line: serde_json::Value = serde_json::from_str(line).ok()?;
-    let part = |name: &str| line.get(name)?.as_str();
-    let message = part("msg")?;
-    Some(part("error").map_or_else(|| message.to_owned(), |error| format!("{message}: {error}")))
 }
 
 /// The data is intact, but an obstacle on the host prevents a start, such as a full disk or a missing file.
@@ -153,10 +137,9 @@ pub fn has_damaged_database(service: &ServiceSeen) -> bool {
     known_sign(service).is_some_and(|(sign, _)| sign.reason == Reason::DatabaseCorrupt)
 }
 
-/// The remedy for the newest known line of its log.
-pub fn cure(service: &ServiceSeen, host: &str) -> Option<String> {
-    let hint = meaning(known_sign(service)?.0, service).1;
-    Some(for_member(&hint, host, host).to_string())
+/// The cause that the log of the last start shows.
+pub fn logged_cause(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+    known_sign(service).map(|(sign, line)| from_sign(sign, line, service, is_new))
 }
 
 /// The hint with the names of one member in place of its template variables.
@@ -171,21 +154,8 @@ fn filled(hint: &Hint, service: &ServiceSeen) -> Hint {
     hint.fill("{data}", &[data]).fill_text("{user}", user)
 }
 
-fn start() -> Command {
-    etcdops("start").arg(HOST)
-}
-
-fn logs() -> Command {
-    etcdops("logs").arg(HOST)
-}
-
-/// A manual repair, followed by the start of etcd.
-fn then_start(repair: impl Into<Hint>) -> Hint {
-    Hint::when(repair.into() + ", then run", start())
-}
-
 fn because(reason: Reason, text: impl Into<String>, hint: impl Into<Hint>) -> Explanation {
-    Explanation { text: text.into(), hint: hint.into(), reason }
+    Explanation { text: text.into(), hint: hint.into(), reason, is_permanent: false, evidence: None }
 }
 
 /// Why the member on this host does not work. `is_new`: the host has never had a member. `None`: etcd is running, and its last log lines have
@@ -200,9 +170,8 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
         };
         return Some(because(Reason::Fenced, "etcd is fenced and cannot start", hint));
     }
-    if let Some((sign, _)) = known_sign(service) {
-        let (text, hint) = meaning(sign, service);
-        return Some(Explanation { text, hint, reason: sign.reason });
+    if let Some(cause) = logged_cause(service, is_new) {
+        return Some(cause);
     }
     if let Some(blocked) = &service.config.blocked {
         return Some(because(Reason::CannotStart, blocked.says.clone(), format!("On {{host}}: {}", blocked.remedy)));
@@ -225,7 +194,7 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
             recent_logs().line("For a large database, raise TimeoutStartSec= in the unit on {host}."),
         ));
     }
-    if service.is_restarting() {
+    if service.is_restarting() || service.has_just_crashed() {
         return Some(because(
             Reason::CrashLoop,
             format!("etcd keeps crashing{}", ending(service)),
@@ -245,11 +214,8 @@ fn stopped(service: &ServiceSeen, is_new: bool) -> Explanation {
         return because(Reason::Stopped, "etcd is stopping or restarting", hint);
     }
     if let Some(directory) = missing_data_dir(service, is_new) {
-        return Explanation {
-            text: format!("etcd is not running, and the data directory {directory} holds no data"),
-            hint: signs::replace_empty(),
-            reason: Reason::DataLost,
-        };
+        let text = format!("etcd is not running, and the data directory {directory} holds no data");
+        return because(Reason::DataLost, text, signs::replace_empty());
     }
     if let Some(killed) = killed(service) {
         return because(Reason::Stopped, killed, start());

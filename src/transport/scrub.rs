@@ -16,7 +16,10 @@ pub(crate) fn answer(answer: &mut Result<Reply, CallError>) {
             hide(&mut ran.stderr);
         }
         Ok(Reply::Host(HostAnswer::Log(log))) => log.lines.iter_mut().for_each(hide),
-        Ok(Reply::Host(HostAnswer::Service(service))) => service.last_log.iter_mut().for_each(hide),
+        Ok(Reply::Host(HostAnswer::Service(service))) => {
+            service.last_log.iter_mut().chain(&mut service.previous_log).for_each(hide);
+        }
+        Ok(Reply::Host(HostAnswer::RecentLog(log))) => log.lines.iter_mut().for_each(|line| hide(&mut line.text)),
         Ok(Reply::Http(answer)) => hide(&mut answer.body),
         Ok(Reply::Host(_) | Reply::Etcd(_) | Reply::Library(_)) => {}
     }

@@ -142,6 +142,7 @@ impl State {
                 let since = since.map(|span| super::milliseconds(span.0));
                 HostAnswer::Log(self.read_log(host, since, *lines, contains.as_deref()))
             }
+            HostOp::SearchLog(_) => self.recent_log(host).into(),
             HostOp::Detached(op::Detached { tag }) => HostAnswer::Detached(self.detached(host, tag)),
             HostOp::PeerListen(_) => HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, ..PeerSeen::default() }),
             HostOp::PeerReach(op::PeerReach { address, port, patient, .. }) => {

@@ -16,6 +16,7 @@ use etcdops::host::settings::overriding::{OverridePath, draft};
 use etcdops::host::settings::reader::{self, Sources};
 use etcdops::host::settings::{self, ConfigKind, ConfigSeen, ConfigText, Setting};
 use etcdops::op::host::LogSeen;
+use etcdops::op::host::search_log::{RECENT, RecentLine, RecentLog};
 
 /// Debug logging fills in so many milliseconds all that is searched of a log.
 const FLOOD: u64 = 1_000_000;
@@ -306,8 +307,17 @@ impl State {
         if target.process.as_ref().is_some_and(|process| process.joined) {
             return Vec::new();
         }
-        let from = target.log.len().saturating_sub(5);
+        let start = target.log.iter().rposition(|(_, line)| line.starts_with("starting etcd "));
+        let from = start.unwrap_or(0).max(target.log.len().saturating_sub(5));
         target.log[from..].iter().map(|(_, line)| line.clone()).collect()
+    }
+
+    pub(super) fn recent_log(&self, host: usize) -> RecentLog {
+        let lines = self.hosts[host]
+            .log
+            .iter()
+            .map(|(at, text)| RecentLine { age: (self.now - at) / 1000, text: text.clone() });
+        RecentLog { lines: lines.filter(|line| line.age <= RECENT).collect() }
     }
 
     /// Lines of the unit's log; a process that logs at debug level has always just said something at it, and pushes what is older out.

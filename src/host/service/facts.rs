@@ -33,7 +33,12 @@ pub(super) fn read_run(seen: &mut ServiceSeen, records: &Frame) {
     seen.started_at = since("btime").map(|(boot, started)| boot + started);
     seen.age = since("uptime").map(|(uptime, started)| uptime.saturating_sub(started));
     let log = records.text("log").unwrap_or_default();
-    seen.last_log = log.lines().map(str::to_owned).collect();
+    for line in log.lines() {
+        match line.strip_prefix("previous-start ") {
+            Some(line) => seen.previous_log.push(line.to_owned()),
+            None => seen.last_log.push(line.to_owned()),
+        }
+    }
 }
 
 /// Seconds from the host's boot to the start of the process.

@@ -44,7 +44,7 @@ facts() {
   find_etcd
   put process "$pid"
   put invocation "$(systemctl show "$service.service" -p InvocationID --value 2>/dev/null)"
-  if is_down; then journalctl -q -u "$service" -n 400 --no-pager -o cat 2>/dev/null | ending | pute log; else put active yes; fi
+  if is_down; then journal_since_start "$service" | pute log; else put active yes; fi
 }
 find_program() { :; }
 sources() { :; }

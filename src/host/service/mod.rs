@@ -9,6 +9,7 @@ mod k3s;
 pub mod log_level;
 mod process;
 mod seen;
+pub mod signs;
 pub mod static_pod;
 mod systemd;
 

@@ -129,7 +129,7 @@ $l"; }
 $(cat "$f")"; done
   for f in "$ours"/*.args; do [ ! -e "$f" ] || put args "$(cat "$f")"; done
   ! fenced || put fence "$fence"
-  if alive; then put pid "$pid $began"; else [ -z "$began" ] || put ended "$pid $began"; pid=; tail -n 400 "$folder/log" 2>/dev/null | ending | pute log; fi
+  if alive; then put pid "$pid $began"; else [ -z "$began" ] || put ended "$pid $began"; pid=; log_since_start 2>/dev/null <"$folder/log" | pute log; fi
 }
 find_program() { :; }
 sources() {

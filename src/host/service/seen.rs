@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::signs::START_TIMED_OUT;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart};
@@ -87,8 +88,10 @@ pub struct ServiceSeen {
     pub leases_given_up: BTreeMap<String, String>,
     /// The timer of a temporary stop will start etcd again.
     pub starts_again: bool,
-    /// The last lines of the log, newest last, unless the unit is running normally.
+    /// The known messages since the last start and the last lines of the log, newest last. Empty if the unit is running normally.
     pub last_log: Vec<String>,
+    /// The same for the start before, if systemd has restarted etcd by itself and the new start has not finished.
+    pub previous_log: Vec<String>,
     /// The exit status of the last process, if none is running.
     pub exit_status: Option<i32>,
 }
@@ -124,7 +127,12 @@ impl ServiceSeen {
     /// systemd has ended etcd's last start because it took too long, and tries again. Without a quorum no start ever ends.
     pub fn start_timed_out(&self) -> bool {
         let tries = matches!(self.active.as_str(), "activating" | "deactivating");
-        tries && self.last_log.iter().any(|line| line.contains("start operation timed out"))
+        tries && self.last_log.iter().chain(&self.previous_log).any(|line| line.contains(START_TIMED_OUT))
+    }
+
+    /// systemd has restarted etcd seconds ago, so the new start may fail like the one before.
+    pub fn has_just_crashed(&self) -> bool {
+        !self.previous_log.is_empty() && self.age.is_none_or(|age| age < 10)
     }
 
     /// The expected result of etcd's next start on this host.

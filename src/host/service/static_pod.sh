@@ -228,7 +228,7 @@ $(cat -- "$l")"
   if [ -n "$pid" ]; then
     s=$(cat "/proc/$pid/stat"); set -- ${s##*) }; put process "$pid ${20}"
   else
-    { cat "$last_log" 2>/dev/null; pod_logs; } | awk '!s[$0]++' | tail -n 400 | cut -d' ' -f2- | ending | pute log
+    { cat "$last_log" 2>/dev/null; pod_logs; } | awk '!s[$0]++' | cut -d' ' -f2- | log_since_start | pute log
   fi
 }
 find_program() { :; }

@@ -172,8 +172,11 @@ op_leftovers() {
   left_behind
 }
 last_words() {
-  journalctl -q -u "$unit.service" -n 400 --no-pager -o cat 2>/dev/null | ending
-  log_files "$text" | sort -u | while IFS= read -r f; do [ ! -f "$f" ] || tail -n 400 "$f" 2>/dev/null | ending; done
+  # In a crash loop, the current start has not failed yet.
+  restarted=no
+  case $state.$sub in activating.auto-restart*) ;; activating.*) case $(show NRestarts) in [1-9]*) restarted=yes ;; esac ;; esac
+  journal_since_start "$unit.service" "$restarted"
+  log_files "$text" | sort -u | while IFS= read -r f; do [ ! -f "$f" ] || log_since_start "$restarted" <"$f"; done 2>/dev/null
 }
 # Reports everything that decides the state and the settings of etcd.
 facts() {

@@ -40,7 +40,7 @@ pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberSeen {
                 why
             } else if waits {
                 etcd_cause(&format!(
-                    "etcd has been waiting for quorum since it started. Only its {} responds",
+                    "the client port accepts connections but does not respond. Only the {} responds",
                     if peer_lives(endpoint) { "peer port" } else { "metrics port" }
                 ))
             } else {
@@ -88,10 +88,7 @@ fn refused_by_others(endpoint: &EndpointAnswers) -> Option<Cause> {
     (expired && is_mute(endpoint)).then(|| Cause {
         kind: CauseKind::Tls,
         symptom: error.symptom,
-        message: format!(
-            "etcd has been waiting for quorum since it started, and its peers reject it: {}",
-            error.message
-        ),
+        message: format!("the client port does not respond, and the peer certificate is invalid: {}", error.message),
     })
 }
 

@@ -10,7 +10,7 @@ use crate::observe::{Evidence, separate};
 use crate::op::{EtcdAnswer, Fault, HttpAnswer};
 
 pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
-    let Answers { endpoints, services } = answers;
+    let Answers { endpoints, services, logs } = answers;
     let mut views = views(&endpoints).into_iter();
     let chosen = views.next();
     let other_views = other_views(&endpoints, chosen.as_ref(), views);
@@ -59,6 +59,7 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
         counts: counts.collect(),
         separate: separate.into_values().collect(),
         services,
+        logs,
         other_views,
         ..Evidence::default()
     }

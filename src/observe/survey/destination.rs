@@ -28,6 +28,9 @@ impl<'a> Survey<'a> {
                 let request = HttpRequest::get(&self.metrics_url(endpoint)?, "/metrics");
                 Some(To::Http(HttpRequest { method: "HEAD".to_owned(), ..request }))
             }
+            EndpointQuestion::Log => {
+                Some(To::Host { host: self.host(endpoint)?.name.clone(), op: op::SearchLog.into(), tag: None })
+            }
             EndpointQuestion::Service => {
                 Some(To::Host { host: self.host(endpoint)?.name.clone(), op: op::InspectService.into(), tag: None })
             }

@@ -57,7 +57,7 @@ pub struct LogSeen {
 }
 
 /// The newest lines are last. A line begins with its time in RFC 3339; a line without a time stays after the one before it.
-fn seen(frame: &Frame) -> LogSeen {
+pub(super) fn seen(frame: &Frame) -> LogSeen {
     let zone = frame.text("zone").and_then(|text| zone(&text));
     let (mut found, mut reach) = (Vec::new(), Vec::new());
     for source in frame.all("searched") {

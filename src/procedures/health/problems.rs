@@ -2,6 +2,7 @@
 
 mod advertised;
 mod alarms;
+mod cause;
 mod concerned;
 mod difference;
 mod etcdctl;
@@ -94,7 +95,7 @@ pub(super) fn all(
     let ill = members
         .iter()
         .filter(|seen| !separate::is_reported(evidence, seen) && !losses::is_reported(evidence, seen))
-        .filter_map(|seen| Some((seen, member(evidence, seen, (verdict, quorum), around)?)));
+        .filter_map(|seen| Some((seen, member(evidence, cluster, seen, (verdict, quorum), around)?)));
     let mut ill = groups(evidence, ill);
     let mut first = alarms::all(evidence);
     // A reason that refuses all writes comes first, unless there is no quorum: then only that counts.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::Observations;
+use crate::step::condition::progress::{WaitProgress, Watch};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
 use crate::step::{Site, observation};
 
@@ -46,6 +47,10 @@ impl Condition for ClusterIs {
             return refuse("no member knows a leader", RECOVER);
         }
         Ok(summary(observed))
+    }
+
+    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
+        Some(WaitProgress::of_cluster(Watch { site, seen, watched }, seen.cluster().ok()?, &|_| self.healthy))
     }
 
     fn on_model(&self, _site: &Site<'_>, model: &Model) -> Option<Verdict> {

@@ -6,6 +6,7 @@ use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::cluster::upgrade::WantedVersion;
 use crate::op::Observations;
+use crate::step::condition::progress::Watch;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, WaitProgress, refuse, words_of};
 use crate::step::{Deferred, Site, observation};
 
@@ -113,7 +114,7 @@ impl Condition for MemberIs {
         let Some(host) = self.host(site).filter(|_| !elsewhere) else {
             return Some(WaitProgress::unwatched(numbers));
         };
-        Some(WaitProgress::of_member(site, host, numbers, unit))
+        Some(WaitProgress::of_member(Watch { site, seen, watched }, host, numbers, unit))
     }
 }
 

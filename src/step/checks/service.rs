@@ -9,7 +9,7 @@ use crate::host::service::{ServiceSeen, override_conflict};
 use crate::host::settings::ConfigSeen;
 use crate::op::Observations;
 use crate::step::Site;
-use crate::step::condition::progress::WaitProgress;
+use crate::step::condition::progress::{WaitProgress, Watch};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 
 /// Checks the state of etcd's unit on a host.
@@ -138,9 +138,9 @@ impl Condition for ServiceIs {
     }
 
     /// If the unit has ended and systemd does not start it again, the wait ends early.
-    fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
+    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
         let unit = seen.service(self.host(site)).ok().filter(|_| self.running == Some(true))?;
-        Some(WaitProgress::of_member(site, self.host(site), [None, None], Some(unit)))
+        Some(WaitProgress::of_member(Watch { site, seen, watched }, self.host(site), [None, None], Some(unit)))
     }
 
     fn on_model(&self, site: &Site<'_>, model: &Model) -> Option<Verdict> {

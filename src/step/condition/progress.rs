@@ -1,10 +1,15 @@
-//! The progress of a wait: values that grow, and whether the expected state can still be reached.
+//! The progress of a wait: values that grow, and what keeps the expected state from being reached.
 
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
+use crate::base::quote::quote;
 use crate::base::size::bytes;
+use crate::cluster::model::needed;
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::host::service::{self, ServiceSeen};
+use crate::op::{Look, Observations, SearchLog};
 use crate::step::Site;
-use crate::step::explain::{self, how_it_ended};
+use crate::step::explain::{self, Case, Explanation, HOST, Party, how_it_ended};
 
 /// The longest time without growth.
 const SILENCE: Span = Span::seconds(120);
@@ -12,27 +17,60 @@ const SILENCE: Span = Span::seconds(120);
 const READING: Span = Span::seconds(300);
 
 /// The observations during the wait.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct WaitProgress {
     /// The growing values, such as entries and bytes; `None`: not seen just now.
     pub measures: Vec<Option<u64>>,
     /// The longest time without growth; `None`: growth cannot be observed, and only the step's time limit applies.
     pub silence: Option<Span>,
-    /// Why the expected state cannot be reached, and what to do first.
-    pub ended: Option<(String, String)>,
+    /// What is known about why the expected state is not reached.
+    pub obstacle: Option<Obstacle>,
     /// The text added to the last observation.
     pub says: Option<String>,
+}
+
+/// Why a member does not reach the expected state, and what to do first.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Obstacle {
+    pub text: String,
+    pub hint: String,
+    pub outlook: Outlook,
+}
+
+/// Whether waiting can help, from the most hopeful to the least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outlook {
+    /// No cause was found. The text has only the evidence.
+    Unknown,
+    /// The cause may end by itself.
+    MayPass,
+    /// etcd runs, but the cause stays until someone repairs it.
+    Stuck,
+    /// etcd has exited. systemd may start it again.
+    Exited,
+    /// etcd has exited, and would exit again.
+    CannotRun,
+}
+
+/// The observations of a wait.
+#[derive(Clone, Copy)]
+pub(crate) struct Watch<'a> {
+    pub(crate) site: &'a Site<'a>,
+    /// Those of the last poll.
+    pub(crate) seen: &'a Observations,
+    /// Those that are made less often.
+    pub(crate) watched: &'a Observations,
 }
 
 impl WaitProgress {
     /// For a member on a host that cannot be looked at.
     pub(crate) fn unwatched(numbers: [Option<u64>; 2]) -> Self {
-        Self { measures: numbers.to_vec(), silence: None, ended: None, says: None }
+        Self { measures: numbers.to_vec(), ..Self::default() }
     }
 
     /// For a member that starts or catches up. `numbers`: the entries that it has applied, and the bytes of its database.
     pub(crate) fn of_member(
-        site: &Site<'_>,
+        watch: Watch<'_>,
         host: &str,
         numbers: [Option<u64>; 2],
         unit: Option<&ServiceSeen>,
@@ -45,19 +83,89 @@ impl WaitProgress {
                 Some(unit) if unit.is_active() && !answers => READING,
                 _ => SILENCE,
             }),
-            ended: unit.filter(|unit| !unit.is_active() || unit.is_restarting()).map(|unit| ended(site, host, unit)),
+            obstacle: unit.and_then(|unit| watch.obstacle(host, unit)),
             says: on_disk.filter(|_| !answers).map(|size| format!("{} in its data directory", bytes(size))),
+        }
+    }
+
+    /// For a wait until the cluster has quorum, and the voters on the hosts that `is_needed` accepts are healthy. Other voters may be stopped
+    /// on purpose, so only known causes count.
+    pub(crate) fn of_cluster(watch: Watch<'_>, observed: &Observed, is_needed: &dyn Fn(&str) -> bool) -> Self {
+        let is_voter =
+            |seen: &&MemberSeen| seen.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
+        let mut voters: usize = 0;
+        let mut found: Vec<(bool, Obstacle, Option<u64>)> = Vec::new();
+        for seen in observed.members.iter().filter(is_voter) {
+            // A host that may be off would delay every poll.
+            let is_on = seen.standing == Standing::Unhealthy
+                || seen.standing == Standing::Unreachable && seen.symptom().is_some();
+            let unit =
+                seen.host.as_deref().filter(|_| is_on).and_then(|host| Some((host, watch.watched.service(host).ok()?)));
+            if !observed.member_list_known && unit.is_some_and(|(_, unit)| unit.fenced) {
+                continue;
+            }
+            voters += 1;
+            let Some((host, unit)) = unit else { continue };
+            let is_known = |obstacle: &Obstacle| !matches!(obstacle.outlook, Outlook::Unknown | Outlook::Exited);
+            let obstacle = watch.obstacle(host, unit).filter(is_known);
+            found.extend(obstacle.map(|obstacle| (is_needed(host), obstacle, unit.data_size)));
+        }
+        let blocked = found.iter().filter(|(_, obstacle, _)| obstacle.outlook >= Outlook::Stuck).count();
+        let lacks_quorum = voters - blocked < needed(voters);
+        let relevant = found.into_iter().filter(|(is_needed, ..)| *is_needed || !observed.quorum_proved);
+        let worst = relevant.max_by_key(|(is_needed, obstacle, _)| (obstacle.outlook, *is_needed));
+        let Some((is_needed, obstacle, on_disk)) = worst else {
+            return Self::default();
+        };
+        // Without a member list, a host may have no member at all.
+        let is_hopeless = lacks_quorum || is_needed && observed.member_list_known;
+        let outlook = if is_hopeless { obstacle.outlook } else { Outlook::MayPass };
+        Self { measures: vec![on_disk], obstacle: Some(Obstacle { outlook, ..obstacle }), ..Self::default() }
+    }
+}
+
+impl Watch<'_> {
+    /// Why etcd on this host does not work.
+    fn obstacle(&self, host: &str, unit: &ServiceSeen) -> Option<Obstacle> {
+        let observed = self.seen.peek::<Observed>(&Look::Cluster).or_else(|| self.watched.cluster().ok());
+        if !unit.is_active() || unit.is_restarting() || unit.has_just_crashed() {
+            return Some(self.exited(host, unit, observed));
+        }
+        let observed = observed?;
+        let log = |host: &str| self.watched.ask(host, SearchLog).ok();
+        let subject = Party { service: Some(unit), log: log(host), ..Party::on(host, observed) };
+        let others = self.site.cluster.hosts.iter().filter(|other| other.name != host);
+        let others = others.map(|other| Party::on(&other.name, observed));
+        let others =
+            others.map(|other| Party { log: other.is_witness(observed).then(|| log(other.host)).flatten(), ..other });
+        let case = Case { cluster: self.site.cluster, observed, subject, others: others.collect() };
+        let Some(cause) = case.cause() else {
+            let text = format!("The cause on {host} is unknown. {}", case.evidence()?);
+            return Some(Obstacle { text, hint: etcdops("logs").arg(host).to_string(), outlook: Outlook::Unknown });
+        };
+        let evidence = cause.evidence.as_ref().map(|evidence| format!(". {evidence}")).unwrap_or_default();
+        Some(Obstacle {
+            text: format!("{host} is blocked: {}{evidence}", cause.text.replace(HOST, &quote(host))),
+            hint: hint(&cause, host),
+            outlook: if cause.is_permanent { Outlook::Stuck } else { Outlook::MayPass },
+        })
+    }
+
+    fn exited(&self, host: &str, unit: &ServiceSeen, observed: Option<&Observed>) -> Obstacle {
+        let state = if unit.is_active() { "crash-looping" } else { unit.active.as_str() };
+        let cause = explain::logged_cause(unit, observed.is_some_and(|observed| observed.is_new_on(host)));
+        let by_hand = || match self.site.cluster.host(host) {
+            Some(host) => service::of_kind(unit.kind).how_to_start(host),
+            None => etcdops("logs").arg(host).to_string(),
+        };
+        Obstacle {
+            text: format!("etcd on {host} is {state}{}", how_it_ended(unit, host)),
+            hint: cause.as_ref().map_or_else(by_hand, |cause| hint(cause, host)),
+            outlook: if cause.is_some_and(|cause| cause.is_permanent) { Outlook::CannotRun } else { Outlook::Exited },
         }
     }
 }
 
-fn ended(site: &Site<'_>, host: &str, unit: &ServiceSeen) -> (String, String) {
-    let state = if unit.is_restarting() { "crash-looping" } else { unit.active.as_str() };
-    let why = format!("etcd on {host} is {state}{}", how_it_ended(unit, host));
-    let first = explain::cure(unit, host);
-    let first = first.unwrap_or_else(|| match site.cluster.host(host) {
-        Some(host) => service::of_kind(unit.kind).how_to_start(host),
-        None => format!("check its log: etcdops logs {host}, and start it again"),
-    });
-    (why, first)
+fn hint(cause: &Explanation, host: &str) -> String {
+    explain::for_member(&cause.hint, host, host).to_string()
 }

@@ -1,14 +1,17 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::host::service::signs::SIGNS;
 use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+
+mod cases;
 
 /// With the names filled in.
 fn explained(service: &ServiceSeen, host: &str, member: &str, is_new: bool) -> Option<Explanation> {
     explain(service, is_new).map(|found| Explanation {
         text: found.text.replace(HOST, host),
         hint: for_member(&found.hint, host, member),
-        reason: found.reason,
+        ..found
     })
 }
 
@@ -29,13 +32,13 @@ const LINES: &[(&str, &str)] = &[
         "etcdops replace-member e2",
     ),
     ("member 8211f1d0f64f3269 has already been bootstrapped", "etcdops replace-member e2"),
-    ("the member has been permanently removed from the cluster", "etcdops add-member etcd-2"),
+    ("the member has been permanently removed from the cluster", "etcdops replace-member e2"),
     ("write /var/lib/etcd/member/wal/0.tmp: no space left on device", "etcdops start etcd-2"),
     ("listen tcp 10.0.0.2:2380: bind: address already in use", "etcdops start etcd-2"),
     ("flag provided but not defined: -enable-v2", "etcdops start etcd-2"),
     ("etcd.service: Failed at step EXEC spawning /opt/etcd/etcd: No such file or directory", "Fix the unit"),
     ("etcd.service: Failed to load environment files: No such file or directory", "etcdops start etcd-2"),
-    ("member 1a has been removed: data-dir used by this member must be removed", "etcdops add-member etcd-2"),
+    ("member 1a has been removed: data-dir used by this member must be removed", "etcdops replace-member e2"),
     ("x509: certificate has expired or is not yet valid: current time is after", "not on etcd-2"),
     ("prober detected unhealthy status: remote error: tls: expired certificate", "etcdops certs renew etcd-2"),
     (
@@ -87,18 +90,51 @@ const LINES: &[(&str, &str)] = &[
         "error validating peerURLs: unmatched member while checking PeerURLs (http://10.0.0.9:2380)",
         "etcdops start etcd-2",
     ),
+    ("wal: snapshot not found", "etcdops replace-member e2"),
+    ("wal: snapshot mismatch", "etcdops replace-member e2"),
+    ("wal: slice bounds out of range", "etcdops replace-member e2"),
+    ("wal: max entry size limit exceeded, recBytes: 908", "etcdops replace-member e2"),
+    ("panic: 1a state.commit 90 is out of range [0, 8]", "etcdops replace-member e2"),
+    ("database file (/d/member/snap/db) of the backend is missing", "etcdops replace-member e2"),
+    ("database file (/d/member/snap/db index 4) does not match with snapshot (index 9).", "etcdops replace-member e2"),
+    ("discovery failed: incompatible with current running cluster", "Reinstall the version"),
+    ("request sent was ignored (cluster ID mismatch: peer[1a]=2b, local=3c)", "--grep mismatch"),
+    ("write /d/member/wal/0.tmp: disk quota exceeded", "raise the quota"),
+    ("cannot access data directory: open /d/.touch: read-only file system", "Make /var/lib/etcd writable"),
+    ("read /d/member/wal/0.wal: input/output error", "dmesg"),
+    ("accept tcp [::]:2380: accept4: too many open files", "LimitNOFILE="),
+    ("etcd.service: Failed with result 'oom-kill'.", "Free memory"),
+    ("etcd.service: A process of this unit has been killed by the OOM killer.", "Free memory"),
+    ("fatal error: runtime: out of memory", "Free memory"),
+    ("failed to open database: cannot allocate memory", "Free memory"),
+    ("open wal error: fileutil: file already locked", "lslocks"),
+    ("cannot listen on TLS for 10.0.0.2:2380: KeyFile and CertFile are not presented", "Fix the TLS files"),
+    ("tls: private key does not match public key", "Fix the TLS files"),
+    ("tls: failed to find any PEM data in certificate input", "Fix the TLS files"),
+    ("open /etc/etcd/peer.crt: no such file or directory", "Fix the TLS files"),
+    ("open /etc/etcd/peer.key: no such file or directory", "Fix the TLS files"),
+    ("open /etc/etcd/peer.pem: no such file or directory", "Fix the TLS files"),
+    ("listen tcp 10.0.0.9:2380: bind: cannot assign requested address", "Restore the address"),
+    (
+        "--initial-cluster has e2=http://a:2380 but missing from --initial-advertise-peer-urls=http://b:2380",
+        "Fix ETCD_",
+    ),
+    (r#"{"level":"warn","msg":"failed to verify flags","error":"open /e.yaml: no such file"}"#, "Fix the setting"),
+    ("error verifying flags, --election-timeout[1000ms] should be at least as 5 times", "Fix the setting"),
+    (r#"invalid value "x" for flag -quota-backend-bytes: parse error"#, "Fix the setting"),
 ];
 
 #[test]
 fn etcds_last_words_are_understood() {
     let mut understood: BTreeSet<&[&str]> = BTreeSet::new();
     for (line, command) in LINES {
-        let found = explained(&with_log(&["starting", line]), "etcd-2", "e2", false).unwrap();
+        let starting = ServiceSeen { active: "activating".to_owned(), ..with_log(&["starting", line]) };
+        let found = explained(&starting, "etcd-2", "e2", false).unwrap();
         assert!(found.hint.to_string().contains(command), "{line}: {}", found.hint);
         let means = |sign: &&Sign| sign.words.iter().all(|word| line.contains(word));
         understood.extend(SIGNS.iter().find(means).map(|sign| sign.words));
     }
-    for sign in SIGNS.iter().filter(|sign| sign.words != [ID_MISMATCH]) {
+    for sign in SIGNS {
         assert!(understood.contains(sign.words), "no line for {:?}", sign.words);
     }
 }
@@ -124,7 +160,7 @@ fn a_port_that_etcd_itself_needs_twice_is_not_blamed_on_another_process() {
         found.hint.to_string(),
         "Use a separate port for each setting on etcd-2, then run: etcdops start etcd-2"
     );
-    assert_eq!(cure(&service, "etcd-2"), Some(found.hint.to_string()));
+    assert_eq!(for_member(&logged_cause(&service, false).unwrap().hint, "etcd-2", "e2"), found.hint);
     assert_eq!(how_it_ended(&service, "etcd-2"), format!(" with status 2: {text}. Log: {line}"));
 }
 
@@ -184,11 +220,14 @@ fn what_ended_it_is_told_with_its_meaning_and_without_a_stack_trace() {
         " with status 2: another process is using an etcd port. Log: discovery failed: listen tcp 10.0.0.2:2380: bind: \
          address already in use"
     );
-    assert_eq!(how_it_ended(&with_log(&["panic: what"]), "etcd-2"), " with status 2. Last log line: panic: what");
+    assert_eq!(
+        how_it_ended(&with_log(&["panic: what"]), "etcd-2"),
+        " with status 2. The cause is unknown. Last log line: panic: what"
+    );
     assert_eq!(how_it_ended(&with_log(&[]), "etcd-2"), " with status 2");
     let closing = "Failed to start etcd.service - etcd - highly-available key value store.";
     let said = how_it_ended(&with_log(&["panic: what", "etcd.service: Failed with result 'exit-code'.", closing]), "h");
-    assert_eq!(said, " with status 2. Last log line: panic: what");
+    assert_eq!(said, " with status 2. The cause is unknown. Last log line: panic: what");
 }
 
 /// `Restart=always`: to systemd it is active between two tries.
@@ -200,7 +239,10 @@ fn an_etcd_that_ends_over_and_over_is_told_with_its_words() {
         ..with_log(&["panic: what", "goroutine 1 [running]:", "main.main()"])
     };
     let found = explained(&looping, "etcd-2", "e2", false).unwrap();
-    assert!(found.text.ends_with("keeps crashing with status 2. Last log line: panic: what"), "{found:?}");
+    assert!(
+        found.text.ends_with("keeps crashing with status 2. The cause is unknown. Last log line: panic: what"),
+        "{found:?}"
+    );
     assert!(found.hint.to_string().starts_with("etcdops logs etcd-2"), "{found:?}");
     assert!(looping.is_active() && !looping.proved_stopped(), "it comes back");
 }
@@ -216,7 +258,7 @@ fn a_fence_is_lifted_by_what_brings_the_member_there() {
 #[test]
 fn a_stopped_unit_is_told_and_a_running_one_is_left_alone() {
     let found = explained(&with_log(&["bye"]), "etcd-2", "e2", false).unwrap();
-    assert_eq!(found.text, "etcd exited with status 2. Last log line: bye");
+    assert_eq!(found.text, "etcd exited with status 2. The cause is unknown. Last log line: bye");
     assert_eq!(found.hint.to_string(), "etcdops start etcd-2");
     let running = ServiceSeen { exists: true, active: "active".to_owned(), ..ServiceSeen::default() };
     assert_eq!(explained(&running, "etcd-2", "e2", false), None);
@@ -224,4 +266,48 @@ fn a_stopped_unit_is_told_and_a_running_one_is_left_alone() {
     let found = explained(&lost, "etcd-2", "e2", false).unwrap();
     assert_eq!(found.text, "etcd is not running, and the data directory /d holds no data");
     assert!(found.reason.is_lost(), "{found:?}");
+}
+
+#[test]
+fn a_removed_id_is_cured_by_what_the_member_list_needs() {
+    let log = ["data-dir used by this member must be removed", READY, "listener failed: server is stopping"];
+    let hint = |is_new| explained(&with_log(&log), "etcd-3", "e3", is_new).unwrap().hint.to_string();
+    assert_eq!(hint(false), "etcdops replace-member e3");
+    assert_eq!(hint(true), "etcdops add-member etcd-3");
+}
+
+#[test]
+fn a_message_that_etcd_has_outlived_is_not_a_cause() {
+    let sign = "open /d/member/snap/x: permission denied";
+    for later in [READY, "received signal; shutting down"] {
+        assert_eq!(logged_cause(&with_log(&[sign, later]), false), None, "{later}");
+    }
+    let alive = ServiceSeen { active: "activating".to_owned(), main_pid: Some(7), ..with_log(&[sign]) };
+    assert_eq!(explain(&alive, false), None);
+}
+
+#[test]
+fn a_key_that_looks_like_a_message_is_not_a_cause() {
+    let line = r#"{"level":"warn","msg":"apply request took too long","request":"put:<key:\"crc mismatch\">"}"#;
+    assert_eq!(logged_cause(&with_log(&[line]), false), None);
+}
+
+#[test]
+fn a_crash_loop_is_explained_by_the_previous_start_until_one_lasts() {
+    let restarted = |age| ServiceSeen {
+        active: "activating".to_owned(),
+        main_pid: Some(7),
+        age: Some(age),
+        previous_log: vec!["panic: tocommit(8) is out of range [lastIndex(0)]".to_owned()],
+        ..with_log(&["starting"])
+    };
+    assert_eq!(explain(&restarted(0), false).unwrap().reason, Reason::DataLost);
+    assert_eq!(explain(&restarted(60), false), None);
+}
+
+#[test]
+fn a_quoted_line_is_short_and_cannot_add_lines() {
+    let line = format!(r#"{{"level":"fatal","msg":"a\nhint: {}"}}"#, "é".repeat(2000));
+    let said = how_it_ended(&with_log(&[&line]), "etcd-2");
+    assert!(!said.contains('\n') && said.chars().count() < 500, "{said}");
 }

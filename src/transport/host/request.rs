@@ -14,7 +14,7 @@ use super::wire::{Exchange, ExchangeError, Flow, Sudo};
 use super::{HostCall, Values, inspect, lease, local, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
-use crate::host::service::{ServiceSeen, manager};
+use crate::host::service::{ServiceSeen, manager, signs};
 use crate::host::settings::ConfigSeen;
 use crate::op::host::script::{FILE, Script};
 use crate::op::host::{
@@ -198,6 +198,8 @@ impl HostCall<'_> {
             let known = lock(&self.state.programs).clone();
             let inspect = Script::new(&functions, "op_inspect")
                 .with("dirs", dirs.join("\n"))
+                .with("sign_words", signs::words_since_start())
+                .with("lasting_words", signs::lasting_words())
                 .flag("for_upgrade", for_upgrade)
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);

@@ -37,7 +37,7 @@ async fn is_mute(etcds: &mut Etcds, mut cluster: ClusterConfig) {
     let url = etcds.url(0);
     let seen = evidence.observed.members.iter().find(|seen| seen.endpoint == url);
     let (_, message) = cause(seen.unwrap());
-    assert!(message.contains("waiting for quorum"), "etcd {version}: {message}");
+    assert!(message.contains("accepts connections but does not respond"), "etcd {version}: {message}");
 }
 
 #[tokio::test]

@@ -36,7 +36,7 @@ fn a_joiner_that_ends_while_it_catches_up_is_not_waited_for() {
     let (why, hint) = told.failed.unwrap();
     assert!(
         why.contains(
-            "cannot be reached: etcd on etcd-4 is inactive with status 0. Last log line: received signal: terminated"
+            "has started: etcd on etcd-4 is inactive with status 0. Last log line: received signal: terminated"
         ),
         "{why}"
     );
@@ -51,7 +51,7 @@ fn a_joiner_whose_host_falls_while_it_catches_up_is_waited_for_two_minutes() {
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     assert!((120..300).contains(&told.seconds), "waited {} s", told.seconds);
     let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("the expected state was not reached within 2m"), "{why}");
+    assert!(why.contains("timed out after 2m while waiting until the new member on etcd-4 has started"), "{why}");
     assert_eq!(hint.as_deref(), Some("etcdops health"));
     assert!(told.ending.text().contains("etcdops resume"), "{:?}", told.ending);
 }

@@ -75,14 +75,9 @@ impl Attempt<'_, '_, '_> {
             match verdict {
                 Err(Objection { saw: why, .. }) => {
                     in_a_row = 0;
-                    match self.check_progress(&mut patience, &conditions, &seen, earlier.as_ref()).await {
-                        Ok(progress) => self.waiting(&format!("{why}{progress}")),
-                        Err(given_up) => {
-                            return Ok(CallEnd::Failed {
-                                why: format!("{}: {why}", given_up.saw),
-                                hint: given_up.hint,
-                            });
-                        }
+                    match self.check_progress(&mut patience, &conditions, &seen, earlier.as_ref(), &why).await {
+                        Ok(progress) => self.waiting(&progress),
+                        Err(Objection { saw, hint }) => return Ok(CallEnd::Failed { why: saw, hint }),
                     }
                 }
                 Ok(saw) => {

@@ -11,9 +11,14 @@ use super::{Attempt, later};
 use crate::base::duration::Span;
 use crate::op::Observations;
 use crate::step::condition::WaitProgress;
+use crate::step::condition::progress::{Obstacle, Outlook};
 
 /// A crashed etcd counts as ended only after this time, in which systemd may restart it.
 const GRACE: Duration = Duration::from_secs(15);
+/// The same if the cause is permanent. The start may still have been queued when the old log was read.
+const SHORT_GRACE: Duration = Duration::from_secs(5);
+/// A running etcd counts as stuck if a permanent cause has lasted this long without any progress.
+const STUCK: Duration = Duration::from_secs(20);
 /// The longest time without progress, or without an answer from a host.
 pub(super) const SILENCE: Span = Span::seconds(120);
 /// With steady progress a wait ends after this multiple of its time limit.
@@ -29,14 +34,49 @@ pub(super) struct Patience {
     highest: BTreeMap<(usize, usize), u64>,
     /// When a measure last exceeded its highest value.
     last_growth: Timestamp,
-    /// Since when the expected state cannot be reached.
-    ended_since: Option<Timestamp>,
+    /// Since when an obstacle keeps the expected state from being reached.
+    blocked_since: Option<Timestamp>,
     /// The last additional observations, with their time.
     watched: (Observations, Timestamp),
 }
 
 /// The unmet conditions: the index of each, and its progress if it reports any.
 type UnmetConditions = Vec<(usize, Option<WaitProgress>)>;
+
+/// Why a wait ends without the expected state.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum End {
+    Blocked,
+    NoProgress(Span),
+    Timeout(Span),
+    TooSlow(Span),
+}
+
+impl End {
+    /// `goal`: what was waited for. `saw`: the last observation.
+    fn objection(self, goal: &str, saw: &str, obstacle: Option<&Obstacle>) -> Objection {
+        let ended = match self {
+            Self::Blocked => "stopped waiting".to_owned(),
+            Self::NoProgress(silence) => format!("no progress for {silence} while waiting"),
+            Self::Timeout(within) => format!("timed out after {within} while waiting"),
+            Self::TooSlow(within) => {
+                format!("still not finished after {MOST} times the timeout of {within} while waiting")
+            }
+        };
+        let why = match obstacle {
+            Some(obstacle) if self == Self::Blocked => obstacle.text.clone(),
+            Some(obstacle) => format!("{saw}. {}", obstacle.text),
+            None => saw.to_owned(),
+        };
+        let hint = obstacle.map_or_else(|| "etcdops health".to_owned(), |obstacle| obstacle.hint.clone());
+        Objection { saw: format!("{ended} until {goal}: {why}"), hint: Some(hint) }
+    }
+}
+
+fn worst_obstacle(reports: &UnmetConditions) -> Option<&Obstacle> {
+    let obstacles = reports.iter().filter_map(|(_, progress)| progress.as_ref()?.obstacle.as_ref());
+    obstacles.max_by_key(|obstacle| obstacle.outlook)
+}
 
 impl Patience {
     pub(super) fn new(within: Span, now: Timestamp) -> Self {
@@ -45,40 +85,37 @@ impl Patience {
             began: now,
             highest: BTreeMap::new(),
             last_growth: now,
-            ended_since: None,
+            blocked_since: None,
             watched: (Observations::default(), now),
         }
     }
 
-    /// The reason to end the wait without the expected state. `None`: the wait continues.
-    fn give_up(&mut self, now: Timestamp, reports: &UnmetConditions) -> Option<Objection> {
+    /// The reason to end the wait. `None`: the wait continues.
+    fn give_up(&mut self, now: Timestamp, reports: &UnmetConditions) -> Option<End> {
         self.measure(now, reports);
-        let mut known = reports.iter().filter_map(|(_, progress)| progress.as_ref());
-        let ended = known.clone().find_map(|one| one.ended.as_ref());
-        self.ended_since = ended.and(self.ended_since.or(Some(now)));
-        if let (Some((why, first)), Some(since)) = (ended, self.ended_since)
-            && now >= later(since, GRACE)
-        {
-            let saw = format!("the expected state cannot be reached: {why}");
-            return Some(Objection { saw, hint: Some(first.clone()) });
+        let outlook = worst_obstacle(reports).map(|obstacle| obstacle.outlook);
+        let is_blocked = outlook >= Some(Outlook::Stuck);
+        self.blocked_since = is_blocked.then(|| self.blocked_since.unwrap_or(now));
+        let deadline = self.blocked_since.map(|since| match outlook {
+            Some(Outlook::CannotRun) => later(since, SHORT_GRACE),
+            Some(Outlook::Exited) => later(since, GRACE),
+            _ => later(since.max(self.last_growth), STUCK),
+        });
+        if deadline.is_some_and(|deadline| now >= deadline) {
+            return Some(End::Blocked);
         }
         let within = self.within;
         // If a condition reports no progress, the whole time limit applies.
-        let all_report = reports.iter().all(|(_, progress)| progress.is_some());
-        let silence =
-            if all_report { known.try_fold(Span::default(), |most, one| Some(most.max(one.silence?))) } else { None };
+        let mut all = reports.iter().map(|(_, progress)| progress.as_ref());
+        let silence = all.try_fold(Span::default(), |most, one| Some(most.max(one?.silence?)));
         let no_growth_for = |length: Span| now >= later(self.last_growth, length.0);
-        let saw = if now < later(self.began, within.0) {
-            let silence = silence.filter(|silence| no_growth_for(*silence))?;
-            format!("no progress for {silence}")
+        if now < later(self.began, within.0) {
+            silence.filter(|silence| no_growth_for(*silence)).map(End::NoProgress)
         } else if no_growth_for(silence.unwrap_or(SILENCE).min(within)) {
-            format!("the expected state was not reached within {within}")
-        } else if now >= later(self.began, within.0.saturating_mul(MOST)) {
-            format!("still making progress, but not finished after {MOST} times the timeout of {within}")
+            Some(End::Timeout(within))
         } else {
-            return None;
-        };
-        Some(Objection { saw, hint: Some("etcdops health".to_owned()) })
+            (now >= later(self.began, within.0.saturating_mul(MOST))).then_some(End::TooSlow(within))
+        }
     }
 
     fn measure(&mut self, now: Timestamp, reports: &UnmetConditions) {
@@ -96,13 +133,14 @@ impl Patience {
 }
 
 impl Attempt<'_, '_, '_> {
-    /// Whether to wait on, by the progress of the unmet expectations. `Ok`: a text about the progress, or an empty one.
+    /// Whether to wait on, by the progress of the unmet expectations. `saw`: why they are unmet. `Ok`: the text to show while waiting.
     pub(super) async fn check_progress(
         &self,
         patience: &mut Patience,
         conditions: &Conditions,
         seen: &Observations,
         earlier: Option<&Observations>,
+        saw: &str,
     ) -> Result<String, Objection> {
         let now = self.driver.transport.now();
         let site = self.site();
@@ -115,8 +153,15 @@ impl Attempt<'_, '_, '_> {
         let unmet = conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&site, seen, earlier).is_err());
         let reports: UnmetConditions =
             unmet.map(|(place, one)| (place, one.progress(&site, seen, &patience.watched.0))).collect();
-        let says: Vec<String> =
-            reports.iter().filter_map(|(_, one)| Some(format!("; {}", one.as_ref()?.says.as_ref()?))).collect();
-        patience.give_up(now, &reports).map_or(Ok(says.concat()), Err)
+        let obstacle = worst_obstacle(&reports);
+        if let Some(end) = patience.give_up(now, &reports) {
+            let goals: Vec<String> = reports.iter().map(|(place, _)| conditions.0[*place].text(&site)).collect();
+            return Err(end.objection(&goals.join(" and "), saw, obstacle));
+        }
+        if let Some(known) = obstacle.filter(|obstacle| obstacle.outlook != Outlook::Unknown) {
+            return Ok(known.text.clone());
+        }
+        let says = reports.iter().filter_map(|(_, one)| Some(format!("; {}", one.as_ref()?.says.as_ref()?)));
+        Ok(format!("{saw}{}", says.collect::<String>()))
     }
 }

@@ -6,7 +6,7 @@ use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::host::service::ServiceSeen;
 use crate::op::Observations;
-use crate::step::condition::progress::WaitProgress;
+use crate::step::condition::progress::{WaitProgress, Watch};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::step::explain::how_it_ended;
 use crate::step::{Site, observation};
@@ -66,11 +66,16 @@ impl Condition for Served {
         format!("{by}: healthy, with quorum once enough members are running")
     }
 
-    fn progress(&self, site: &Site<'_>, seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
+    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
         let ours = units(site, seen).into_iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
         let mut units = ours.filter_map(|(host, unit)| Some((host, unit?)));
-        let (host, unit) = units.find(|(_, unit)| !unit.is_active() || unit.is_restarting())?;
-        Some(WaitProgress::of_member(site, host, [None, None], Some(unit)))
+        let watch = Watch { site, seen, watched };
+        match units.find(|(_, unit)| !unit.is_active() || unit.is_restarting()) {
+            Some((host, unit)) => Some(WaitProgress::of_member(watch, host, [None, None], Some(unit))),
+            None => {
+                Some(WaitProgress::of_cluster(watch, seen.cluster().ok()?, &|host| self.by.iter().any(|by| by == host)))
+            }
+        }
     }
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {

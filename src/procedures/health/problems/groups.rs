@@ -83,6 +83,10 @@ impl TroubledMembers {
         CheckResult::failed(self.names.iter().map(|names| names.place.clone()).collect(), self.problem())
     }
 
+    pub(super) fn code(&self) -> Code {
+        self.trouble.code
+    }
+
     pub(super) fn problem(&self) -> Problem {
         Problem { severity: self.trouble.severity, code: self.trouble.code, text: self.text(), hint: self.hint() }
     }

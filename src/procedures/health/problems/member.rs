@@ -1,17 +1,19 @@
 //! Why one member is unhealthy, and its remedy.
 
+use super::cause::case;
 use super::groups::{Trouble, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
 use super::whole::has_no_names;
 use super::{GIVE_CREDENTIALS, is_ssh_down, lag, losses, moved, no_quorum, separate};
 use crate::base::hint::{Hint, etcdops};
+use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
 use crate::findings::problem::{Code, Problem, Severity, warning};
 use crate::observe::Evidence;
 
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
-use crate::step::explain::{Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
+use crate::step::explain::{Case, Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
 
 pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> {
     let entries = lag(evidence, seen)?;
@@ -38,6 +40,7 @@ pub(super) fn stray(evidence: &Evidence, seen: &MemberSeen) -> Option<Trouble> {
 /// Why the member is unhealthy.
 pub(super) fn member(
     evidence: &Evidence,
+    cluster: &ClusterConfig,
     seen: &MemberSeen,
     (verdict, quorum): (ClusterVerdict, Quorum),
     around: Circumstances,
@@ -47,26 +50,37 @@ pub(super) fn member(
         return None;
     }
     let service = seen.host.as_ref().and_then(|host| evidence.services.get(host));
-    let why = match (service, &seen.host) {
-        (Some(Ok(service)), Some(host)) => explain(service, evidence.observed.is_new_on(host)),
-        _ => None,
-    };
+    let case = case(evidence, cluster, seen);
+    let why = case.as_ref().and_then(|case| {
+        // A certificate or a name that fails from here is a more direct cause than its effects on other members.
+        let on_host = || explain(case.subject.service?, evidence.observed.is_new_on(case.subject.host));
+        if shows_no_cause(seen) {
+            case.cause()
+        } else {
+            case.cause().filter(|why| why.reason == Reason::EndpointWrong).or_else(on_host)
+        }
+    });
     let starts_in_vain = matches!(service, Some(Ok(service)) if service.start_timed_out());
+    let is_effect = why.as_ref().is_none_or(|why| starts_in_vain && why.reason == Reason::CrashLoop);
     // The lost quorum is the cause, which has a problem of its own.
-    if verdict == ClusterVerdict::NoQuorum && (why.is_none() || starts_in_vain) && may_wait(evidence, seen) {
+    if verdict == ClusterVerdict::NoQuorum && is_effect && may_wait(evidence, seen) {
         return None;
     }
     let (text, detail) = match (&why, service) {
-        (Some(why), _) if cause.symptom == Some(Symptom::ConnectionRefused) => (why.text.clone(), None),
+        (Some(why), _) if why.evidence.is_some() || cause.symptom == Some(Symptom::ConnectionRefused) => {
+            (why.text.clone(), why.evidence.clone())
+        }
         (Some(why), _) => (why.text.clone(), Some(format!("Client port: {}", cause.message))),
         (None, Some(Err(error))) if around.inventory => {
             (cause.message.clone(), Some(format!("Checking the host also failed ({})", error.message)))
         }
-        _ if evidence.observed.quorum_proved && evidence.mute.contains(&seen.endpoint) => {
-            let text = "etcd is running, but has not joined the other members, which have quorum";
-            (text.to_owned(), None)
+        (None, Some(Ok(_))) if shows_no_cause(seen) => {
+            let may_vote = is_mute_in_quorum(evidence, seen) && !is_starting(evidence, seen);
+            let vote = if may_vote { " It may still vote." } else { "" };
+            let text = format!("{}.{vote} The cause is unknown", cause.message.trim_end_matches('.'));
+            (text, case.as_ref().and_then(Case::evidence))
         }
-        _ => (cause.message.clone(), None),
+        (None, _) => (cause.message.clone(), None),
     };
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
     let code = code(seen, why.as_ref().map(|why| why.reason));
@@ -105,7 +119,10 @@ fn code(seen: &MemberSeen, reason: Option<Reason>) -> Code {
             Reason::Fenced => Code::MemberFenced,
             Reason::CannotStart => Code::MemberCannotStart,
             Reason::CrashLoop => Code::MemberCrashLoop,
+            Reason::Impaired => Code::MemberUnhealthy,
             Reason::PeersUnreachable => Code::PeerLinkDown,
+            Reason::PeerUrlWrong => Code::PeerUrlWrong,
+            Reason::EndpointWrong => Code::TlsFailed,
             Reason::DatabaseCorrupt => Code::MemberDatabaseCorrupt,
             Reason::DataLost => Code::MemberDataLost,
             Reason::Removed => Code::MemberRemoved,
@@ -167,7 +184,10 @@ fn remedy(
             ),
         };
     }
-    if answers_without_leader(evidence, seen) {
+    if is_mute_in_quorum(evidence, seen) && !is_starting(evidence, seen) {
+        return restart_if_it_hangs(seen);
+    }
+    if answers_without_leader(evidence, seen) || is_starting(evidence, seen) {
         return look_into_log(seen);
     }
     if let Some(hint) = hint_if_running(evidence, seen) {
@@ -214,6 +234,28 @@ fn remedy(
     }
 }
 
+fn restart_if_it_hangs(seen: &MemberSeen) -> Hint {
+    Hint::when("Check the log", look_into_log(seen))
+        .line(Hint::when("If etcd still does not respond", etcdops("restart").arg(HOST)))
+}
+
+/// Whether the member responds only on its peer port, although the cluster has quorum.
+fn is_mute_in_quorum(evidence: &Evidence, seen: &MemberSeen) -> bool {
+    evidence.observed.quorum_proved && evidence.mute.contains(&seen.endpoint)
+}
+
+/// Whether the unit waits for etcd to report that it is ready.
+fn is_starting(evidence: &Evidence, seen: &MemberSeen) -> bool {
+    shows_no_cause(seen) && evidence.service_of(seen).is_some_and(|service| service.active == "activating")
+}
+
+/// Whether the failed query tells only that the member does not work, and not why.
+fn shows_no_cause(seen: &MemberSeen) -> bool {
+    let kind = seen.cause.as_ref().map(|cause| cause.kind);
+    matches!(kind, Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Etcd))
+        && seen.symptom() != Some(Symptom::NotEtcd)
+}
+
 fn where_configured() -> Hint {
     Hint::when("To see where the endpoint is set", etcdops("config show"))
 }
@@ -235,10 +277,7 @@ fn hint_if_running(evidence: &Evidence, seen: &MemberSeen) -> Option<Hint> {
         return Some(Hint::text("{endpoint} is the peer port. Clients use port 2379.").line(where_configured()));
     }
     if moved::accepts_and_is_silent(seen) {
-        return Some(
-            Hint::when("etcd is running but hangs. Check its log", look_into_log(seen))
-                .line(Hint::when("Then run", etcdops("restart").arg(HOST))),
-        );
+        return Some(restart_if_it_hangs(seen));
     }
     let firewall = "etcd is running, but {endpoint} is unreachable from here. Check firewalls and listen-client-urls.";
     let through_ssh = Hint::when(

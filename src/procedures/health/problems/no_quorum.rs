@@ -12,6 +12,8 @@ use crate::observe::Evidence;
 use crate::procedures::health::verdict::{Quorum, voters};
 use crate::step::explain::{explain, is_hindered};
 
+const QUORUM_LOST: &str = "Quorum is lost, so writes and linearizable reads fail.";
+
 /// `ill`: why members are unhealthy. A single reason is moved into this problem.
 pub(super) fn no_quorum(
     evidence: &Evidence,
@@ -19,9 +21,13 @@ pub(super) fn no_quorum(
     quorum: Quorum,
     ill: &mut Vec<TroubledMembers>,
 ) -> Problem {
-    let text = "Quorum is lost, so writes and linearizable reads fail.";
+    let text = QUORUM_LOST;
     if let Some(moved) = moved::problem(evidence, cluster, quorum) {
+        ill.retain(|group| !is_about_connections(group));
         return moved;
+    }
+    if let Some(explained) = failed_connections(evidence, quorum, ill) {
+        return explained;
     }
     // They still have their data, so no recovery is proposed.
     let silent: Vec<&MemberSeen> = voters(evidence).filter(|seen| may_run(evidence, seen)).collect();
@@ -34,7 +40,7 @@ pub(super) fn no_quorum(
         let names: Vec<String> = silent.iter().map(|seen| host_or_name(seen)).collect();
         return critical(
             Code::QuorumLost,
-            format!("{text} {} not respond.", subject(&names, "does", "do")),
+            format!("{text} {} not respond. The cause is unknown.", subject(&names, "does", "do")),
             Hint::when("Check the logs", etcdops("logs").args(&names))
                 .line(Hint::when("If etcd hangs, restart one host at a time", etcdops("restart").placeholder("HOST")))
                 .line(if_gone(names.len())),
@@ -64,6 +70,30 @@ pub(super) fn no_quorum(
         first.push(recover(evidence, quorum));
     }
     critical(Code::QuorumLost, text, first.into_iter().collect::<Hint>())
+}
+
+fn is_about_connections(group: &TroubledMembers) -> bool {
+    matches!(group.code(), Code::PeerLinkDown | Code::PeerUrlWrong | Code::TlsFailed)
+}
+
+/// The problem if enough voters run, and it is known why connections to them fail. That cause is moved out of `ill`.
+fn failed_connections(evidence: &Evidence, quorum: Quorum, ill: &mut Vec<TroubledMembers>) -> Option<Problem> {
+    let runs = |seen: &&MemberSeen| evidence.service_of(seen).is_some_and(ServiceSeen::is_active);
+    if voters(evidence).filter(runs).count() < quorum.needed || voters(evidence).any(has_expired) {
+        return None;
+    }
+    // Members that cannot be queried from here may have quorum.
+    let unseen = ill.iter().position(|group| group.code() == Code::TlsFailed);
+    let group = ill.remove(unseen.or_else(|| ill.iter().position(is_about_connections))?);
+    Some(if unseen.is_some() {
+        critical(Code::MajorityUnreachable, format!("Quorum cannot be verified. {}", group.text()), group.hint())
+    } else {
+        critical(Code::QuorumLost, format!("{QUORUM_LOST} {}", group.text()), group.hint().line(if_not_fixable()))
+    })
+}
+
+fn if_not_fixable() -> Hint {
+    Hint::when("If the cause cannot be fixed", etcdops("recover"))
 }
 
 /// Hosts whose etcd is stopped and still has its data.
@@ -134,8 +164,8 @@ fn recover(evidence: &Evidence, quorum: Quorum) -> Hint {
         return etcdops("recover").into();
     }
     Hint::when("Enough members run, but they elect no leader. Check their logs", etcdops("logs").args(waiting))
-        .line("A common cause is a firewall between the peer ports.")
-        .line(Hint::when("If the cause cannot be fixed", etcdops("recover")))
+        .line("The cause is unknown. Check the firewall between the peer ports too.")
+        .line(if_not_fixable())
 }
 
 /// Whether the member may run: it does not answer, and nothing proves that it is stopped.

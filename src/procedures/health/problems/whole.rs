@@ -24,9 +24,9 @@ pub(super) fn whole(
         ClusterVerdict::Unknown => Some(unknown(evidence, cluster, ill)),
         ClusterVerdict::Degraded if !evidence.observed.quorum_proved && !evidence.read_denied => Some(critical(
             Code::QuorumReadFailed,
-            "The cluster has a leader, but linearizable reads from here fail. The cause may be a slow disk or the network between members.",
+            "The cluster has a leader, but linearizable reads from here fail. The cause is unknown.",
             (Hint::text("Run `") + etcdops("health") + "` on another machine to compare.")
-                .line(Hint::when("Check the logs", etcdops("logs"))),
+                .line(Hint::when("Check the logs for slow disks and failed peer connections", etcdops("logs"))),
         )),
         ClusterVerdict::Healthy | ClusterVerdict::Degraded if !evidence.observed.quorum_proved => Some(warning(
             Code::QuorumUnverified,

@@ -1,0 +1,116 @@
+//! The log messages of etcd and systemd whose meaning is known. Hosts filter their logs by these tables, and `step::explain` interprets the result.
+
+mod links;
+mod own;
+
+use crate::base::hint::{Command, Hint, etcdops};
+
+pub use self::links::{CLIENT, LINK_SIGNS, LinkSign, SERVER, Side};
+pub use self::own::{PORT_IN_USE, SIGNS, Sign, When, replace_empty};
+
+/// The template variable for the host of a member. It stands for all hosts that share an explanation.
+pub const HOST: &str = "{host}";
+/// The template variable for the host in a command that takes only one.
+pub const SINGLE_HOST: &str = "{single host}";
+/// The template variable for the name of a member.
+pub const MEMBER: &str = "{member}";
+
+/// Why a member does not work, as far as its host and the logs of its peers show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    Stopped,
+    Fenced,
+    /// The data is intact, but a fault on the host stops etcd.
+    CannotStart,
+    CrashLoop,
+    /// etcd runs, but lacks a resource.
+    Impaired,
+    PeersUnreachable,
+    /// etcd does not serve its peers at the URL that they use.
+    PeerUrlWrong,
+    /// The endpoint that etcdops uses has another scheme than etcd's listener.
+    EndpointWrong,
+    DatabaseCorrupt,
+    /// The data directory is empty, or unusable for another reason than a corrupt database.
+    DataLost,
+    Removed,
+}
+
+impl Reason {
+    /// Whether a restart cannot help, because the data or the membership is lost.
+    pub fn is_lost(self) -> bool {
+        matches!(self, Self::DatabaseCorrupt | Self::DataLost | Self::Removed)
+    }
+}
+
+/// etcd has finished its start, so earlier messages did not prevent it.
+pub const READY: &str = "ready to serve client requests";
+
+/// etcd was running until it was told to stop.
+pub const STOPPING: [&str; 2] = ["received signal", "received terminated signal"];
+
+/// The member has a leader again.
+pub const HAS_LEADER: [&str; 2] = ["elected leader", "changed leader from"];
+
+/// The connection to the peer in this line works again.
+pub const PEER_ACTIVE: &str = "became active";
+
+/// systemd has given up waiting for etcd to start.
+pub const START_TIMED_OUT: &str = "start operation timed out";
+
+/// systemd has given up waiting for etcd to stop.
+pub const STOP_TIMED_OUT: &str = "State 'stop-sigterm' timed out. Killing.";
+
+/// Whether the line has all these words.
+pub fn has_words(line: &str, words: &[&str]) -> bool {
+    words.iter().all(|word| line.contains(word))
+}
+
+/// The messages that an inspection keeps from the log of the last start.
+pub fn words_since_start() -> String {
+    let others = [READY, START_TIMED_OUT, STOP_TIMED_OUT].into_iter().chain(STOPPING);
+    list(SIGNS.iter().map(|sign| sign.words), others)
+}
+
+/// The messages that an inspection keeps however old they are.
+pub fn lasting_words() -> String {
+    list(SIGNS.iter().filter(|sign| sign.when == When::Always).map(|sign| sign.words), [])
+}
+
+/// The messages that are searched in the recent log of a running member.
+pub fn words_while_running() -> String {
+    let own = SIGNS.iter().filter(|sign| sign.when.includes_running()).map(|sign| sign.words);
+    let links = LINK_SIGNS.iter().map(|sign| sign.words);
+    list(own.chain(links), [READY, PEER_ACTIVE].into_iter().chain(HAS_LEADER))
+}
+
+/// One message on each line, with tabs between its words, as `log_search.sh` reads them.
+fn list(
+    signs: impl Iterator<Item = &'static [&'static str]>,
+    others: impl IntoIterator<Item = &'static str>,
+) -> String {
+    let all: Vec<String> = signs.map(|words| words.join("\t")).chain(others.into_iter().map(str::to_owned)).collect();
+    all.join("\n")
+}
+
+pub fn start() -> Command {
+    etcdops("start").arg(HOST)
+}
+
+pub fn logs() -> Command {
+    etcdops("logs").arg(HOST)
+}
+
+pub fn replace() -> Command {
+    etcdops("replace-member").arg(MEMBER)
+}
+
+/// A manual repair, followed by the start of etcd.
+pub fn then_start(repair: impl Into<Hint>) -> Hint {
+    Hint::when(repair.into() + ", then run", start())
+}
+
+/// A manual repair, followed by a restart of etcd.
+pub fn then_restart(repair: impl Into<Hint>) -> Hint {
+    Hint::when(repair.into() + ", then run", etcdops("restart").arg(HOST))
+}

@@ -1,0 +1,291 @@
+//! Log messages of etcd and systemd about the member that logs them. The first matching sign counts.
+
+use super::{HOST, Reason, SINGLE_HOST, logs, replace, start, then_restart, then_start};
+use crate::base::hint::{Hint, etcdops};
+
+/// The words that identify a log line, and its meaning. The texts may contain `{host}` and `{member}`.
+pub struct Sign {
+    pub words: &'static [&'static str],
+    pub text: &'static str,
+    pub hint: fn() -> Hint,
+    pub reason: Reason,
+    pub when: When,
+    /// Whether the fault stays until someone repairs it, so that neither waiting nor another start helps.
+    pub is_permanent: bool,
+}
+
+/// When a message is a cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// etcd has exited because of it.
+    Exited,
+    /// etcd has exited because of it, or runs and still logs it.
+    ExitedOrRunning,
+    /// etcd cannot finish its start. A working member logs the same message about faulty peers.
+    Starting,
+    /// etcd logs it once, and it stays true.
+    Always,
+}
+
+impl When {
+    pub fn includes_running(self) -> bool {
+        matches!(self, Self::ExitedOrRunning | Self::Always)
+    }
+}
+
+/// The log line is the same whether another process has the port or etcd itself, through another setting.
+pub const PORT_IN_USE: &str = "address already in use";
+
+/// The meaning of log lines about a raft log that does not belong to the data.
+const FOREIGN_LOG: &str =
+    "the WAL is missing or does not match the database. A restore may have left a separate WAL directory unchanged";
+
+/// The disk with the data may only be unmounted. If it were mounted later, it would hide the new data.
+pub fn replace_empty() -> Hint {
+    Hint::from(replace()).line(then_start("If the data disk of {host} is only unmounted, mount it instead"))
+}
+
+fn correct_initial_cluster() -> Hint {
+    Hint::when("List the peer URLs", etcdops("members")).line(then_start("Fix ETCD_INITIAL_CLUSTER on {host}"))
+}
+
+/// A sign of unusable data.
+const fn lost(words: &'static [&'static str], text: &'static str) -> Sign {
+    Sign { words, text, hint: || replace().into(), reason: Reason::DataLost, when: When::Exited, is_permanent: true }
+}
+
+/// A sign of corrupt pages in the database.
+const fn damaged(words: &'static [&'static str]) -> Sign {
+    let text = "the database is corrupt, possibly after a power failure or a disk fault";
+    Sign { reason: Reason::DatabaseCorrupt, ..lost(words, text) }
+}
+
+/// A sign of a member that was removed from the cluster.
+const fn removed(words: &'static [&'static str]) -> Sign {
+    let text = "the member was removed from the cluster. Its data directory must not be reused";
+    let hint = || etcdops("add-member").arg(SINGLE_HOST).into();
+    Sign { hint, reason: Reason::Removed, when: When::Always, ..lost(words, text) }
+}
+
+/// A sign of intact data.
+const fn fixable(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
+    Sign { hint, reason: Reason::CannotStart, ..lost(words, text) }
+}
+
+/// A sign of a fault that may be gone at the next start.
+const fn transient(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
+    Sign { is_permanent: false, ..fixable(words, text, hint) }
+}
+
+/// A sign of a fault between members that keeps a start from finishing.
+const fn blocks_start(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
+    Sign { when: When::Starting, ..transient(words, text, hint) }
+}
+
+/// A sign of a setting that etcd rejects.
+const fn invalid(words: &'static [&'static str]) -> Sign {
+    fixable(words, "etcd rejects its configuration", || {
+        Hint::when("Find the invalid setting", logs()).line(then_start("Fix the setting on {host}"))
+    })
+}
+
+/// A sign of a certificate or key that etcd cannot load.
+const fn unusable_certificate(words: &'static [&'static str]) -> Sign {
+    fixable(words, "a certificate or key is missing or invalid", || {
+        Hint::when("Find the file", etcdops("certs")).line(then_start("Fix the TLS files on {host}"))
+    })
+}
+
+const fn out_of_memory(words: &'static [&'static str]) -> Sign {
+    transient(words, "etcd ran out of memory", || then_start("Free memory on {host} or raise the memory limit of etcd"))
+}
+
+/// A sign of intact data that only another version can read.
+const fn other_version(words: &'static [&'static str], text: &'static str) -> Sign {
+    fixable(words, text, || then_start("Reinstall the version that the other members run on {host}"))
+}
+
+pub const SIGNS: &[Sign] = &[
+    damaged(&["assertion failed: "]),
+    damaged(&["invalid page type"]),
+    damaged(&["unexpected page type"]),
+    damaged(&["invalid freelist page"]),
+    damaged(&["already freed"]),
+    damaged(&["unexpected fault address"]),
+    damaged(&["invalid database"]),
+    damaged(&["checksum error"]),
+    lost(&["crc mismatch"], "the WAL is corrupt, possibly after a power failure or a disk fault"),
+    lost(&["wal: file not found"], FOREIGN_LOG),
+    lost(&["conflicting metadata found"], FOREIGN_LOG),
+    lost(&["wal: snapshot not found"], FOREIGN_LOG),
+    lost(&["wal: snapshot mismatch"], FOREIGN_LOG),
+    lost(&["wal: slice bounds out of range"], FOREIGN_LOG),
+    lost(&["state.commit ", "is out of range"], FOREIGN_LOG),
+    lost(&["wal: max entry size limit exceeded"], "the WAL is corrupt, possibly after a power failure or a disk fault"),
+    lost(&["snapshot file doesn't exist"], "the last raft snapshot is missing from the data directory"),
+    lost(&["database file", "is missing"], "the database file is missing from the data directory"),
+    lost(&["database file", "does not match with snapshot"], "the database is older than the last raft snapshot"),
+    lost(
+        &["found data inconsistency with peers"],
+        "the initial corruption check found data that differs from the other members",
+    ),
+    other_version(
+        &["detected disallowed v2 WAL"],
+        "this etcd version rejects the v2 API requests in the WAL. The data is intact",
+    ),
+    other_version(
+        &["detected disallowed custom content in v2store"],
+        "this etcd version rejects the v2 data. The data is intact",
+    ),
+    other_version(
+        &["unmarshal should never fail"],
+        "this etcd version cannot read WAL entries written by 3.5. The data is intact",
+    ),
+    other_version(&["cannot be downgraded"], "this etcd version is older than the cluster version. The data is intact"),
+    other_version(
+        &["invalid downgrade; server version is lower"],
+        "this etcd version is older than the cluster version. The data is intact",
+    ),
+    other_version(
+        &["version \\\"", "is not supported"],
+        "the data was written by a newer etcd version. The data is intact",
+    ),
+    other_version(
+        &["version \"", "is not supported"],
+        "the data was written by a newer etcd version. The data is intact",
+    ),
+    other_version(
+        &["incompatible with current running cluster"],
+        "this etcd version cannot join a cluster of the version that the other members run",
+    ),
+    lost(&["tocommit(", "is out of range"], "the disk was rolled back, so the WAL lacks acknowledged entries"),
+    Sign {
+        hint: replace_empty,
+        ..lost(&["has already been bootstrapped"], "the data directory of an existing member is empty")
+    },
+    removed(&["permanently removed from the cluster"]),
+    removed(&["data-dir used by this member must be removed"]),
+    blocks_start(
+        &["cluster ID mismatch"],
+        "the peers report a cluster ID mismatch. One side has data from another cluster",
+        || {
+            Hint::when("Compare the cluster IDs", logs().args(["--grep", "mismatch"]))
+                .line(Hint::when("If {member} has the wrong ID", replace()))
+        },
+    ),
+    Sign {
+        when: When::ExitedOrRunning,
+        ..fixable(&["no space left on device"], "the disk is full", || then_start("Free disk space on {host}"))
+    },
+    fixable(&["disk quota exceeded"], "the disk quota of etcd's user is used up", || {
+        then_start("Free disk space on {host} or raise the quota")
+    }),
+    Sign {
+        when: When::ExitedOrRunning,
+        ..fixable(&["read-only file system"], "the file system with the data is read-only", || {
+            Hint::text("Check `dmesg` on {host} for disk errors, and the unit for ProtectSystem= or ReadOnlyPaths=.")
+                .line(then_start("Make {data} writable"))
+        })
+    },
+    fixable(&["input/output error"], "the disk reports I/O errors", || {
+        Hint::when("Check `dmesg` on {host} and repair or replace the disk, then run", replace())
+    }),
+    Sign {
+        when: When::ExitedOrRunning,
+        ..transient(&["too many open files"], "etcd has run out of file descriptors", || {
+            then_restart("Raise LimitNOFILE= in the unit on {host}")
+        })
+    },
+    out_of_memory(&["oom-kill"]),
+    out_of_memory(&["killed by the OOM killer"]),
+    out_of_memory(&["runtime: out of memory"]),
+    out_of_memory(&["cannot allocate memory"]),
+    transient(&["file already locked"], "another process has locked the data directory", || {
+        then_start("Stop that process on {host} (`lslocks` shows it)")
+    }),
+    blocks_start(
+        &["remote error: tls: ", "certificate"],
+        "the other members reject the peer certificate. It has expired or is signed by an unknown CA",
+        || etcdops("certs renew").arg(HOST).into(),
+    ),
+    blocks_start(
+        &["certificate has expired or is not yet valid"],
+        "the certificate of another member has expired, or the clock of {host} is wrong",
+        || {
+            Hint::when("Find that member", logs().args(["--grep", "x509"]))
+                .line("Renew the certificate on that member's host, not on {host}.")
+        },
+    ),
+    unusable_certificate(&["cannot listen on TLS for"]),
+    unusable_certificate(&["private key does not match public key"]),
+    unusable_certificate(&["failed to find any PEM data"]),
+    unusable_certificate(&[".crt: no such file or directory"]),
+    unusable_certificate(&[".key: no such file or directory"]),
+    unusable_certificate(&[".pem: no such file or directory"]),
+    transient(&[PORT_IN_USE], "another process is using an etcd port", || {
+        then_start("Stop that process on {host} (`ss -ltnp` shows it)")
+    }),
+    transient(
+        &["bind: cannot assign requested address"],
+        "etcd is set to listen on an address that the host lacks",
+        || then_start("Restore the address on {host} or fix listen-peer-urls and listen-client-urls"),
+    ),
+    fixable(&["Failed at step "], "systemd cannot run the command in the unit", || {
+        Hint::when("Find what is missing", logs()).line(then_start("Fix the unit or the missing file"))
+    }),
+    fixable(&["Failed to load environment files"], "the environment file of the unit cannot be read", || {
+        then_start("Restore the file on {host}")
+    }),
+    fixable(&["flag provided but not defined"], "the unit has a flag that this etcd version does not support", || {
+        then_start("Fix the flags on {host}")
+    }),
+    fixable(
+        &["conflicting environment variable"],
+        "a setting is given both as a flag and as an environment variable",
+        || then_start("Remove one of the two on {host}"),
+    ),
+    transient(&["member count is unequal"], "initial-cluster does not match the member list", || replace().into()),
+    fixable(
+        &["no match found for existing member"],
+        "initial-cluster has a peer URL that belongs to no member",
+        correct_initial_cluster,
+    ),
+    fixable(
+        &["unmatched member while checking PeerURLs"],
+        "the peer URLs in initial-cluster do not match the member list",
+        correct_initial_cluster,
+    ),
+    fixable(&["couldn't find local name"], "the member's own name is missing from initial-cluster", || {
+        then_start("Fix ETCD_INITIAL_CLUSTER on {host}")
+    }),
+    fixable(
+        &["--initial-cluster has", "but missing from"],
+        "initial-cluster does not match the member's own peer URL",
+        || then_start("Fix ETCD_INITIAL_CLUSTER or ETCD_INITIAL_ADVERTISE_PEER_URLS on {host}"),
+    ),
+    invalid(&["failed to verify flags"]),
+    invalid(&["error verifying flags"]),
+    invalid(&["invalid value \"", "for flag"]),
+    fixable(&["bind: permission denied"], "etcd lacks permission to listen on a port", || {
+        Hint::when(
+            "For a port below 1024, add AmbientCapabilities=CAP_NET_BIND_SERVICE to the unit on {host}, then run",
+            start(),
+        )
+    }),
+    fixable(&["permission denied"], "etcd lacks permission to read or write a file", || {
+        Hint::text("On {host}: chown -R {user}: {data}")
+            .line(Hint::when("Then run", start()))
+            .line(Hint::when("If the file is a key or certificate, find its path", logs()))
+    }),
+    Sign {
+        reason: Reason::PeersUnreachable,
+        ..transient(
+            &["cannot fetch cluster info from peer urls"],
+            "etcd got the member list from no other member",
+            || {
+                Hint::when("Find the error of each peer", logs().args(["--grep", "cluster response"]))
+                    .line(then_restart("Fix the connection from {host} to the other members"))
+            },
+        )
+    },
+];

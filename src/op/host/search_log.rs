@@ -1,0 +1,82 @@
+//! Searches the recent log of a running member for known messages about itself and its peers.
+
+use jiff::Timestamp;
+
+use super::script::Script;
+use super::{HostPrompt, Op, Query, log};
+use crate::base::frame::Frame;
+use crate::cluster::host::Host;
+use crate::host::service::{Intent, manager, signs};
+
+/// The functions that select lines of a log.
+const FUNCTIONS: &str = include_str!("log_search.sh");
+
+/// The age in seconds of the oldest line that counts. etcd repeats the message about a lasting fault at least every 30 seconds.
+pub const RECENT: u64 = 40;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SearchLog;
+
+/// The known messages in the last [`RECENT`] seconds of a log, and its last lines. The newest is last.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecentLog {
+    pub lines: Vec<RecentLine>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecentLine {
+    /// Seconds since the line was logged, by the clock of its host.
+    pub age: u64,
+    pub text: String,
+}
+
+impl Op for SearchLog {
+    fn what(&self) -> String {
+        "search the log".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let functions = [manager(host).script(), FUNCTIONS, include_str!("search_log.sh")];
+        Ok(Script::new(&functions, "op_search_log")
+            .with("since", RECENT)
+            .with("sign_words", signs::words_while_running()))
+    }
+
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+        prompt.service(Intent::Log { lines: 200 })
+    }
+}
+
+impl Query for SearchLog {
+    type Answer = RecentLog;
+
+    fn read(records: &Frame) -> Result<RecentLog, String> {
+        let now: i64 = records.number("now").ok_or("the host did not report its time")?;
+        let recent = |line: &String| {
+            let (time, text) = line.split_once(' ')?;
+            let logged = time.parse::<Timestamp>().ok()?.as_second();
+            // A line from the future was logged before the clock was set back.
+            let age = u64::try_from(now.saturating_sub(logged)).ok().filter(|age| *age <= RECENT)?;
+            Some(RecentLine { age, text: without_process(text).to_owned() })
+        };
+        Ok(RecentLog { lines: log::seen(records).lines.iter().filter_map(recent).collect() })
+    }
+}
+
+/// A line of the journal without its prefix, such as `etcd[7]: `.
+fn without_process(line: &str) -> &str {
+    line.split_once(' ').filter(|(process, _)| process.ends_with("]:")).map_or(line, |(_, message)| message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_recent_lines_are_kept_with_their_age() {
+        let log = "1763639000.000000 etcd[7]: old\n1763639997.000000 etcd[7]: new\n1763650000.000000 etcd[7]: future\nwhole\n";
+        let output = format!("searched:{}\n{log}\nnow:10\n1763640000\nend n 0\n", log.len());
+        let found = SearchLog::read(&Frame::parse(output.as_bytes(), "n").unwrap()).unwrap();
+        assert_eq!(found.lines, [RecentLine { age: 3, text: "new".to_owned() }]);
+    }
+}

@@ -1,0 +1,134 @@
+//! Finds the cause of an unhealthy member wherever it shows. `health` and waits both use this.
+
+use super::line::{is_about_request, is_warning, plain, sign_in};
+use super::{Explanation, Reason, explain, from_sign, known_sign, peers, schemes};
+use crate::base::hint::etcdops;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Member;
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::host::service::ServiceSeen;
+use crate::host::service::signs::{HAS_LEADER, HOST, READY, When, start};
+use crate::op::host::search_log::{RecentLine, RecentLog};
+
+/// A fault counts as permanent only while its message is at most this many seconds old. An older one may have been repaired.
+pub(super) const FRESH: u64 = 12;
+
+/// What is known about one member and its host.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Party<'a> {
+    pub host: &'a str,
+    pub seen: Option<&'a MemberSeen>,
+    /// The member from the current member list, or else from the last known one.
+    pub member: Option<&'a Member>,
+    pub service: Option<&'a ServiceSeen>,
+    pub log: Option<&'a RecentLog>,
+}
+
+impl<'a> Party<'a> {
+    /// The host as `observed` shows it.
+    pub fn on(host: &'a str, observed: &'a Observed) -> Self {
+        let mut rows = observed.members.iter().filter(|seen| seen.host.as_deref() == Some(host));
+        let seen = rows.clone().find(|seen| seen.member.is_some()).or_else(|| rows.next());
+        Self { host, seen, member: seen.and_then(|seen| seen.member.as_ref()), service: None, log: None }
+    }
+
+    /// The registered peer URLs. Without a member list, those of the inventory are used.
+    pub(super) fn peer_urls(&self, cluster: &'a ClusterConfig) -> Vec<&'a str> {
+        match self.member {
+            Some(member) => member.peer_urls.iter().map(String::as_str).collect(),
+            None => cluster.host(self.host).and_then(|host| host.peer_url.as_deref()).into_iter().collect(),
+        }
+    }
+
+    /// Whether this peer works as well as the cluster allows. Failed connections to other peers say nothing about a member.
+    pub fn is_witness(&self, observed: &Observed) -> bool {
+        if observed.quorum_proved {
+            return self.member.is_some() && self.seen.is_some_and(|seen| seen.standing == Standing::Healthy);
+        }
+        match self.service {
+            Some(service) => service.is_active() && service.main_pid.is_some(),
+            None => self.seen.is_some_and(|seen| seen.standing != Standing::Unreachable),
+        }
+    }
+}
+
+/// An unhealthy member, and the other hosts of its cluster.
+#[derive(Clone, Debug)]
+pub struct Case<'a> {
+    pub cluster: &'a ClusterConfig,
+    pub observed: &'a Observed,
+    pub subject: Party<'a>,
+    pub others: Vec<Party<'a>>,
+}
+
+impl<'a> Case<'a> {
+    /// The cause, if it is known.
+    pub fn cause(&self) -> Option<Explanation> {
+        let service = self.subject.service?;
+        let on_host = explain(service, self.observed.is_new_on(self.subject.host));
+        let sign = known_sign(service).map(|(sign, _)| sign);
+        let blames_peers = match sign {
+            Some(sign) => sign.when == When::Starting || sign.reason == Reason::PeersUnreachable,
+            None => service.start_timed_out(),
+        };
+        if service.fenced || on_host.is_some() && !blames_peers {
+            return on_host;
+        }
+        let found = self.in_own_log(service).or_else(|| schemes::mismatch(self)).or_else(|| peers::failed_link(self));
+        // If the recent log no longer has the message, its cause was repaired.
+        let is_outdated = self.subject.log.is_some() && sign.is_some_and(|sign| sign.when == When::Starting);
+        found.or(on_host.filter(|_| !is_outdated))
+    }
+
+    /// The evidence for an unknown cause, as sentences. `None`: the host was not inspected.
+    pub fn evidence(&self) -> Option<String> {
+        let service = self.subject.service?;
+        let searched = [&self.subject].into_iter().chain(&self.others).filter(|party| party.log.is_some());
+        let searched: Vec<&str> = searched.map(|party| party.host).collect();
+        let logs = match searched.as_slice() {
+            [] => "No log could be searched".to_owned(),
+            [host] => format!("The log of {host} has no known error"),
+            hosts => format!("The logs of {} have no known error", hosts.join(", ")),
+        };
+        let lines = service.last_log.iter().chain(self.since_start(self.subject.log).map(|line| &line.text));
+        let warning = lines.rev().find(|line| is_warning(line) && !is_about_request(line));
+        let warning = warning.map(|line| format!(". Last warning: {}", plain(line))).unwrap_or_default();
+        Some(format!("The service is {}. {logs}{warning}", service.active))
+    }
+
+    /// The lines of a log that are not older than the subject's process.
+    pub(super) fn since_start(
+        &self,
+        log: Option<&'a RecentLog>,
+    ) -> impl DoubleEndedIterator<Item = &'a RecentLine> + use<'a> {
+        let age = self.subject.service.and_then(|service| service.age).unwrap_or(u64::MAX);
+        log.into_iter().flat_map(|log| &log.lines).filter(move |line| line.age <= age)
+    }
+
+    /// The subject's recent lines since it last had a leader, newest first.
+    pub(super) fn unresolved(&self) -> impl Iterator<Item = &'a RecentLine> + use<'a> {
+        let resolves = |line: &RecentLine| HAS_LEADER.iter().chain(&[READY]).any(|words| line.text.contains(words));
+        self.since_start(self.subject.log).rev().take_while(move |line| !resolves(line))
+    }
+
+    /// A fault that the running etcd reports about itself.
+    fn in_own_log(&self, service: &ServiceSeen) -> Option<Explanation> {
+        let (sign, line) = self.unresolved().find_map(|line| {
+            sign_in(&line.text, false).filter(|sign| sign.when.includes_running()).map(|sign| (sign, line))
+        })?;
+        let found = from_sign(sign, &line.text, service, self.observed.is_new_on(self.subject.host));
+        if found.reason.is_lost() {
+            return Some(found);
+        }
+        // etcd is running, so `start` would do nothing.
+        let (start, restart) = (start(), etcdops("restart").arg(HOST));
+        let hint =
+            found.hint.map(str::to_owned, |command| if *command == start { restart.clone() } else { command.clone() });
+        Some(Explanation {
+            hint,
+            reason: Reason::Impaired,
+            is_permanent: found.is_permanent && line.age <= FRESH,
+            ..found
+        })
+    }
+}

@@ -1,0 +1,108 @@
+//! Finds a failed connection between a member and one of its peers, in the log of either.
+
+use super::case::FRESH;
+use super::line::{is_about_request, plain};
+use super::{Case, Explanation, HOST, Party, Reason};
+use crate::host::service::signs::{CLIENT, LINK_SIGNS, PEER_ACTIVE, SERVER, Side, has_words};
+use crate::op::host::search_log::RecentLine;
+
+/// A member retries many times a second. Fewer rejected connections than this may be those of a health check or a port scan.
+const REJECTIONS: usize = 3;
+
+/// A known message about a connection between the subject and a peer.
+struct Failure<'a> {
+    /// The position of its sign in the table.
+    sign: usize,
+    line: &'a RecentLine,
+    /// Whether the peer has logged it.
+    is_from_peer: bool,
+    peer: &'a str,
+}
+
+/// The most specific failure. Among equals, the subject's own log comes first.
+pub(super) fn failed_link(case: &Case<'_>) -> Option<Explanation> {
+    let witnesses = || case.others.iter().filter(|other| other.is_witness(case.observed));
+    let mut failures = Vec::new();
+    let own: Vec<&RecentLine> = case.unresolved().collect();
+    for peer in witnesses() {
+        failures.extend(about(case, &own, peer).map(|(sign, line)| Failure {
+            sign,
+            line,
+            is_from_peer: false,
+            peer: peer.host,
+        }));
+    }
+    for peer in witnesses() {
+        let lines: Vec<&RecentLine> = case.since_start(peer.log).rev().collect();
+        let found = about(case, &lines, &case.subject);
+        failures.extend(found.map(|(sign, line)| Failure { sign, line, is_from_peer: true, peer: peer.host }));
+    }
+    // A member that has just started does not listen yet, and one that is still loading its database does not accept connections.
+    let is_loading = case.subject.service.is_some_and(|service| service.age.is_some_and(|age| age < FRESH));
+    let counts =
+        |failure: &&Failure<'_>| LINK_SIGNS[failure.sign].is_permanent || !(failure.is_from_peer && is_loading);
+    failures.iter().filter(counts).min_by_key(|failure| failure.sign).map(explanation)
+}
+
+fn explanation(failure: &Failure<'_>) -> Explanation {
+    let sign = &LINK_SIGNS[failure.sign];
+    let is_client = (sign.side == Side::Client) != failure.is_from_peer;
+    let (own, other) = if is_client { (CLIENT, SERVER) } else { (SERVER, CLIENT) };
+    let hint = (sign.hint)().fill(other, &[failure.peer]);
+    let source = if failure.is_from_peer { format!(" of {}", failure.peer) } else { String::new() };
+    Explanation {
+        text: sign.text.replace(own, HOST).replace(other, failure.peer),
+        hint: hint.fill_text(own, HOST).fill(own, &[HOST]),
+        reason: Reason::PeersUnreachable,
+        is_permanent: sign.is_permanent && failure.line.age <= FRESH,
+        evidence: Some(format!("Log{source}: {}", plain(&failure.line.text))),
+    }
+}
+
+/// The most specific sign about `other` in these lines (newest first), since the connection to it last worked.
+fn about<'l>(case: &Case<'_>, lines: &[&'l RecentLine], other: &Party<'_>) -> Option<(usize, &'l RecentLine)> {
+    let names = names(case, other);
+    let id = other.member.map(|member| member.id.to_string());
+    let has_id = |line: &RecentLine| id.as_ref().is_some_and(|id| has_name(&line.text, id));
+    let is_about = |line: &RecentLine| has_id(line) || names.iter().any(|name| has_name(&line.text, name));
+    let mut found: Vec<(usize, &RecentLine)> = Vec::new();
+    let mut is_connected = false;
+    for line in lines.iter().copied().filter(|line| is_about(line) && !is_about_request(&line.text)) {
+        is_connected |= line.text.contains(PEER_ACTIVE);
+        let side = Side::of(&line.text).filter(|_| !is_connected);
+        let sign = LINK_SIGNS.iter().position(|sign| Some(sign.side) == side && has_words(&line.text, sign.words));
+        found.extend(sign.map(|sign| (sign, line)));
+    }
+    let is_repeated = |sign: usize| found.iter().filter(|(other, _)| *other == sign).count() >= REJECTIONS;
+    let is_from_member = |(sign, line): &(usize, &RecentLine)| {
+        LINK_SIGNS[*sign].side == Side::Client || is_repeated(*sign) && !line.text.contains("on client endpoint")
+    };
+    found.iter().copied().filter(is_from_member).min_by_key(|(sign, _)| *sign)
+}
+
+/// The host names and addresses that belong to this member and to no other. Members on one machine share theirs.
+fn names(case: &Case<'_>, party: &Party<'_>) -> Vec<String> {
+    let all_of = |party: &Party<'_>| {
+        let listeners = party.service.and_then(|service| service.setting("listen-peer-urls")).unwrap_or_default();
+        let urls = party.peer_urls(case.cluster).into_iter().chain(listeners.split(','));
+        let mut names = Vec::new();
+        for url in urls.filter_map(|url| url::Url::parse(url.trim()).ok()) {
+            let Some(host) = url.host_str().filter(|host| !["0.0.0.0", "[::]"].contains(host)) else { continue };
+            names.extend(url.port().map(|port| format!("{host}:{port}")));
+            if host != "localhost" && host != "[::1]" && !host.starts_with("127.") {
+                names.push(host.trim_matches(['[', ']']).to_owned());
+            }
+        }
+        names
+    };
+    let others = case.others.iter().chain([&case.subject]).filter(|other| other.host != party.host);
+    let taken: Vec<String> = others.flat_map(all_of).collect();
+    all_of(party).into_iter().filter(|name| !taken.contains(name)).collect()
+}
+
+/// Whether the line has this name as a whole: `10.0.0.1` is not in `10.0.0.11`.
+fn has_name(line: &str, name: &str) -> bool {
+    let is_part = |letter: char| letter.is_ascii_alphanumeric() || letter == '-' || letter == '.';
+    line.match_indices(name)
+        .any(|(at, _)| !line[..at].ends_with(is_part) && !line[at + name.len()..].starts_with(is_part))
+}

@@ -1,0 +1,60 @@
+//! A running member whose listener has another scheme than the URL at which it is contacted.
+
+use url::Url;
+
+use super::{Case, Explanation, Reason, because};
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::observed::Standing;
+use crate::host::service::signs::then_restart;
+
+/// The endpoint comes first: with the wrong one, nothing is known about the member's health.
+pub(super) fn mismatch(case: &Case<'_>) -> Option<Explanation> {
+    let service =
+        case.subject.service.filter(|service| service.main_pid.is_some() && service.process_unread.is_none())?;
+    let silent = case.subject.seen.filter(|seen| seen.standing != Standing::Healthy && seen.raft_term.is_none());
+    let client =
+        silent.and_then(|seen| other_scheme(&[seen.endpoint.as_str()], service.setting("listen-client-urls")?));
+    // The inventory's peer URL may be outdated, so only a registered one counts.
+    let registered = case.subject.member.map(|_| case.subject.peer_urls(case.cluster)).unwrap_or_default();
+    let peer = service.setting("listen-peer-urls").and_then(|listeners| other_scheme(&registered, listeners));
+    let peer =
+        peer.map(|(used, served)| format!("serves its peers over {served}, but its registered peer URL uses {used}"));
+    let found = match (client, peer) {
+        (Some((used, served)), peer) => {
+            let peer = peer.map(|peer| format!(". It also {peer}")).unwrap_or_default();
+            because(
+                Reason::EndpointWrong,
+                format!("etcd is running and serves clients over {served}, but its endpoint uses {used}{peer}"),
+                Hint::when(format!("Use {served} in the inventory or in --endpoints, then run"), etcdops("health")),
+            )
+        }
+        (None, Some(peer)) => because(
+            Reason::PeerUrlWrong,
+            format!("etcd {peer}"),
+            then_restart("Set listen-peer-urls on {host} to the scheme of the registered peer URL"),
+        ),
+        (None, None) => return None,
+    };
+    Some(Explanation { is_permanent: true, ..found })
+}
+
+/// The scheme of the first URL and that of the listener on its port, unless a listener serves the scheme of one of the URLs. A port without a
+/// listener may belong to a proxy, which can use any scheme.
+fn other_scheme(urls: &[&str], listeners: &str) -> Option<(String, String)> {
+    let listeners: Vec<Url> = listeners.split(',').filter_map(|url| Url::parse(url.trim()).ok()).collect();
+    let mut first = None;
+    for url in urls {
+        let url = Url::parse(url).ok()?;
+        let on_port = |listener: &&Url| listener.port() == url.port() && (is_loopback(&url) || !is_loopback(listener));
+        let served: Vec<&str> = listeners.iter().filter(on_port).map(Url::scheme).collect();
+        if served.contains(&url.scheme()) {
+            return None;
+        }
+        first.get_or_insert((url.scheme().to_owned(), (*served.first()?).to_owned()));
+    }
+    first
+}
+
+fn is_loopback(url: &Url) -> bool {
+    url.host_str().is_some_and(|host| host == "localhost" || host == "[::1]" || host.starts_with("127."))
+}

@@ -1,0 +1,147 @@
+//! Causes that show in the recent logs of a running member and of its peers.
+
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::inventory::ClusterEntry;
+use crate::cluster::member::{Id, Member};
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::observe::sample::{assert_contains, member};
+use crate::op::host::search_log::{RecentLine, RecentLog};
+
+const WRONG_ADDRESS: &str = r#"{"level":"warn","msg":"rejected connection on peer endpoint","remote-addr":"10.0.0.113:39948","server-name":"etcd-1","dns-names":["etcd-3"],"error":"tls: \"10.0.0.113\" does not match any of DNSNames [\"etcd-3\"]"}"#;
+const TIMEOUT: &str = r#"{"level":"warn","msg":"prober detected unhealthy status","remote-peer-id":"a1a1","error":"dial tcp 10.0.0.1:2380: i/o timeout"}"#;
+
+/// Three members, of which etcd-3 runs and is not healthy.
+struct Scene {
+    cluster: ClusterConfig,
+    observed: Observed,
+    service: ServiceSeen,
+    logs: BTreeMap<&'static str, RecentLog>,
+}
+
+impl Scene {
+    fn new() -> Self {
+        let row = |number: u64| MemberSeen {
+            member: Some(Member { id: Id(0xa0a0 + number * 0x101), ..member(number) }),
+            host: Some(format!("etcd-{number}")),
+            standing: if number == 3 { Standing::Unhealthy } else { Standing::Healthy },
+            ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
+        };
+        let members = (1..=3).map(row).collect();
+        Self {
+            cluster: ClusterEntry::empty("c").config,
+            observed: Observed { quorum_proved: true, member_list_known: true, members, ..Observed::default() },
+            service: ServiceSeen { active: "active".to_owned(), main_pid: Some(7), age: Some(600), ..with_log(&[]) },
+            logs: BTreeMap::new(),
+        }
+    }
+
+    fn logs(mut self, host: &'static str, age: u64, lines: &[&str]) -> Self {
+        let lines = lines.iter().map(|text| RecentLine { age, text: (*text).to_owned() });
+        self.logs.entry(host).or_default().lines.extend(lines);
+        self
+    }
+
+    fn set(mut self, key: &str, value: &str) -> Self {
+        self.service.settings.insert(key.to_owned(), Setting { value: value.to_owned(), from: SettingFrom::Flag });
+        self
+    }
+
+    fn case(&self) -> Case<'_> {
+        let party = |host: &'static str| Party { log: self.logs.get(host), ..Party::on(host, &self.observed) };
+        let subject = Party { service: Some(&self.service), ..party("etcd-3") };
+        Case {
+            cluster: &self.cluster,
+            observed: &self.observed,
+            subject,
+            others: vec![party("etcd-1"), party("etcd-2")],
+        }
+    }
+
+    fn cause(&self) -> Option<Explanation> {
+        let found = self.case().cause()?;
+        Some(Explanation {
+            text: found.text.replace(HOST, "etcd-3"),
+            hint: for_member(&found.hint, "etcd-3", "e3"),
+            ..found
+        })
+    }
+}
+
+#[test]
+fn a_rejection_is_found_in_the_log_of_a_peer() {
+    let found = Scene::new().logs("etcd-3", 1, &[TIMEOUT]).logs("etcd-1", 1, &[WRONG_ADDRESS; 3]).cause().unwrap();
+    assert_contains(&found.text, "etcd-1 rejects etcd-3, which connects from an address");
+    assert_contains(
+        &found.evidence.unwrap(),
+        "Log of etcd-1: rejected connection on peer endpoint: tls: \"10.0.0.113\"",
+    );
+    assert_contains(&found.hint.to_string(), "peer certificate of etcd-3");
+    assert!(found.is_permanent);
+}
+
+#[test]
+fn the_holder_of_an_expired_certificate_is_named_whichever_end_logs_it() {
+    let line = |id: &str| {
+        format!("health check for peer {id} could not connect: x509: certificate has expired or is not yet valid")
+    };
+    let hint = |scene: Scene| scene.cause().unwrap().hint.to_string();
+    assert!(hint(Scene::new().logs("etcd-2", 1, &[&line("a3a3")])).ends_with("etcdops certs renew etcd-3"));
+    assert!(hint(Scene::new().logs("etcd-3", 1, &[&line("a2a2")])).ends_with("etcdops certs renew etcd-2"));
+}
+
+#[test]
+fn a_timeout_is_a_cause_but_not_a_permanent_one() {
+    let found = Scene::new().logs("etcd-3", 1, &[TIMEOUT]).cause().unwrap();
+    assert_eq!((found.text.as_str(), found.is_permanent), ("etcd-3 cannot connect to the peer port of etcd-1", false));
+}
+
+#[test]
+fn messages_about_others_and_repaired_faults_are_not_blamed() {
+    let other = WRONG_ADDRESS.replace("etcd-3", "etcd-33");
+    assert_eq!(Scene::new().logs("etcd-1", 1, &[other.as_str(); 3]).cause(), None, "another host");
+    assert_eq!(Scene::new().logs("etcd-1", 1, &[WRONG_ADDRESS]).cause(), None, "a single connection");
+    let active = r#"{"level":"info","msg":"peer became active","peer-id":"a3a3"}"#;
+    assert_eq!(Scene::new().logs("etcd-1", 9, &[WRONG_ADDRESS; 3]).logs("etcd-1", 1, &[active]).cause(), None);
+    assert_eq!(Scene::new().logs("etcd-3", 1, &[TIMEOUT, "raft.node: a3a3 elected leader a1a1"]).cause(), None);
+
+    let mut restarted = Scene::new().logs("etcd-1", 9, &[WRONG_ADDRESS; 3]);
+    restarted.service.age = Some(5);
+    assert_eq!(restarted.cause(), None, "logged before the restart");
+
+    let mut peer_is_down = Scene::new().logs("etcd-3", 1, &[TIMEOUT]);
+    peer_is_down.observed.members[0].standing = Standing::Unreachable;
+    assert_eq!(peer_is_down.cause(), None);
+}
+
+#[test]
+fn a_message_that_is_no_longer_repeated_is_not_permanent() {
+    assert!(!Scene::new().logs("etcd-1", 30, &[WRONG_ADDRESS; 3]).cause().unwrap().is_permanent);
+}
+
+#[test]
+fn a_running_member_is_restarted_and_not_started() {
+    let found = Scene::new().logs("etcd-3", 1, &["write /d/member/snap/tmp: no space left on device"]).cause().unwrap();
+    assert_eq!(found.hint.to_string(), "Free disk space on etcd-3, then run: etcdops restart etcd-3");
+}
+
+#[test]
+fn a_listener_with_another_scheme_is_a_permanent_cause() {
+    let reason = |key, value| Scene::new().set(key, value).cause().map(|found| (found.reason, found.is_permanent));
+    assert_eq!(reason("listen-client-urls", "https://0.0.0.0:2379"), Some((Reason::EndpointWrong, true)));
+    assert_eq!(reason("listen-peer-urls", "https://10.0.0.3:2380"), Some((Reason::PeerUrlWrong, true)));
+    assert_eq!(reason("listen-client-urls", "https://127.0.0.1:2379,http://10.0.0.3:2379"), None);
+    assert_eq!(reason("listen-client-urls", "https://10.0.0.3:12379"), None, "a proxy may have the endpoint");
+}
+
+#[test]
+fn an_unknown_cause_comes_with_the_evidence() {
+    let scene = Scene::new().logs("etcd-3", 1, &[r#"{"level":"warn","msg":"something new"}"#]).logs("etcd-1", 1, &[]);
+    assert_eq!(scene.cause(), None);
+    assert_eq!(
+        scene.case().evidence().unwrap(),
+        "The service is active. The logs of etcd-3, etcd-1 have no known error. Last warning: something new"
+    );
+}
