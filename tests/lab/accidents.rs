@@ -3,59 +3,11 @@
 
 use serde_json::Value;
 
+use crate::support::hints::Advice;
 use crate::support::lab::Lab;
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
-
-/// The first problem that `health` shows: text and hint.
-fn first_problem(lab: &Lab) -> Option<(String, String)> {
-    let seen = lab.etcdops(&["health", "-o", "json", "--timeout", "20s"]);
-    let seen: Value = serde_json::from_str(&seen.stdout).unwrap_or_else(|_| panic!("{seen:#?}"));
-    let text = |problem: &Value, key: &str| problem[key].as_str().unwrap().to_owned();
-    let first = seen["problems"].as_array().unwrap().first()?;
-    Some((text(first, "text"), text(first, "hint")))
-}
-
-/// The lines of the hint that can be typed, without the program's name.
-fn commands(hint: &str) -> Vec<&str> {
-    hint.lines().filter_map(|line| line.strip_prefix("etcdops ")).collect()
-}
-
-/// Types every command of the hint.
-fn follow(lab: &Lab, hint: &str) {
-    let commands = commands(hint);
-    assert!(!commands.is_empty(), "no command in: {hint}");
-    for command in commands {
-        let words: Vec<&str> = command.split(' ').chain(["--yes", "--timeout", "30s"]).collect();
-        let done = lab.etcdops(&words);
-        assert_eq!(done.code, Some(0), "{words:?} {done:#?}");
-    }
-}
-
-/// No accident takes more hints to cure.
-const MOST: usize = 5;
-
-/// The first problem with a command that helps. While members start, `health` may only advise to look elsewhere too.
-fn first_command(lab: &Lab) -> Option<(String, String)> {
-    let mut problem = None;
-    wait_until("`health` names a command or nothing", || {
-        problem = first_problem(lab);
-        problem.as_ref().is_none_or(|(_, hint)| !commands(hint).is_empty())
-    });
-    problem
-}
-
-/// Until `health` has nothing more to say. Returns the first problem.
-fn cured(lab: &Lab) -> String {
-    let mut seen = Vec::new();
-    while let Some((text, hint)) = first_command(lab) {
-        assert!(seen.len() < MOST, "still: {text} -> {hint}; before: {seen:#?}");
-        seen.push(text);
-        follow(lab, &hint);
-    }
-    seen.into_iter().next().expect("health saw a problem")
-}
 
 fn put(lab: &Lab, host: &str, key: &str) {
     lab.exec(host, &format!("ETCDCTL_API=3 etcdctl put {key} v"));
@@ -91,7 +43,7 @@ fn three_clusters_of_one_become_one_cluster() {
     for host in &HOSTS[1..] {
         put(&lab, host, "elsewhere");
     }
-    let text = cured(&lab);
+    let text = lab.follow_hints().text;
     assert!(text.contains("split into 3 single-member clusters"), "{text}");
     all_have(&lab, &["first", "second"]);
 }
@@ -108,7 +60,7 @@ fn a_member_that_was_restored_alone_joins_the_others_again() {
          etcdctl snapshot restore --data-dir default /root/s.db >/dev/null 2>&1; chown -R etcd: default; systemctl start etcd",
     );
     put(&lab, "etcd-1", "second");
-    let text = cured(&lab);
+    let text = lab.follow_hints().text;
     assert!(text.contains("etcd-3 has become a separate cluster"), "{text}");
     all_have(&lab, &["first", "second"]);
 }
@@ -119,7 +71,7 @@ fn members_whose_hosts_have_new_addresses_find_each_other_again() {
         return;
     };
     put(&lab, "etcd-1", "first");
-    wait_until("`health` has seen the healthy cluster", || first_problem(&lab).is_none());
+    wait_until("`health` has seen the healthy cluster", || lab.advice().is_none());
     for host in HOSTS {
         lab.exec(host, "systemctl stop --no-block etcd; sed -i s/:2380/:2390/g /etc/default/etcd");
     }
@@ -130,9 +82,9 @@ fn members_whose_hosts_have_new_addresses_find_each_other_again() {
         lab.exec(host, "systemctl start --no-block etcd");
     }
     wait_until("each waits for the others", || {
-        first_problem(&lab).is_some_and(|(text, _)| text.contains("still use the peer URLs"))
+        lab.advice().is_some_and(|advice| advice.text.contains("still use the peer URLs"))
     });
-    cured(&lab);
+    lab.follow_hints();
     all_have(&lab, &["first"]);
 }
 
@@ -158,12 +110,12 @@ fn three_full_disks_are_one_problem_and_lose_nothing() {
     let seen = lab.etcdops(&["health", "-o", "json", "--timeout", "20s"]);
     let seen: Value = serde_json::from_str(&seen.stdout).unwrap();
     assert_eq!(seen["problems"].as_array().unwrap().len(), 1, "{seen:#}");
-    let hint = seen["problems"][0]["hint"].as_str().unwrap();
-    let then = hint.strip_prefix("Free disk space on etcd-1, etcd-2, etcd-3, then run: ").expect(hint);
+    let advice = Advice::first(&seen).unwrap();
+    assert!(advice.hint.starts_with("Free disk space on etcd-1, etcd-2, etcd-3, then run: "), "{advice:#?}");
     for host in HOSTS {
         lab.unfill(host);
     }
-    follow(&lab, then);
+    lab.run_step(&advice.steps[0]);
     all_have(&lab, &["first"]);
 }
 
@@ -188,8 +140,8 @@ fn data_that_is_damaged_everywhere_is_salvaged_as_hinted() {
     }
     let ended = |host: &&str| lab.try_exec(host, "systemctl is-active etcd").stdout.trim() == "failed";
     wait_until("etcd has ended everywhere", || HOSTS.iter().all(&ended));
-    let (text, hint) = first_problem(&lab).unwrap();
-    assert_eq!(hint, "etcdops recover --salvage", "{text}");
-    follow(&lab, &hint);
+    let advice = lab.advice().unwrap();
+    assert_eq!(advice.hint, "etcdops recover --salvage", "{advice:#?}");
+    lab.run_step(&advice.steps[0]);
     all_have(&lab, &["first"]);
 }

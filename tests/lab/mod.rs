@@ -12,6 +12,7 @@ mod examples;
 mod freeze;
 mod guided;
 mod health;
+mod hints;
 mod keys;
 mod kubelet;
 mod leases;

@@ -5,6 +5,9 @@ use serde_json::Value;
 /// Problems that a sound cluster has because of its size or version, or because a host is gone for good.
 const PERMANENT: [&str; 3] = ["even-voter-count", "alarms-unknown", "dead-host-unfenced"];
 
+/// The most hints that a fault may need.
+pub const ROUNDS: usize = 3;
+
 /// The first problem, and its commands.
 #[derive(Clone, Debug)]
 pub struct Advice {
@@ -18,7 +21,7 @@ pub struct Advice {
 #[derive(Clone, Debug)]
 pub struct Step {
     pub argv: Vec<String>,
-    /// The hint starts with this command, so no person has to act or decide first.
+    /// Only commands come before it in the hint, so no person has to act or decide first.
     pub is_unconditional: bool,
 }
 
@@ -45,7 +48,8 @@ impl Advice {
         let commands = problem["commands"].as_array().unwrap().iter().filter(|command| command["runnable"] == true);
         let steps = commands.map(|command| {
             let argv: Vec<String> = command["argv"].as_array().unwrap().iter().map(text).collect();
-            Step { is_unconditional: hint.lines().next() == Some(argv.join(" ").as_str()), argv }
+            let mut leading = hint.lines().take_while(|line| line.starts_with("etcdops "));
+            Step { is_unconditional: leading.any(|line| line == argv.join(" ")), argv }
         });
         let steps = steps.filter(|step| !is_diagnostic(&step.argv)).collect();
         Some(Self { code: text(&problem["code"]), text: text(&problem["text"]), hint, steps })

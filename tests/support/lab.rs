@@ -6,6 +6,7 @@
 #![expect(clippy::disallowed_methods, reason = "tests start processes of their own")]
 
 mod bastion;
+mod hints;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

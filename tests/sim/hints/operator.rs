@@ -5,11 +5,8 @@ use serde_json::Value;
 
 use super::SETTLE;
 use super::bastion::Bastion;
-use crate::support::hints::{Advice, Step};
+use crate::support::hints::{Advice, ROUNDS, Step};
 use crate::world::World;
-
-/// The most hints whose commands a fault may need.
-const ROUNDS: usize = 3;
 
 pub struct Operator<'a> {
     bastion: &'a Bastion,
@@ -53,9 +50,12 @@ impl<'a> Operator<'a> {
                 self.world.pass(SETTLE);
                 continue;
             }
-            let Some(step) = steps.into_iter().find(|step| !self.done.contains(&step.argv)) else {
+            let mut steps: Vec<Step> = steps.into_iter().filter(|step| !self.done.contains(&step.argv)).collect();
+            if steps.is_empty() {
                 return if may_need_decision { Ok(self.transcript) } else { Err(self.failure("dead end")) };
-            };
+            }
+            // Commands with a condition may be alternatives, so `health` runs again after each.
+            steps.truncate(steps.iter().take_while(|step| step.is_unconditional).count().max(1));
             // A hint with several commands counts once, although `health` drops the commands that are done.
             if !followed.contains(&advice.code) {
                 followed.push(advice.code);
@@ -63,7 +63,9 @@ impl<'a> Operator<'a> {
             if followed.len() > ROUNDS {
                 return Err(self.failure("too many rounds"));
             }
-            self.execute(step.argv)?;
+            for step in steps {
+                self.execute(step.argv)?;
+            }
         }
         self.verify(writes)
     }
