@@ -56,5 +56,6 @@ steps:
             do: {wait: {}}
             expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
             within: 15m
+          - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
   - id: result
     do: {plan.result: {text: "Turned off debug logging on ${{ hosts | map(attribute='name') | join(', ') }}"}}

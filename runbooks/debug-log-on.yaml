@@ -73,6 +73,7 @@ steps:
             do: {wait: {}}
             expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
             within: 15m
+          - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
   - id: result
     when: running | length > 0
     do: {plan.result: {text: "Turned on debug logging on ${{ running | join(', ') }}"}}

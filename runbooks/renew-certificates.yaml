@@ -76,6 +76,7 @@ steps:
             do: {wait: {}}
             expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
             within: 15m
+          - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
   - id: result
     when: due | length > 0
     do: {plan.result: {text: "Renewed the certificates on ${{ due | join(', ') }}"}}

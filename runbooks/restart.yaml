@@ -1,8 +1,8 @@
 title: Restart etcd on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
   Restarts members one at a time, the leader last. Leadership is moved away before each restart.
-  Each member must be healthy and caught up before the next one restarts. A restart that would lose
-  quorum is refused.
+  Each member must be healthy, caught up and reachable by its peers before the next one restarts.
+  A restart that would lose quorum is refused.
 command:
   name: restart
   about: Restart members one at a time, leader last

@@ -140,6 +140,7 @@ steps:
                 do: {wait: {}}
                 expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true, version: "${{ version }}"}}]
                 within: 15m
+              - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
           # The next minor version may only follow when all members agree on this one.
           - id: agreed
             do: {wait: {}}

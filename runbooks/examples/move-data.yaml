@@ -54,6 +54,7 @@ steps:
         do: {wait: {}}
         expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
         within: 15m
+      - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
   - id: result
     do: {plan.result: {text: "Moved the data directory of ${{ host.name }}"}}
   - id: old_data

@@ -1,6 +1,6 @@
 title: Wait for etcd on ${{ host.name }}
 description: |
-  Waits until the member on a host is healthy and has caught up after a start.
+  Waits until the member on a host is healthy, has caught up, and can be reached by its peers.
 parameters:
   host: {type: host, help: The host.}
 steps:
@@ -10,6 +10,7 @@ steps:
     do: {wait: {}}
     expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
     within: 15m
+  - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
   - id: stays
     # etcd ends again once another member reports that it was removed.
     when: cluster.has_quorum and not host.is_member

@@ -100,7 +100,7 @@ impl Check {
             | Code::StaleMemberStore
             | Code::V2Data
             | Code::V2RequestsInWal => Self::Versions,
-            Code::PeerLinkDown => Self::PeerLinks,
+            Code::PeerLinkDown | Code::MemberIsolated => Self::PeerLinks,
             Code::PeerUrlWrong | Code::NextStartUnsafe | Code::InventoryMismatch => Self::Configuration,
             Code::CertificateExpiring | Code::CertificateExpired | Code::CertificateNotYetValid => Self::Certificates,
             Code::DiskNearlyFull | Code::DefragLeftover | Code::OldData => Self::DiskSpace,

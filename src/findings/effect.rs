@@ -73,6 +73,7 @@ impl Code {
         use Change::{Backup, Compact, Defragment, Join, Promote, Remove, Stop};
         match self {
             Self::NextStartUnsafe | Self::PeerUrlWrong => Effect::PreventsStart(Override::NextStart),
+            Self::MemberIsolated => Effect::PreventsStart(Override::Peers),
             Self::CertificateExpired | Self::CertificateNotYetValid => Effect::PreventsStart(Override::Certificates),
 
             // `step::majority` guards membership changes and marks backups, because it knows which member has which data.

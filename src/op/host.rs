@@ -21,6 +21,7 @@ pub mod freeze;
 pub mod freeze_check;
 pub mod inspect_for_upgrade;
 pub mod inspect_service;
+pub mod inspect_with_links;
 pub mod issue_certificate;
 pub mod keep_files;
 pub mod leftovers;
@@ -33,6 +34,7 @@ pub mod old_data;
 pub mod own;
 pub mod peer;
 pub mod peer_listen;
+mod peer_probe;
 pub mod peer_reach;
 pub mod put_back;
 pub mod put_file;
@@ -235,6 +237,7 @@ operations! {
         freeze_check::FreezeCheck,
         inspect_for_upgrade::InspectForUpgrade,
         inspect_service::InspectService,
+        inspect_with_links::InspectWithLinks,
         issue_certificate::IssueCertificate,
         leftovers::Leftovers,
         log::Log,

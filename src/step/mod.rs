@@ -14,6 +14,7 @@ pub mod majority;
 pub mod membership;
 pub mod observation;
 mod output;
+pub mod peer_links;
 pub mod restoring;
 
 use serde_json::Value;

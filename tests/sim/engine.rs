@@ -11,6 +11,7 @@ mod logging;
 mod meanwhile;
 mod moving;
 mod next_start;
+mod peer_links;
 mod records;
 mod recovery;
 mod refusals;

@@ -156,6 +156,7 @@ impl Builder {
             copies: Vec::new(),
             pace: self.pace,
             cuts: BTreeSet::new(),
+            blocked: BTreeSet::new(),
             bastion_cuts: BTreeSet::new(),
             schedule: Vec::new(),
             stirred: 0,

@@ -64,6 +64,7 @@ impl World {
         state.mishaps.clear();
         state.bastion_cuts.clear();
         state.cuts.clear();
+        state.blocked.clear();
         state.schedule.retain(|(_, what)| {
             matches!(what, Later::JobEnds(..) | Later::Lease(..) | Later::Agent(_) | Later::StartAgain(_))
         });

@@ -119,6 +119,7 @@ impl State {
                 seen.into()
             }
             HostOp::InspectForUpgrade(_) => self.inspect(host).into(),
+            HostOp::InspectWithLinks(op) => self.inspect_with_links(host, op).into(),
             HostOp::CheckFlags(check) => HostAnswer::Ran(self.check_flags(host, check)),
             HostOp::ReadConfig(_) => HostAnswer::Config(Box::new(self.read_config(host))),
             HostOp::Stat(op::Stat { path }) => HostAnswer::Stat(target.stat(path)),
@@ -186,7 +187,7 @@ impl State {
         let Some(other) = self.find(name) else {
             return trouble("Name or service not known");
         };
-        if !self.hosts_reach(host, other) {
+        if !self.can_connect(host, other) {
             return trouble("no answer in time");
         }
         let process = self.hosts[other].process.as_ref();

@@ -26,6 +26,7 @@ mod log;
 mod machine;
 mod membership;
 mod old_data;
+mod peer_links;
 mod pod;
 mod promises;
 mod raft;

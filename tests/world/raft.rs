@@ -70,6 +70,7 @@ impl State {
                     && self.talks(one)
                     && self.talks(other)
                     && self.hosts_reach(one, other)
+                    && self.is_or_can_be_connected(one, other)
                     && self.knows(one, other)
                     && self.knows(other, one);
                 for (here, there) in [(one, other), (other, one)] {

@@ -31,6 +31,8 @@ pub(super) struct State {
     pub(super) pace: Pace,
     /// Pairs (lower, higher) of hosts that do not reach each other.
     pub(super) cuts: BTreeSet<(usize, usize)>,
+    /// Pairs (source, destination) of hosts between which a firewall drops only new peer connections.
+    pub(super) blocked: BTreeSet<(usize, usize)>,
     /// Hosts that the bastion does not reach.
     pub(super) bastion_cuts: BTreeSet<usize>,
     pub(super) schedule: Vec<(u64, Later)>,

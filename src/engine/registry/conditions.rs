@@ -10,7 +10,9 @@ use crate::procedures::recovery::checks::{
     content, dead, disk, fenced, newest, old_copies, old_data, quota, restorable, startable, strangers, v2_data,
 };
 use crate::procedures::upgrade::checks::{cluster_version, member_store};
-use crate::step::checks::{clock, cluster, command, configurable, http, majority, member, next_start, quorum, service};
+use crate::step::checks::{
+    clock, cluster, command, configurable, http, majority, member, next_start, quorum, reached, service,
+};
 use crate::step::condition::kind::ConditionKind;
 
 /// The conditions, in the order of the reference.
@@ -22,6 +24,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
     member::KIND,
     members::KIND,
     peers::KIND,
+    reached::KIND,
     listens::KIND,
     members_listen::KIND,
     fenced::KIND,

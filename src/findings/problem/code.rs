@@ -36,6 +36,7 @@ codes! {
     StrayEndpoint,
     HostUnreachable,
     PeerLinkDown,
+    MemberIsolated,
     PeerUrlWrong,
     ClientUrlWrong,
     // Members

@@ -7,6 +7,7 @@ mod facts;
 mod files;
 mod k3s;
 pub mod log_level;
+mod peer_link;
 mod process;
 mod seen;
 pub mod signs;
@@ -23,6 +24,7 @@ use crate::host::settings::overriding::OverridePath;
 
 pub use facts::{leases, titled};
 pub use files::Files;
+pub use peer_link::{LinkFault, PeerLinkSeen, PeerReply};
 pub use seen::{DiskSeen, NO_UNIT, ServiceSeen, inside, override_conflict};
 
 /// What a person may want of the service. Each kind has its own commands for it.

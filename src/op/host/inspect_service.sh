@@ -184,6 +184,7 @@ op_inspect() {
 inspect() {
   binary=; pid=; text=; maker=; runs_as=; files_now=; data_dirs=; dirs_of_logs=; state=
   facts
+  [ -z "${peer_urls:-}" ] || start_probes
   running "$pid"
   [ "${pid:-0}" = 0 ] || text="$text
 $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/dev/null)"

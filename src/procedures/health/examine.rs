@@ -14,7 +14,7 @@ use self::hosts::Inspection;
 pub use self::hosts::{HostAnswer, host_gap};
 use self::member_list::MemberListTap;
 use super::verdict::{Circumstances, Health, verdict};
-use super::{data_disks, next_start};
+use super::{data_disks, next_start, peer_links};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -25,6 +25,7 @@ use crate::observe::compare::compare;
 use crate::observe::losses::{LookResult, Lost};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, observe_with_evidence};
+use crate::step::peer_links::live;
 use crate::transport::Transport;
 
 /// How long the inspection of hosts waits for the member list. After that, it uses the last known list.
@@ -118,13 +119,15 @@ pub fn examine<'a>(
         };
         let state = if let Some(state) = finished {
             state
+        } else if request.depth == Depth::Brief {
+            // Connections to a member that is down would delay every host, so first find out which members are up.
+            etcd.await
         } else {
             inspection.start(&members);
             inspection.during(etcd).await
         };
         // The first list may have been outdated, or that of a separate cluster.
-        let listed: Vec<Member> =
-            state.evidence.observed.members.iter().filter_map(|seen| seen.member.clone()).collect();
+        let listed: Vec<Member> = live(&state.evidence.observed).filter_map(|seen| seen.member.clone()).collect();
         inspection.start(if listed.is_empty() { &members } else { &listed });
         loop {
             if let Some(progress) = request.progress {
@@ -165,6 +168,10 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> 
     let mut health = verdict(&evidence, cluster, state.around);
     health.report.add(next_start::check(cluster, observed, &hosts));
     health.report.add(data_disks::check(cluster, observed, &hosts));
+    let (links, results) = peer_links::check(cluster, observed, &hosts);
+    health.report.links = links;
+    health.report.add(results);
+    peer_links::drop_symptoms(observed, &mut health.report);
     coverage::complete(&mut health, &evidence, &hosts, &gaps);
     (evidence, health)
 }

@@ -9,4 +9,5 @@ pub mod majority;
 pub mod member;
 pub mod next_start;
 pub mod quorum;
+pub mod reached;
 pub mod service;

@@ -138,6 +138,7 @@ impl Hosts {
         match op {
             HostOp::InspectService(_) => request.inspect().await.map(|seen| HostAnswer::Service(Box::new(seen))),
             HostOp::InspectForUpgrade(_) => request.inspect_for_upgrade().await.map(Into::into),
+            HostOp::InspectWithLinks(op) => request.inspect_with_links(op).await.map(Into::into),
             HostOp::ReadConfig(_) => request.read_config().await.map(|seen| HostAnswer::Config(Box::new(seen))),
             HostOp::Clock(_) => request.clock().await,
             HostOp::Certificates(_) => request.certificates().await,

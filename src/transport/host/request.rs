@@ -171,7 +171,11 @@ impl HostCall<'_> {
     }
 
     pub(super) async fn inspect_for_upgrade(&self) -> Result<ServiceSeen, CallError> {
-        self.inspect_again(true).await
+        self.inspect_again(true, None).await
+    }
+
+    pub(super) async fn inspect_with_links(&self, op: &op::InspectWithLinks) -> Result<ServiceSeen, CallError> {
+        self.inspect_again(op.for_upgrade, Some(op)).await
     }
 
     /// The state of the service. The last inspection is reused if it started at most `max_age` before this call and nothing was changed
@@ -185,15 +189,20 @@ impl HostCall<'_> {
             return Ok(last.seen.clone());
         }
         let (started, changes) = (Instant::now(), changes.load(Ordering::Relaxed));
-        let seen = self.inspect_again(false).await?;
+        let seen = self.inspect_again(false, None).await?;
         *last = Some(LastInspection { started, changes, seen: seen.clone() });
         Ok(seen)
     }
 
-    async fn inspect_again(&self, for_upgrade: bool) -> Result<ServiceSeen, CallError> {
+    async fn inspect_again(
+        &self,
+        for_upgrade: bool,
+        mut links: Option<&op::InspectWithLinks>,
+    ) -> Result<ServiceSeen, CallError> {
         let host = &self.state.host;
         let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
         let functions = [manager(host).script(), FILE, inspect_service::FUNCTIONS];
+        let mut peer_links = Vec::new();
         loop {
             let known = lock(&self.state.programs).clone();
             let inspect = Script::new(&functions, "op_inspect")
@@ -203,13 +212,20 @@ impl HostCall<'_> {
                 .flag("for_upgrade", for_upgrade)
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
+            let inspect = match links {
+                Some(op) => op.extend(inspect, self.left()),
+                None => inspect,
+            };
             let frame = self.look(&inspect).await?;
             *lock(&self.state.programs) = ProgramVersions::read(&frame);
             let seen = inspect::read(host, &frame);
+            if let Some(op) = links.take() {
+                peer_links = op.links(&frame, &seen);
+            }
             // A folder that the script could not guess is inspected in a second round.
             let missed: Vec<String> = inspect::folders_not_seen(&seen, &frame, &dirs);
             if missed.is_empty() {
-                return Ok(seen);
+                return Ok(ServiceSeen { peer_links, ..seen });
             }
             dirs.extend(missed);
         }

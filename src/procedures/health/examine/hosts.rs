@@ -18,6 +18,7 @@ use crate::findings::Gap;
 use crate::host::service::ServiceSeen;
 use crate::observe::{Depth, Evidence};
 use crate::op::{self, CallError, Fault};
+use crate::step::peer_links::urls_from;
 use crate::transport::{SUSPICIOUS, Transport, ask_host};
 
 /// How long a thorough examination waits for a host without a member.
@@ -46,12 +47,13 @@ fn timed_out(limit: Duration) -> Gap {
 /// The one query that a host gets. `members` has the peer URLs that it should be able to reach.
 async fn inspect(
     host: &str,
-    _cluster: &ClusterConfig,
-    _members: &[Member],
+    cluster: &ClusterConfig,
+    members: &[Member],
     transport: &dyn Transport,
     timeout: Span,
 ) -> Result<ServiceSeen, CallError> {
-    ask_host(host, op::InspectForUpgrade, transport, timeout).await
+    let peer_urls = urls_from(cluster, members, host);
+    ask_host(host, op::InspectWithLinks { peer_urls, for_upgrade: true }, transport, timeout).await
 }
 
 /// The inspection of all hosts of a cluster.

@@ -1,0 +1,132 @@
+//! Inspects the service and, in the same round trip, opens new connections to peer URLs as the running etcd would.
+
+use std::time::Duration;
+
+use super::peer_probe::Probe;
+use super::script::{PEER_PROBE, Script};
+use super::{HostPrompt, InspectService, Op, Query};
+use crate::base::frame::Frame;
+use crate::cluster::inventory::address::parse_url;
+use crate::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
+use crate::host::settings::tls::tls_file;
+
+/// With less time than this, a peer that does not respond gets no second attempt.
+const TIME_FOR_RETRY: Duration = Duration::from_secs(8);
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct InspectWithLinks {
+    /// Nothing is tested unless etcd is running on the host.
+    pub peer_urls: Vec<String>,
+    /// Also search the WAL, as `InspectForUpgrade` does.
+    pub for_upgrade: bool,
+}
+
+impl Op for InspectWithLinks {
+    fn what(&self) -> String {
+        InspectService.what()
+    }
+
+    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+        InspectService.by_hand(prompt)
+    }
+}
+
+impl Query for InspectWithLinks {
+    type Answer = ServiceSeen;
+}
+
+impl InspectWithLinks {
+    /// Adds the connection tests to the script of an inspection that has `left` until its timeout.
+    pub fn extend(&self, mut inspect: Script, left: Duration) -> Script {
+        if self.peer_urls.is_empty() {
+            return inspect;
+        }
+        inspect.functions.extend([PEER_PROBE, include_str!("inspect_with_links.sh")]);
+        inspect.call = "op_inspect_with_links";
+        inspect.with("peer_urls", self.targets()).with("longest", if left < TIME_FOR_RETRY { 2 } else { 4 })
+    }
+
+    /// The URLs for the script: index, scheme, address and port of each.
+    fn targets(&self) -> String {
+        let targets =
+            self.peer_urls.iter().enumerate().filter_map(|(index, url)| Some(format!("{index} {}", words(url)?)));
+        targets.collect::<Vec<_>>().join(" ")
+    }
+
+    /// The result for each URL, from the records of the script.
+    pub fn links(&self, records: &Frame, service: &ServiceSeen) -> Vec<PeerLinkSeen> {
+        if service.main_pid.is_none() {
+            return Vec::new();
+        }
+        let lines = records.text("peer_links").unwrap_or_default();
+        let link = |(index, url): (usize, &String)| {
+            let prefix = format!("{index} ");
+            let found = lines.lines().find_map(|line| read(url, line.strip_prefix(&prefix)?, service));
+            found.unwrap_or_else(|| {
+                let reply = match words(url) {
+                    Some(_) => PeerReply::Unknown("the host reported no result".to_owned()),
+                    None => PeerReply::Untestable("the peer URL is not a TCP address".to_owned()),
+                };
+                PeerLinkSeen { url: url.clone(), address: None, reply }
+            })
+        };
+        self.peer_urls.iter().enumerate().map(link).collect()
+    }
+}
+
+/// The scheme, address and port of a URL. The member list is untrusted, and the address becomes an argument of tools.
+fn words(url: &str) -> Option<String> {
+    let place = parse_url(url)?;
+    let is_plain = place.host.chars().all(|c| c.is_ascii_alphanumeric() || "._:-".contains(c));
+    let scheme = if place.is_https { "https" } else { "http" };
+    (is_plain && !place.host.starts_with('-')).then(|| format!("{scheme} {} {}", place.host, place.port))
+}
+
+/// Reads `NETWORK FILES ADDRESS TOOL STATUS OUTPUT`.
+fn read(url: &str, line: &str, service: &ServiceSeen) -> Option<PeerLinkSeen> {
+    let mut fields = line.splitn(4, ' ');
+    let (network, files, resolved) = (fields.next()?, fields.next()?, fields.next()?);
+    let probe = Probe::parse(fields.next()?)?;
+    let has_certificate = tls_file(&service.settings, "peer-", "cert-file").is_some();
+    let lacks_files = files != "own" && (has_certificate || service.process_unread.is_some());
+    let reply = match probe.reply(parse_url(url)?.is_https) {
+        PeerReply::Failed(LinkFault::Rejected | LinkFault::SourceAddress(_)) if lacks_files => PeerReply::Connected,
+        PeerReply::Failed(_) | PeerReply::Unknown(_) if network != "same" => {
+            PeerReply::Untestable("etcd's container has its own network or DNS".to_owned())
+        }
+        reply => reply,
+    };
+    let address = probe.address("remote=").or_else(|| resolved.parse().ok());
+    Some(PeerLinkSeen { url: url.to_owned(), address, reply })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::settings::{Setting, SettingFrom};
+
+    fn replies(urls: &[&str], lines: &str) -> Vec<PeerReply> {
+        let setting = Setting { value: "/pki/peer.crt".to_owned(), from: SettingFrom::Flag };
+        let settings = [("peer-cert-file".to_owned(), setting)].into();
+        let service = ServiceSeen { main_pid: Some(7), settings, ..ServiceSeen::default() };
+        let records = Frame::parse(format!("peer_links:{}\n{lines}\nend x 0\n", lines.len()).as_bytes(), "x").unwrap();
+        let op = InspectWithLinks { peer_urls: urls.iter().map(ToString::to_string).collect(), for_upgrade: false };
+        op.links(&records, &service).into_iter().map(|link| link.reply).collect()
+    }
+
+    #[test]
+    fn a_test_that_differs_from_etcds_connection_is_no_failure() {
+        let lines = "1 same none 10.0.0.2 curl 56 alert certificate required\n\
+                     0 same own 10.0.0.2 curl 56 alert certificate required\n\
+                     2 other own - curl 6 Could not resolve host: b";
+        let found = replies(&["https://b:2380"; 3], lines);
+        assert_eq!(found[..2], [PeerReply::Failed(LinkFault::Rejected), PeerReply::Connected]);
+        assert!(matches!(found[2], PeerReply::Untestable(_)));
+    }
+
+    #[test]
+    fn every_url_has_a_result() {
+        let found = replies(&["http://b:2380", "unix://b:2380", "http://-b:2380"], "");
+        assert!(matches!(found[..], [PeerReply::Unknown(_), PeerReply::Untestable(_), PeerReply::Untestable(_)]));
+    }
+}

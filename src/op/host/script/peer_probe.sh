@@ -1,0 +1,82 @@
+# Requests /members from a peer URL over a new connection. etcd logs nothing for this request, and its reply has the cluster ID.
+# Input: $scheme, $address, $port, $cert, $key, $ca, and $longest (seconds to wait for a response).
+# Optional: $pinned (the address to use for a name) and $enter (a command prefix).
+# Output: $tool, its exit status $code, and its output $out, which etcdops interprets.
+probe_by_curl() {
+  set -- -q -s -S -g --http1.1 --noproxy '*' -o /dev/null -D - --connect-timeout "$1" --max-time "$longest"
+  set -- "$@" -w ' remote=%{remote_ip} local=%{local_ip} '
+  [ -z "${pinned:-}" ] || set -- "$@" --resolve "$address:$port:$pinned"
+  if [ -n "$ca" ]; then set -- "$@" --cacert "$ca"; else set -- "$@" -k; fi
+  [ -z "$cert" ] || set -- "$@" --cert "$cert" --key "$key"
+  tool=curl
+  out=$(${enter:-} curl "$@" "$scheme://$(bracketed "$address"):$port/members" 2>&1); code=$?
+}
+bracketed() { case $1 in *:*) printf '[%s]' "$1" ;; *) printf %s "$1" ;; esac; }
+# Copies its input up to the end of the HTTP header, then ends the process that a line `pid N` names: etcd closes only after 5 s.
+until_reply() {
+  cr=$(printf '\r')
+  while IFS= read -r line; do
+    case $line in
+      'pid '*) client=${client:-${line#pid }} ;;
+      "$cr") kill "$client" 2>/dev/null; return ;;
+      SSL_connect:before*) echo connected ;;
+      SSL_connect:* | depth=* | 'verify return:'*) ;;
+      *) printf '%s\n' "$line" ;;
+    esac
+  done
+}
+probe_by_openssl() {
+  limit=$1
+  set -- -quiet -state -connect "$(bracketed "${pinned:-$address}"):$port"
+  case $address in
+    *:*) name=-verify_ip ;;
+    *[!0-9.]*) name=-verify_hostname; set -- "$@" -servername "$address" ;;
+    *) name=-verify_ip ;;
+  esac
+  [ -z "$ca" ] || set -- "$@" -CAfile "$ca" -partial_chain -verify_return_error "$name" "$address"
+  [ -z "$cert" ] || set -- "$@" -cert "$cert" -cert_chain "$cert" -key "$key"
+  tool=openssl code=0 client=
+  out=$({
+    printf 'GET /members HTTP/1.0\r\n\r\n' | ${enter:-} timeout "$limit" openssl s_client "$@" 2>&1 &
+    echo "pid $!"
+    wait "$!"; [ $? != 124 ] || echo 'timed out'
+  } 2>/dev/null | until_reply)
+}
+# Without TLS support, only the TCP connection to an https URL is tested.
+probe_by_bash() {
+  tool=bash
+  # shellcheck disable=SC2016 # bash expands these
+  out=$(${enter:-} timeout "$1" bash -c 'exec 3<>"/dev/tcp/$0/$1" || exit; echo connected; [ "$2" = http ] || exit 0
+    printf "GET /members HTTP/1.0\r\n\r\n" >&3
+    for _ in 1 2 3 4 5 6 7 8 9 10 11 12; do read -r l <&3 && [ ${#l} -gt 1 ] || break; echo "$l"; done' \
+    "${pinned:-$address}" "$port" "$scheme" 2>&1); code=$?
+}
+# A busy host or resolver gets a second, longer attempt. A connection that is dropped does not.
+probe_with() {
+  "probe_by_$1" 2
+  case $tool:$code:$out in
+    curl:28:*'Resolving timed out'*) ;;
+    curl:28:*' local= '* | curl:28:*'Operation timed out'*) return ;;
+    curl:28:* | bash:124:connected* | openssl:0:connected*'timed out') ;;
+    *) return ;;
+  esac
+  [ "$longest" -le 2 ] || "probe_by_$1" "$longest"
+}
+probe_peer() {
+  tool=none code=0 out=
+  # bash starts ten times faster than curl, which diagnoses a failure better and tries all addresses of a name in parallel.
+  if [ "$scheme" = http ] && command -v bash >/dev/null && command -v curl >/dev/null; then
+    probe_by_bash 0.3
+    case $out in *X-Etcd-Cluster-I*) return ;; esac
+  fi
+  if command -v curl >/dev/null; then
+    probe_with curl
+    # An old curl lacks an option, or TLS.
+    case $code:$out in [24]:* | 1:*'Protocol '* | 48:*) ;; *) return ;; esac
+  fi
+  if [ "$scheme" = https ] && command -v openssl >/dev/null; then
+    probe_with openssl
+    case $out in *nknown\ option* | *[Uu]sage:*) ;; *) return ;; esac
+  fi
+  if command -v bash >/dev/null; then probe_with bash; else tool=none; fi
+}

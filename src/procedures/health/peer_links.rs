@@ -1,0 +1,242 @@
+//! Whether the members can open new connections to each other. Open connections hide a fault until the next restart.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::counted::and_list;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::findings::problem::{Code, warning};
+use crate::findings::{Check, CheckResult, Links, Outcome, Report};
+use crate::host::service::{LinkFault, ServiceSeen};
+use crate::step::peer_links::{Broken, Tested, diagnose, distinct, live, name};
+
+/// The tested links, and one problem for each cause of failures. `hosts` are those that responded.
+pub fn check(
+    _cluster: &ClusterConfig,
+    observed: &Observed,
+    hosts: &[(String, ServiceSeen)],
+) -> (Links, Vec<CheckResult>) {
+    let tested = Tested { observed, hosts };
+    // A member that has just stopped refuses connections, and is reported as stopped.
+    let has_stopped = |seen: &&MemberSeen| {
+        seen.standing != Standing::Healthy
+            && tested.service(name(seen)).is_some_and(|service| service.main_pid.is_none())
+    };
+    let members: Vec<&MemberSeen> = live(observed).filter(|seen| !has_stopped(seen)).collect();
+    let (mut links, mut broken, mut results) = (Links::default(), Vec::new(), Vec::new());
+    for from in &members {
+        for to in members.iter().filter(|to| name(to) != name(from)) {
+            let outcome = match tested.link(from, to) {
+                Outcome::Passed => Outcome::Passed,
+                Outcome::Failed(link) => {
+                    let cause = link.fault.summary().to_owned();
+                    broken.push(link);
+                    Outcome::Failed(cause)
+                }
+                Outcome::NotChecked(gap) => {
+                    let result = CheckResult::of_host(Check::PeerLinks, name(from), Outcome::NotChecked(gap.clone()));
+                    // The caller reports the hosts that did not respond.
+                    if tested.service(name(from)).is_some() && !results.contains(&result) {
+                        results.push(result);
+                    }
+                    Outcome::NotChecked(gap)
+                }
+            };
+            links.tested.insert((name(from).to_owned(), name(to).to_owned()), outcome);
+        }
+    }
+    let survey = Survey { observed, links: &links, broken: &broken };
+    results.extend(by_cause(&broken).iter().map(|group| survey.result(group)));
+    let is_reported = |host: &String| results.iter().any(|result: &CheckResult| result.hosts.contains(host));
+    let passed: Vec<String> = hosts.iter().map(|(host, _)| host.clone()).filter(|host| !is_reported(host)).collect();
+    if !passed.is_empty() {
+        results.push(CheckResult { check: Check::PeerLinks, hosts: passed, outcome: Outcome::Passed });
+    }
+    (links, results)
+}
+
+/// Removes the problems that only say that a member has no leader, if a broken link explains that.
+pub fn drop_symptoms(observed: &Observed, report: &mut Report) {
+    let cut_off: Vec<&str> =
+        live(observed).filter(|seen| is_cut_off(observed, &report.links, seen)).map(name).collect();
+    report.results.retain(|result| {
+        let is_symptom = matches!(&result.outcome, Outcome::Failed(problem) if problem.code == Code::MemberUnhealthy);
+        !is_symptom || result.hosts.is_empty() || !result.hosts.iter().all(|host| cut_off.contains(&host.as_str()))
+    });
+}
+
+/// Whether a broken link to the leader explains why this member is unhealthy.
+fn is_cut_off(observed: &Observed, links: &Links, seen: &MemberSeen) -> bool {
+    let leader = observed.leader.and_then(|leader| observed.by_id(leader));
+    let is_cut = |leader: &MemberSeen| matches!(links.between(name(seen), name(leader)), Outcome::Failed(_));
+    seen.standing != Standing::Healthy && seen.leader.is_none() && leader.is_some_and(is_cut)
+}
+
+/// Faults of one family on links of one member are taken to have one cause.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Family<'a> {
+    Network,
+    Names,
+    Certificates,
+    /// What responds at the peer URL of this member.
+    Listener(&'a str),
+}
+
+fn family(link: &Broken) -> Family<'_> {
+    match link.fault {
+        LinkFault::TimedOut | LinkFault::Refused | LinkFault::Silent => Family::Network,
+        LinkFault::Unresolved => Family::Names,
+        LinkFault::ServerKey
+        | LinkFault::ClientKey
+        | LinkFault::Expired
+        | LinkFault::NotYetValid
+        | LinkFault::WrongName
+        | LinkFault::Untrusted
+        | LinkFault::Rejected
+        | LinkFault::SourceAddress(_) => Family::Certificates,
+        LinkFault::ListensElsewhere(_)
+        | LinkFault::OtherMember(_)
+        | LinkFault::OtherCluster
+        | LinkFault::Scheme
+        | LinkFault::NotEtcd => Family::Listener(&link.to),
+    }
+}
+
+/// Groups the links of each family: all of them if no link between their members works, otherwise by the member that
+/// has the most.
+fn by_cause(broken: &[Broken]) -> Vec<Vec<&Broken>> {
+    let mut families: BTreeMap<Family<'_>, Vec<&Broken>> = BTreeMap::new();
+    for link in broken {
+        families.entry(family(link)).or_default().push(link);
+    }
+    let mut groups = Vec::new();
+    for mut left in families.into_values() {
+        while let Some(hub) = hub(&left) {
+            let all = is_complete(&left);
+            let (group, rest): (Vec<_>, Vec<_>) =
+                left.into_iter().partition(|link| all || link.from == hub || link.to == hub);
+            groups.push(group);
+            left = rest;
+        }
+    }
+    groups
+}
+
+fn members<'a>(links: &[&'a Broken]) -> Vec<&'a str> {
+    let all: BTreeSet<&str> = links.iter().copied().flat_map(|link| [link.from.as_str(), link.to.as_str()]).collect();
+    all.into_iter().collect()
+}
+
+/// The member with the most links.
+fn hub<'a>(links: &[&'a Broken]) -> Option<&'a str> {
+    let count = |member: &&str| links.iter().filter(|link| link.from == *member || link.to == *member).count();
+    members(links).into_iter().max_by_key(count)
+}
+
+fn is_complete(links: &[&Broken]) -> bool {
+    let count = members(links).len();
+    links.len() == count * count.saturating_sub(1)
+}
+
+/// Who cannot reach whom, as a sentence.
+fn headline(links: &[&Broken]) -> String {
+    let ports: BTreeSet<u16> = links.iter().filter_map(|link| Some(parse_url(&link.url)?.port)).collect();
+    let port = match ports.first() {
+        Some(port) if ports.len() == 1 => format!("on port {port}"),
+        _ => "on their peer ports".to_owned(),
+    };
+    if is_complete(links) {
+        return format!("{} cannot reach each other {port}.", and_list(&members(links)));
+    }
+    let hub = hub(links).unwrap_or_default();
+    let (outgoing, incoming): (Vec<&Broken>, Vec<&Broken>) = links.iter().copied().partition(|link| link.from == hub);
+    let (to, from) =
+        (and_list(&distinct(&outgoing, |link| &link.to)), and_list(&distinct(&incoming, |link| &link.from)));
+    match (outgoing.is_empty(), incoming.is_empty()) {
+        (true, _) => format!("{from} cannot reach {hub} {port}."),
+        (_, true) => format!("{hub} cannot reach {to} {port}."),
+        _ if to == from => format!("{hub} is cut off from {to} {port}."),
+        _ => format!("{hub} cannot reach {to} {port}, and {from} cannot reach {hub}."),
+    }
+}
+
+/// All results, from which the consequences of one cause follow.
+struct Survey<'a> {
+    observed: &'a Observed,
+    links: &'a Links,
+    broken: &'a [Broken],
+}
+
+impl Survey<'_> {
+    fn result(&self, group: &[&Broken]) -> CheckResult {
+        let involved = members(group);
+        let rows = || live(self.observed).filter(|seen| involved.contains(&name(seen)));
+        let isolated: Vec<&str> = rows().filter(|seen| self.cannot_rejoin(seen)).map(name).collect();
+        let leaderless: Vec<&str> =
+            rows().filter(|seen| is_cut_off(self.observed, self.links, seen)).map(name).collect();
+        let (cause, hint) = diagnose(group);
+        let mut sentences = vec![headline(group)];
+        sentences.extend(cause);
+        if !leaderless.is_empty() {
+            sentences.push(format!("This leaves {} without a leader.", and_list(&leaderless)));
+        }
+        if !isolated.is_empty() {
+            sentences.push(format!("{} would not rejoin after a restart.", and_list(&isolated)));
+        }
+        let cuts_a_pair =
+            group.iter().any(|link| matches!(self.links.between(&link.from, &link.to), Outcome::Failed(_)));
+        if cuts_a_pair {
+            sentences.extend(self.quorum_risk());
+        } else if isolated.is_empty() {
+            sentences.push(
+                "Raft still works over the opposite direction, but snapshots and lease renewals can fail.".to_owned(),
+            );
+        }
+        let (code, hosts) =
+            if isolated.is_empty() { (Code::PeerLinkDown, &involved) } else { (Code::MemberIsolated, &isolated) };
+        CheckResult {
+            check: Check::PeerLinks,
+            hosts: hosts.iter().map(ToString::to_string).collect(),
+            outcome: Outcome::Failed(warning(code, sentences.join(" "), hint)),
+        }
+    }
+
+    /// Whether a healthy member depends on connections that it could not open again. etcd reads its CA file only when it
+    /// starts, so a wrong file also breaks the incoming connections that still work.
+    fn cannot_rejoin(&self, seen: &MemberSeen) -> bool {
+        let own = name(seen);
+        let distrusts = |other: &str| {
+            self.broken.iter().any(|link| link.from == own && link.to == other && link.fault == LinkFault::Untrusted)
+        };
+        let is_lost = |other: &str| distrusts(other) || matches!(self.links.between(own, other), Outcome::Failed(_));
+        let others: Vec<&str> = self.voters_up().into_iter().filter(|other| *other != own).collect();
+
+        seen.standing == Standing::Healthy && !others.is_empty() && others.into_iter().all(is_lost)
+    }
+
+    fn voters_up(&self) -> Vec<&str> {
+        let is_voter = |seen: &&MemberSeen| seen.member.as_ref().is_some_and(|member| !member.learner);
+        live(self.observed).filter(is_voter).filter(|seen| seen.standing == Standing::Healthy).map(name).collect()
+    }
+
+    /// How the links reduce the tolerance, if they do.
+    fn quorum_risk(&self) -> Option<String> {
+        let (up, needed) = (self.voters_up(), self.observed.model().needed());
+        let tolerance = self.links.tolerance(&up, needed).at_most;
+        if tolerance >= up.len().saturating_sub(needed) {
+            return None;
+        }
+        let is_essential =
+            |voter: &&str| matches!(self.links.quorum_without(&up, &[*voter], needed), Outcome::Failed(_));
+        let essential: Vec<&str> = up.iter().copied().filter(is_essential).collect();
+        Some(match essential.len() {
+            0 => format!("The cluster can lose quorum if {} members stop.", tolerance + 1),
+            count if count == up.len() => "The cluster can lose quorum if any member stops.".to_owned(),
+            _ => format!("The cluster loses quorum if {} stops.", essential.join(" or ")),
+        })
+    }
+}

@@ -1,0 +1,71 @@
+//! The condition `reached`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::counted::and_list;
+use crate::cluster::observed::{MemberSeen, Standing};
+use crate::findings::Outcome;
+use crate::op::{self, Observations};
+use crate::step::Site;
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
+use crate::step::peer_links::{Broken, Tested, diagnose, distinct, name, peer_urls};
+
+/// The other healthy members can open new connections to a member's peer URL. Members that are down are skipped. The
+/// result names the members from whose hosts no test is possible.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Reached {
+    /// The member's host.
+    #[schemars(extend("x-host" = true))]
+    pub on: String,
+}
+
+pub const KIND: ConditionKind = ConditionKind::of::<Reached>("reached");
+
+impl Condition for Reached {
+    fn text(&self, _site: &Site<'_>) -> String {
+        format!("the other members reach {} on its peer URL", self.on)
+    }
+
+    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (observed, on) = (seen.cluster()?, &self.on);
+        if !observed.member_list_known {
+            return Err(Unmet::Unknown("no member returned the member list".to_owned()));
+        }
+        let Some(target) = observed.on_host(on).filter(|target| target.member.is_some()) else {
+            return Ok(format!("{on} is not a member"));
+        };
+        let is_source = |other: &&MemberSeen| other.standing == Standing::Healthy && other.member.is_some();
+        let sources: Vec<&MemberSeen> =
+            observed.members.iter().filter(is_source).filter(|other| name(other) != on).collect();
+        if sources.is_empty() {
+            return Ok("no other member is up".to_owned());
+        }
+        let query = op::InspectWithLinks { peer_urls: peer_urls(target).to_vec(), for_upgrade: false };
+        let inspect = |host: &String| Some((host.clone(), seen.ask(host, query.clone()).ok()?.clone()));
+        let mut hosts: Vec<_> = sources.iter().filter_map(|source| inspect(source.host.as_ref()?)).collect();
+        hosts.extend(seen.service(on).ok().map(|service| (on.clone(), service.clone())));
+        let tested = Tested { observed, hosts: &hosts };
+        let (mut results, mut broken) = (Vec::new(), Vec::new());
+        for source in sources {
+            match tested.link(source, target) {
+                Outcome::Passed => results.push(format!("{} reaches {on}", name(source))),
+                Outcome::Failed(link) => broken.push(link),
+                // The guard of the next stop decides whether the quorum depends on this link.
+                Outcome::NotChecked(gap) => {
+                    results.push(format!("not checked from {} ({})", name(source), gap.reason()))
+                }
+            }
+        }
+        let broken: Vec<&Broken> = broken.iter().collect();
+        let Some(first) = broken.first() else { return Ok(results.join(", ")) };
+        let (cause, hint) = diagnose(&broken);
+        let from = and_list(&distinct(&broken, |link| &link.from));
+        let failed = format!("{from} cannot reach {on} at {}", first.url);
+        let saw = match cause {
+            Some(cause) => format!("{failed}. {}", cause.trim_end_matches('.')),
+            None => format!("{failed} ({})", first.fault.summary()),
+        };
+        refuse(saw, hint.to_string())
+    }
+}

@@ -1,0 +1,238 @@
+//! Which peer connections to test, and what their results mean. `health` and the wait after a restart share this.
+
+use std::net::IpAddr;
+
+use crate::base::counted::and_list;
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::host::{ClusterConfig, ServiceKind};
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::member::Member;
+use crate::cluster::observed::{CauseKind, MemberSeen, Observed, Standing};
+use crate::findings::{Gap, Outcome};
+use crate::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
+use crate::host::settings::called::FOR_PEERS;
+
+/// The name of a member in `Links` and in messages.
+pub fn name(seen: &MemberSeen) -> &str {
+    seen.host.as_deref().unwrap_or(&seen.endpoint)
+}
+
+/// The members that show a sign of life. Testing any other member would only wait for a timeout.
+pub fn live(observed: &Observed) -> impl Iterator<Item = &MemberSeen> {
+    observed.members.iter().filter(move |seen| {
+        let rejects_tls = seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
+        let responds = seen.standing != Standing::Unreachable || seen.version.is_some() || rejects_tls;
+        let is_foreign = seen.cluster_id.zip(observed.cluster_id).is_some_and(|(own, cluster)| own != cluster);
+        responds && !is_foreign && seen.member.as_ref().is_some_and(Member::started)
+    })
+}
+
+/// The peer URLs to test from a host. A spare host has none.
+pub fn urls_from(cluster: &ClusterConfig, members: &[Member], host: &str) -> Vec<String> {
+    let is_here = |member: &Member| cluster.host_of_member(member).map(|own| own.name == host);
+    if members.iter().all(|member| is_here(member) == Some(false)) {
+        return Vec::new();
+    }
+    let others = members.iter().filter(|member| member.started() && is_here(member) != Some(true));
+    others.flat_map(|member| member.peer_urls.clone()).collect()
+}
+
+pub fn peer_urls(seen: &MemberSeen) -> &[String] {
+    seen.member.as_ref().map_or(&[], |member| &member.peer_urls)
+}
+
+/// A connection that failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Broken {
+    pub from: String,
+    pub to: String,
+    pub url: String,
+    /// The address that `url` resolves to on the source.
+    pub address: Option<IpAddr>,
+    pub fault: LinkFault,
+}
+
+/// The members, and the inspections of the hosts that responded.
+#[derive(Clone, Copy)]
+pub struct Tested<'a> {
+    pub observed: &'a Observed,
+    pub hosts: &'a [(String, ServiceSeen)],
+}
+
+impl<'a> Tested<'a> {
+    pub fn service(&self, host: &str) -> Option<&'a ServiceSeen> {
+        self.hosts.iter().find(|(name, _)| name == host).map(|(_, service)| service)
+    }
+
+    /// Whether `from` can connect to `to`. etcd tries all peer URLs of a member, so one is enough.
+    pub fn link(&self, from: &MemberSeen, to: &MemberSeen) -> Outcome<Broken> {
+        let Some(host) = &from.host else {
+            return Outcome::NotChecked(Gap::Unavailable(format!("{} is not in the inventory", name(from))));
+        };
+        let Some(service) = self.service(host) else {
+            return Outcome::NotChecked(Gap::Failed(format!("{host} could not be checked over SSH")));
+        };
+        if service.main_pid.is_none() {
+            return Outcome::NotChecked(Gap::Unavailable("etcd is not running in its service".to_owned()));
+        }
+        let mut result = Outcome::NotChecked(Gap::Failed("the member list changed during the check".to_owned()));
+        let mut gap = None;
+        for link in service.peer_links.iter().filter(|link| peer_urls(to).contains(&link.url)) {
+            match self.judge(host, to, link) {
+                Outcome::Passed => return Outcome::Passed,
+                Outcome::NotChecked(found) => gap = Some(found),
+                Outcome::Failed(fault) => {
+                    let (from, to, url) = (host.clone(), name(to).to_owned(), link.url.clone());
+                    result = Outcome::Failed(Broken { from, to, url, address: link.address, fault });
+                }
+            }
+        }
+        gap.map_or(result, Outcome::NotChecked)
+    }
+
+    fn judge(&self, from: &str, to: &MemberSeen, link: &PeerLinkSeen) -> Outcome<LinkFault> {
+        let fault = match &link.reply {
+            PeerReply::Untestable(why) => return Outcome::NotChecked(Gap::Unavailable(why.clone())),
+            PeerReply::Unknown(output) => return Outcome::NotChecked(Gap::Failed(output.clone())),
+            PeerReply::Etcd(id) if self.observed.cluster_id.is_some_and(|own| own != *id) => {
+                Some(LinkFault::OtherCluster)
+            }
+            // The test runs as root, which may read a key that etcd cannot.
+            PeerReply::Etcd(_) if link.url.starts_with("https:") && self.cannot_load_key(from) => {
+                Some(LinkFault::ClientKey)
+            }
+            PeerReply::Etcd(_) | PeerReply::Connected => None,
+            PeerReply::Failed(fault @ (LinkFault::Refused | LinkFault::Scheme | LinkFault::NotEtcd)) => {
+                Some(self.listens_elsewhere(to, &link.url).unwrap_or_else(|| fault.clone()))
+            }
+            PeerReply::Failed(fault) => Some(fault.clone()),
+        };
+        self.other_member(from, to, link).or(fault).map_or(Outcome::Passed, Outcome::Failed)
+    }
+
+    fn cannot_load_key(&self, host: &str) -> bool {
+        let urls = self.observed.on_host(host).map(peer_urls).unwrap_or_default();
+        let has_client_key =
+            self.service(host).is_some_and(|service| service.setting("peer-client-key-file").is_some());
+        let mut links = self.hosts.iter().flat_map(|(_, service)| &service.peer_links);
+        !has_client_key
+            && links.any(|link| urls.contains(&link.url) && link.reply == PeerReply::Failed(LinkFault::ServerKey))
+    }
+
+    /// The fault if the destination has no listener with the scheme and port of its peer URL.
+    fn listens_elsewhere(&self, to: &MemberSeen, url: &str) -> Option<LinkFault> {
+        // A container may publish its port under another number.
+        let service = self.service(to.host.as_deref()?).filter(|service| service.kind != ServiceKind::Container)?;
+        let (listens, wanted) = (service.setting(FOR_PEERS)?, parse_url(url)?);
+        let mut own = listens.split(',').filter_map(parse_url);
+        let serves = own.any(|own| (own.is_https, own.port) == (wanted.is_https, wanted.port));
+        (!serves).then(|| LinkFault::ListensElsewhere(listens.to_owned()))
+    }
+
+    /// The fault if another member listens at the address that the URL resolves to, and the destination does not.
+    fn other_member(&self, from: &str, to: &MemberSeen, link: &PeerLinkSeen) -> Option<LinkFault> {
+        let (address, port) = (link.address?, parse_url(&link.url)?.port);
+        let source = self.service(from)?;
+        let listens = |service: &ServiceSeen| {
+            let same_machine = service.ground.addresses == source.ground.addresses;
+            let is_local = |own: &Vec<IpAddr>| address.is_loopback() || own.contains(&address);
+            let has_address = service.ground.addresses.as_ref().is_some_and(is_local);
+            let urls = service.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(parse_url);
+            let mut own = urls.filter(|own| own.port == port).map(|own| own.host.parse::<IpAddr>().ok());
+            let binds =
+                own.any(|own| own.map_or(has_address, |own| own == address || own.is_unspecified() && has_address));
+            service.main_pid.is_some() && binds && (same_machine || !address.is_loopback())
+        };
+        let destination = self.service(to.host.as_deref()?).filter(|service| service.setting(FOR_PEERS).is_some())?;
+        if listens(destination) || destination.ground.addresses.is_none() || destination.kind == ServiceKind::Container
+        {
+            return None;
+        }
+        let other = self.hosts.iter().find(|(_, service)| listens(service));
+        other.map(|(host, _)| LinkFault::OtherMember(host.clone()))
+    }
+}
+
+/// The sorted, distinct values of one field.
+pub fn distinct<'a>(links: &[&'a Broken], field: impl Fn(&'a Broken) -> &'a String) -> Vec<&'a str> {
+    let mut names: Vec<&str> = links.iter().copied().map(|link| field(link).as_str()).collect();
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+/// The cause of failed connections as a sentence, and the remedy. A timeout has no known cause.
+pub fn diagnose(links: &[&Broken]) -> (Option<String>, Hint) {
+    let Some(first) = links.iter().min_by_key(|link| &link.fault) else { return (None, Hint::default()) };
+    let alike: Vec<&Broken> = links.iter().copied().filter(|link| link.fault == first.fault).collect();
+    let (sources, targets) = (distinct(&alike, |link| &link.from), distinct(&alike, |link| &link.to));
+    let (from, to, url) = (and_list(&sources), and_list(&targets), &first.url);
+    let leads = first.address.map_or_else(|| url.clone(), |address| format!("{url} ({address})"));
+    let check_name = || Hint::text(format!("Check DNS and /etc/hosts on {from}."));
+    let check_files =
+        |on: &str| Hint::text(format!("Check that etcd can read peer-cert-file and peer-key-file on {on}."));
+    let (cause, hint) = match &first.fault {
+        LinkFault::TimedOut => return (None, network_hint(links)),
+        LinkFault::Refused => ("Connections are refused.".to_owned(), network_hint(links)),
+        LinkFault::Silent => (format!("{url} accepts connections but does not respond."), network_hint(links)),
+        LinkFault::Unresolved => (format!("The name in {url} does not resolve."), check_name()),
+        LinkFault::OtherMember(other) => (format!("{leads} leads to {other}."), check_name()),
+        LinkFault::OtherCluster => (format!("{leads} leads to another etcd cluster."), check_name()),
+        LinkFault::NotEtcd => (format!("{leads} is not an etcd peer port."), check_name()),
+        LinkFault::Scheme => (
+            format!("The port does not speak the protocol of {url}."),
+            Hint::text(format!("Check http and https in listen-peer-urls on {to}.")),
+        ),
+        LinkFault::ListensElsewhere(listens) => (
+            format!("{} listens at {listens}, but its peer URL is {url}.", first.to),
+            Hint::when(format!("Correct listen-peer-urls on {to}, then run"), etcdops("restart").args(&targets)),
+        ),
+        LinkFault::ServerKey => (format!("etcd cannot load its peer certificate on {to}."), check_files(&to)),
+        LinkFault::ClientKey => (format!("etcd cannot load its peer certificate on {from}."), check_files(&from)),
+        LinkFault::Expired => (
+            format!("The peer certificate of {to}, or its CA, has expired."),
+            etcdops("certs renew").args(&targets).into(),
+        ),
+        LinkFault::NotYetValid => (
+            format!("The peer certificate of {to} is not valid yet."),
+            Hint::text(format!("Check the clock on {from}.")),
+        ),
+        LinkFault::WrongName => (
+            format!("The peer certificate of {} is not valid for {url}.", first.to),
+            Hint::text(format!("Install a peer certificate on {to} that has the name in its peer URL.")),
+        ),
+        LinkFault::Untrusted => (
+            format!("The CA file on {from} does not cover the peer certificate of {to}."),
+            Hint::text(format!("Check peer-cert-file on {to}, and peer-trusted-ca-file on {from}.")),
+        ),
+        LinkFault::Rejected => (
+            format!("The peer certificate of {from} is rejected by {to}."),
+            Hint::text(format!("Check peer-cert-file on {from}, and peer-trusted-ca-file on {to}."))
+                .line("etcd reads its CA file only when it starts."),
+        ),
+        LinkFault::SourceAddress(address) => {
+            (closed_after_handshake(&from, *address), source_address_hint(&from).into())
+        }
+    };
+    (Some(cause), hint)
+}
+
+/// Explains a connection that etcd closes without a TLS alert.
+pub fn closed_after_handshake(from: &str, address: Option<IpAddr>) -> String {
+    let address = address.map(|address| format!(" {address}")).unwrap_or_default();
+    format!(
+        "etcd closes the connection after the TLS handshake, as it does if the peer certificate of {from} does not cover the source address{address}."
+    )
+}
+
+pub fn source_address_hint(from: &str) -> String {
+    format!("Add the source address to the peer certificate of {from}, or correct its routes.")
+}
+
+fn network_hint(links: &[&Broken]) -> Hint {
+    let mut hosts = [distinct(links, |link| &link.from), distinct(links, |link| &link.to)].concat();
+    hosts.sort_unstable();
+    hosts.dedup();
+    let hosts = if hosts.len() == 2 { "these two hosts" } else { "these hosts" };
+    Hint::text(format!("Check the firewall and routes between {hosts}."))
+}

@@ -1,0 +1,109 @@
+//! Broken peer links in the simulated world: `health` names them, and no run turns them into an outage.
+
+use super::*;
+use etcdops::findings::Report;
+use etcdops::findings::problem::Code;
+use etcdops::observe::Depth;
+use etcdops::procedures::health::examine::{self, examine};
+
+fn world() -> (World, ClusterConfig) {
+    World::of("3.5.35".parse().unwrap(), 3).build()
+}
+
+/// The leader, then the two followers.
+fn roles(world: &World) -> [String; 3] {
+    let leader = world.leader().unwrap();
+    let mut hosts = ["etcd-1", "etcd-2", "etcd-3"].map(str::to_owned);
+    hosts.sort_by_key(|host| *host != leader);
+    hosts
+}
+
+fn report(world: &World, cluster: &ClusterConfig) -> Report {
+    let request = examine::Request::new(Span(Duration::from_secs(10)), Depth::Thorough);
+    world.drive(examine(cluster, world, request)).unwrap().health.report
+}
+
+fn codes(report: &Report) -> Vec<Code> {
+    report.problems().map(|problem| problem.code).collect()
+}
+
+fn on(host: &str) -> BTreeMap<String, Value> {
+    BTreeMap::from([("hosts".to_owned(), json!(host))])
+}
+
+#[test]
+fn the_member_between_two_that_cannot_connect_is_not_stopped() {
+    for only_new_connections in [false, true] {
+        let (world, cluster) = world();
+        let [leader, one, other] = roles(&world);
+        if only_new_connections {
+            world.block_new_connections(&one, &other);
+            world.block_new_connections(&other, &one);
+        } else {
+            world.sever(&one, &other);
+        }
+        let report = report(&world, &cluster);
+        assert_eq!(codes(&report), [Code::PeerLinkDown]);
+        assert_eq!(report.links.tolerance(&[&leader, &one, &other], 2).at_most, 0);
+        for runbook in ["stop", "restart", "reboot"] {
+            let Err(refusals) = planned(&world, &cluster, runbook, &on(&leader)) else {
+                panic!("{runbook} is planned")
+            };
+            assert!(format!("{refusals:?}").contains("cannot reach each other"), "{runbook}: {refusals:#?}");
+        }
+        assert_eq!(world.changes(), 0);
+        assert!(planned(&world, &cluster, "stop", &on(&one)).is_ok(), "the other two keep the quorum");
+    }
+}
+
+#[test]
+fn a_cut_link_is_the_only_reported_cause_of_a_member_without_a_leader() {
+    let (world, cluster) = world();
+    let [_, one, _] = roles(&world);
+    world.isolate_from_peers(&one);
+    world.pass(Duration::from_secs(10));
+    let report = report(&world, &cluster);
+    assert_eq!(codes(&report), [Code::PeerLinkDown], "{report:#?}");
+    assert!(report.problems().all(|problem| problem.text.contains("without a leader")), "{report:#?}");
+}
+
+#[test]
+fn a_member_that_lives_on_open_connections_is_not_restarted() {
+    let (world, cluster) = world();
+    let [leader, one, other] = roles(&world);
+    for peer in [&leader, &other] {
+        world.block_new_connections(&one, peer);
+        world.block_new_connections(peer, &one);
+    }
+    assert_eq!(codes(&report(&world, &cluster)), [Code::MemberIsolated]);
+    assert!(planned(&world, &cluster, "restart", &on(&one)).is_err());
+}
+
+#[test]
+fn a_rolling_restart_stops_at_a_member_that_the_others_cannot_reach() {
+    let (world, cluster) = world();
+    let [leader, first, second] = roles(&world);
+    let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
+    world.block_new_connections(&leader, &first);
+    let starts = || [&leader, &first, &second].map(|host| world.starts(host));
+    let before = starts();
+    let kept = KeptJournal::until(usize::MAX);
+    let ending = carried_out(&world, &plan, &kept).unwrap();
+    assert_ne!(ending.outcome, RunOutcome::Done);
+    assert_eq!(starts(), [before[0], before[1] + 1, before[2]]);
+    let events = format!("{:?}", kept.events.lock().unwrap());
+    assert!(events.contains(&format!("{leader} cannot reach {first} at http://{first}:2380")), "{events}");
+    world.heal_all();
+    assert_eq!(carried_out(&world, &plan, &kept).unwrap().outcome, RunOutcome::Done);
+}
+
+#[test]
+fn a_member_that_is_down_does_not_hold_up_the_start_of_another() {
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 5).build();
+    world.stop_etcd("etcd-4");
+    world.stop_etcd("etcd-5");
+    world.pass(Duration::from_secs(10));
+    assert!(!codes(&report(&world, &cluster)).contains(&Code::PeerLinkDown));
+    let plan = planned(&world, &cluster, "start", &on("etcd-4")).unwrap();
+    assert_eq!(carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap().outcome, RunOutcome::Done);
+}

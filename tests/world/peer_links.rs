@@ -1,0 +1,60 @@
+//! New connections between peers, which a firewall can block while open ones keep working.
+
+use etcdops::cluster::inventory::address::parse_url;
+use etcdops::cluster::member::Id;
+use etcdops::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
+use etcdops::op::InspectWithLinks;
+
+use super::World;
+use super::state::State;
+
+impl World {
+    /// Drops new peer connections in one direction. Open connections keep working.
+    pub fn block_new_connections(&self, from: &str, to: &str) {
+        self.touch(from, |state, source| {
+            let destination = state.find(to).unwrap();
+            state.blocked.insert((source, destination));
+        });
+    }
+}
+
+impl State {
+    pub(super) fn can_connect(&self, from: usize, to: usize) -> bool {
+        self.hosts_reach(from, to) && !self.blocked.contains(&(from, to))
+    }
+
+    /// Raft works over an open connection, or over a new one in either direction.
+    pub(super) fn is_or_can_be_connected(&self, one: usize, other: usize) -> bool {
+        let is_open = |here: usize, there: usize| {
+            self.hosts[here].process.as_ref().is_some_and(|process| process.links.contains_key(&there))
+        };
+        self.can_connect(one, other) || self.can_connect(other, one) || is_open(one, other) && is_open(other, one)
+    }
+
+    pub(super) fn inspect_with_links(&self, host: usize, op: &InspectWithLinks) -> ServiceSeen {
+        let mut seen = self.inspect(host);
+        if !op.for_upgrade {
+            seen.ground.v2_before_upgrade = None;
+        }
+        if seen.main_pid.is_some() {
+            let link =
+                |url: &String| PeerLinkSeen { url: url.clone(), address: None, reply: self.peer_reply(host, url) };
+            seen.peer_links = op.peer_urls.iter().map(link).collect();
+        }
+        seen
+    }
+
+    fn peer_reply(&self, from: usize, url: &str) -> PeerReply {
+        let serves = |host: &usize| self.hosts[*host].process.as_ref().is_some_and(|process| process.serves_peers(url));
+        // With its domain, the name of a host leads there, too.
+        let named = parse_url(url).and_then(|place| self.find(place.host.split('.').next()?));
+        let Some(to) = named.or_else(|| (0..self.hosts.len()).find(serves)) else {
+            return PeerReply::Failed(LinkFault::Unresolved);
+        };
+        match &self.hosts[to].process {
+            _ if !self.can_connect(from, to) => PeerReply::Failed(LinkFault::TimedOut),
+            Some(process) if process.serves_peers(url) => PeerReply::Etcd(Id(process.cluster)),
+            _ => PeerReply::Failed(LinkFault::Refused),
+        }
+    }
+}
