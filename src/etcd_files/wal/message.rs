@@ -130,6 +130,10 @@ impl MemberChange {
 pub(super) struct OldRequest<'b> {
     pub(super) method: &'b [u8],
     pub(super) path: &'b [u8],
+    pub(super) directory: bool,
+    /// It takes effect only if the key has a certain value or index.
+    pub(super) conditional: bool,
+    pub(super) recursive: bool,
 }
 
 impl<'b> OldRequest<'b> {
@@ -140,6 +144,10 @@ impl<'b> OldRequest<'b> {
                 (2, FieldValue::Bytes(method)) => found.method = method,
                 (3, FieldValue::Bytes(path)) => found.path = path,
                 (2 | 3, _) => return None,
+                (5, FieldValue::Number(flag)) => found.directory = flag != 0,
+                (6, FieldValue::Bytes(value)) => found.conditional |= !value.is_empty(),
+                (7, FieldValue::Number(index)) => found.conditional |= index != 0,
+                (12, FieldValue::Number(flag)) => found.recursive = flag != 0,
                 _ => {}
             }
         }

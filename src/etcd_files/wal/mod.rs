@@ -12,6 +12,7 @@ mod reader;
 mod replay;
 #[cfg(not(etcdops_reader))]
 mod snap;
+mod v2_keys;
 
 #[cfg(test)]
 pub(super) mod tests;

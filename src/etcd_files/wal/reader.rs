@@ -107,6 +107,7 @@ impl SegmentReader {
     /// The result, after the last segment.
     pub fn finish(mut self) -> ReplayedLog {
         self.log.count_unapplied();
+        self.log.settle_v2_keys();
         self.log
     }
 

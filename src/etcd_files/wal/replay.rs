@@ -2,6 +2,7 @@
 
 use super::super::proto::numbers;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
+use super::v2_keys::V2Names;
 
 /// A position in raft's log. Like in raft, the term is compared first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,8 +35,11 @@ pub struct ReplayedLog {
     pub first: Option<u64>,
     /// The last raft snapshot that the log mentions.
     pub snapshot: Option<Position>,
-    /// A key of the v2 API was written.
+    /// A key of the v2 API was written after the raft snapshot, and is not known to be deleted.
     pub v2_writes: bool,
+    /// The state from which `v2_writes` is derived.
+    #[cfg_attr(not(etcdops_reader), serde(skip))]
+    pub v2_names: V2Names,
     /// Bytes of records.
     pub read: u64,
     /// Changes of membership that were proposed.
@@ -60,6 +64,11 @@ impl ReplayedLog {
         let committed = self.requests.partition_point(|index| *index <= self.state.commit);
         self.unapplied = Unapplied { committed: committed as u64, uncertain: (self.requests.len() - committed) as u64 };
         self.requests.clear();
+    }
+
+    /// Decides whether keys of the v2 API are left.
+    pub(super) fn settle_v2_keys(&mut self) {
+        self.v2_writes = std::mem::take(&mut self.v2_names).any_left(self.state.commit.max(self.applied));
     }
 
     /// Applies a record. The error is its fault.
@@ -125,14 +134,18 @@ impl ReplayedLog {
         while self.requests.last().is_some_and(|index| *index >= entry.index) {
             self.requests.pop();
         }
+        if entry.index < next {
+            self.v2_names.truncate(entry.index);
+        }
         self.last = Some(Position { term: entry.term, index: entry.index });
         if entry.kind == ENTRY_CONF_CHANGE {
             let change = MemberChange::read(entry.index, entry.data).ok_or("a change of membership cannot be read")?;
             self.changes.push(change);
             return Ok(());
         }
-        if !self.v2_writes && !entry.data.is_empty() {
-            self.v2_writes = writes_v2(entry.data);
+        // The raft snapshot has the result of earlier entries.
+        if entry.index > self.covered {
+            self.v2_names.apply(entry.index, entry.data);
         }
         if entry.index > self.applied && is_v3_request(entry.data) {
             self.requests.push(entry.index);
@@ -145,16 +158,4 @@ impl ReplayedLog {
 /// entry of a new leader.
 fn is_v3_request(data: &[u8]) -> bool {
     !data.is_empty() && OldRequest::within(data).is_ok_and(|old| old.is_none())
-}
-
-/// Whether the entry changes a client's key of the v2 API (`/1/…`), not an internal one (`/0/…`).
-fn writes_v2(data: &[u8]) -> bool {
-    let wrapped = OldRequest::within(data).ok().flatten();
-    // A bare request can also be parsed as a wrapped one with an empty path.
-    let bare = || OldRequest::read(data);
-    let request = wrapped.filter(|request| !request.path.is_empty()).or_else(bare);
-    request.is_some_and(|request| {
-        let changes = matches!(request.method, b"PUT" | b"POST" | b"DELETE");
-        changes && request.path.starts_with(b"/1/")
-    })
 }

@@ -143,7 +143,11 @@ impl UpgradePath {
         let _asked = self.offers(site, seen);
         let old = || self.hosts.iter().filter(|_| self.old);
         let copies: Vec<&CopySeen> = old().filter_map(|host| seen.ask(host, op::ReadCopy).ok()).collect();
-        let has_v2_keys = has_v2_keys(old().filter_map(|host| site.cluster.host(host)?.client_url.as_deref()), seen);
+        let client_url = |host: &String| {
+            let listed = || Some(observed.as_ref().ok()?.on_host(host)?.endpoint.as_str());
+            site.cluster.host(host)?.client_url.as_deref().or_else(listed)
+        };
+        let has_v2_keys = has_v2_keys(old().filter_map(client_url), seen);
         let observed = observed?;
         // First, because the host of a member that is down often does not answer either.
         let running = member_versions(observed)?;
@@ -169,7 +173,11 @@ impl UpgradePath {
             steps: &steps,
             running: &running,
             down: self.down,
-            has_v2_keys: has_v2_keys.unwrap_or_else(|| copies.iter().any(|copy| copy.v2_data)),
+            v2_keys: match has_v2_keys {
+                Some(true) => gates::V2Keys::Present,
+                None if copies.iter().any(|copy| copy.v2_data) => gates::V2Keys::Unknown,
+                Some(false) | None => gates::V2Keys::Absent,
+            },
         };
         let checked = path.check(&units, &copies)?;
         let validator = validation::Validator { source: install(self.from.as_ref(), site).ok(), units: &units, seen };
@@ -196,8 +204,8 @@ impl UpgradePath {
     }
 }
 
-/// Whether there are keys of the v2 API, according to the members that serve it. `None`: no member does. The data on disk then has to
-/// decide, where deleted keys count too.
+/// Whether there are keys of the v2 API, according to the members that serve it. `None`: no member does. The data on disk can then
+/// only show that there are none.
 fn has_v2_keys<'u>(client_urls: impl Iterator<Item = &'u str>, seen: &Observations) -> Option<bool> {
     let answers = client_urls.filter_map(|url| seen.http(HttpRequest::get(url, "/v2/keys/")).ok());
     let served = answers.filter(|answer| answer.status == 200);

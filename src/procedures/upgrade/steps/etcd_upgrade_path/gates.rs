@@ -21,13 +21,22 @@ const V3_7: Version = Version::new(3, 7, 0);
 
 const ENABLE_V2: &str = "enable-v2";
 
+/// Whether the cluster has keys of the v2 API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum V2Keys {
+    Absent,
+    /// A member serves some.
+    Present,
+    /// No member serves the API, and the data on disk does not show that all keys were deleted or have expired.
+    Unknown,
+}
+
 /// A path of versions from the present one to the wanted one.
 pub(super) struct VersionPath<'a> {
     pub(super) from: Version,
     pub(super) steps: &'a [WantedVersion],
     pub(super) down: bool,
-    /// There are keys of the v2 API.
-    pub(super) has_v2_keys: bool,
+    pub(super) v2_keys: V2Keys,
     /// The version that the member on each host runs now.
     pub(super) running: &'a BTreeMap<String, Version>,
 }
@@ -155,7 +164,7 @@ impl VersionPath<'_> {
     /// The value that `enable-v2` needs before the first member is upgraded. The previous version works with it too.
     fn enable_v2(&self, now: Version, next: Version, hosts: &[PlannedHost<'_>]) -> Option<bool> {
         let unset = hosts.iter().all(|planned| planned.config.value(ENABLE_V2).is_none());
-        if now < V3_4 && unset && self.has_v2_keys {
+        if now < V3_4 && unset && self.v2_keys != V2Keys::Absent {
             // The default changes from on to off.
             return Some(true);
         }
@@ -167,7 +176,14 @@ impl VersionPath<'_> {
     fn check_data(&self, copies: &[&CopySeen]) -> Result<(), String> {
         let goal = self.steps.last().map_or(self.from, WantedVersion::version);
         let reaches = |version: Version| self.from < version && goal >= version;
-        if reaches(V3_6) && self.has_v2_keys {
+        if reaches(V3_6) && self.v2_keys == V2Keys::Unknown {
+            return Err(
+                "cannot tell whether the cluster still has keys of the v2 API, with which etcd 3.6 does not start. No member serves that API, \
+                 and the data on disk shows that it was used. Set ETCD_ENABLE_V2=true on one member, restart it, and repeat this command"
+                    .to_owned(),
+            );
+        }
+        if reaches(V3_6) && self.v2_keys == V2Keys::Present {
             return Err(
                 "the cluster has keys of the v2 API, which etcd 3.6 neither serves nor starts with: move their users to the v3 API and \
                  delete them (with ETCD_ENABLE_V2=true members serve them), or go only as far as 3.5"
