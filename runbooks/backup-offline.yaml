@@ -38,16 +38,6 @@ steps:
         allow: [quorum_loss]
         steps:
           - {id: take, do: {backup.copy: {}}, timeout: 1h}
-      - id: back
-        phase:
-          title: Wait until ${{ host.name }} has restarted and caught up
-          running: Waiting for ${{ host.name }} to catch up
-          done: Restarted ${{ host.name }}
-        # Without a quorum no member can catch up, and the copy is all the more important.
-        when: host.up and cluster.has_quorum
-        do: {wait: {}}
-        expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
-        within: 15m
       - id: fetch
         phase:
           title: Copy the archive to the backup store
@@ -61,4 +51,18 @@ steps:
     timeout: 1h
   # It would fill the disk that etcd lives on.
   - {id: clear, hosts: "${{ host }}", do: {file.discard: {path: "${{ steps.take.path }}"}}}
+  # Last, so that a member that does not recover cannot cost the backup.
+  - id: back
+    phase:
+      title: Wait until ${{ host.name }} has caught up
+      running: Waiting for ${{ host.name }} to catch up
+      done: ${{ host.name }} has caught up
+    # Without a quorum no member can catch up.
+    when: host.up and cluster.has_quorum
+    hosts: ${{ host }}
+    do: {wait: {}}
+    expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
+    within: 15m
+    if_stuck: >-
+      the backup is verified and in the backup store; to continue without this member: etcdops runs abandon ${{ run.id }}
   - {id: result, do: {plan.result: {text: "Backed up the data directory of ${{ host.name }}"}}}
