@@ -27,7 +27,7 @@ pub async fn simulate(words: &[String], cluster: Arc<dyn Transport>) -> Simulate
     let result = match parsed {
         Ok(Cli { global, command: Some(command) }) => {
             let global = GlobalOptions { subcommands: subcommands(), ..global };
-            let context = Context { ui: Arc::clone(&ui), global, simulation: Some(cluster) };
+            let context = Context { ui: Arc::clone(&ui), global, simulation: Some(cluster), skips_password: false };
             Box::pin(dispatch(&context, &command)).await
         }
         Ok(_) => Err(Failure::usage("missing command")),

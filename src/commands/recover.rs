@@ -1,6 +1,7 @@
 //! `etcdops recover`: examines everything that is left, shows each way to recover and what it would lose, and carries out the chosen one.
 
 mod cold;
+mod disable_auth;
 mod file;
 mod from_copy;
 mod guided;
@@ -74,6 +75,10 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "HOST", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["start", "from_survivor", "from_backup"])]
     #[arg(help_heading = "Recovery methods")]
     pub from_copy: Option<String>,
+    /// Restore with authentication disabled, if the root password is lost (with --from-copy or --from-backup)
+    #[arg(long)]
+    #[arg(help_heading = "Flags for --from-backup")]
+    pub disable_auth: bool,
     /// Restore the readable parts of corrupt data, as a last resort (comma-separated; default: all hosts with data)
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 0.., conflicts_with_all = ["start", "from_survivor", "from_backup", "from_copy"])]
     #[arg(help_heading = "Recovery methods")]
@@ -90,11 +95,37 @@ pub struct RecoverArgs {
     pub act: ActOptions,
 }
 
+impl RecoverArgs {
+    /// The flags that a command must repeat to continue a recovery of several runs.
+    fn shared_flags(&self) -> Vec<String> {
+        let mut words = Vec::new();
+        match self.bump_revision {
+            None => {}
+            Some(0) => words.push("--bump-revision".to_owned()),
+            Some(by) => words.extend(["--bump-revision".to_owned(), by.to_string()]),
+        }
+        words.extend(self.disable_auth.then(|| "--disable-auth".to_owned()));
+        for (flag, given) in [("--dead", &self.act.dead), ("--accept", &self.act.accept)] {
+            words.extend(given.iter().flat_map(|word| [flag.to_owned(), word.clone()]));
+        }
+        words
+    }
+}
+
 pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure> {
     let restores =
         args.from_backup.is_some() || args.from_copy.is_some() || args.salvage.is_some() || args.then_restore;
     if args.bump_revision.is_some() && !restores {
         return Err(Failure::usage("--bump-revision needs --from-backup, --from-copy, --salvage or --then-restore"));
+    }
+    if args.disable_auth {
+        let context = &context.without_password();
+        return match (&args.from_copy, &args.from_backup) {
+            (Some(host), _) => Box::pin(disable_auth::run(context, args, host)).await,
+            (None, Some(backup)) => Box::pin(from_backup(context, args, backup)).await,
+            (None, None) => Err(Failure::usage("--disable-auth needs --from-copy or --from-backup")
+                .hint("to keep all data: etcdops recover --from-copy --disable-auth")),
+        };
     }
     if let Some(host) = &args.from_copy {
         return from_copy::run(context, args, host).await;
@@ -145,7 +176,7 @@ async fn from_backup(context: &Context, args: &RecoverArgs, backup: &str) -> Res
         }
     };
     let mut found = shelf_of(cluster)?;
-    let (mut named, shown) = match chosen {
+    let (mut named, mut shown) = match chosen {
         Some(Err(kept)) => (Some(kept.manifest.name.clone()), Some(kept)),
         known => (known.and_then(Result::ok), None),
     };
@@ -154,17 +185,26 @@ async fn from_backup(context: &Context, args: &RecoverArgs, backup: &str) -> Res
         named = Some(logical::rewrite(context, (&settings, &transport), &found, named.as_deref()).await?);
         found = shelf_of(cluster)?;
     }
-    let named = named.as_deref();
-    if !args.act.only_shows() {
-        let own = known_id(&cluster.name);
-        let chosen = named.map_or_else(|| found.newest_verified(own, context.now()), |name| found.find(name));
-        context.ensure_key(&settings, &transport, chosen).await?;
-    }
-    let (runbook, mut parameters) = if needs_v2_restore(&cluster.name, &found, named, context.now())? {
+    let (runbook, mut parameters) = if needs_v2_restore(&cluster.name, &found, named.as_deref(), context.now())? {
         ("recover-from-v2-backup", v2_parameters(args)?)
     } else {
         ("recover-from-backup", snapshot_parameters(cluster, args)?)
     };
+    let own = known_id(&cluster.name);
+    let chosen = named.as_deref().map_or_else(|| found.newest_verified(own, context.now()), |name| found.find(name));
+    if !args.act.only_shows() {
+        context.ensure_key(&settings, &transport, chosen).await?;
+    }
+    if let Some(kept) = chosen.filter(|kept| args.disable_auth && kept.manifest.is_good()) {
+        // A saved or printed plan needs the file.
+        let needs_file = !args.act.plan || args.act.manual || args.act.plan_out.is_some();
+        if let Some(copy) = disable_auth::preview_copy(&found, kept).filter(|_| !needs_file) {
+            named = Some(copy.manifest.name.clone());
+            shown = Some(copy);
+        } else {
+            named = Some(disable_auth::make_copy(context, (&settings, &transport), &found, kept).await?);
+        }
+    }
     parameters.extend(given([("backup", json!(named))]));
     let preview = shown.map(|kept| PreviewTransport::new(&transport, kept));
     let transport: &dyn Transport = match &preview {
@@ -241,6 +281,10 @@ fn needs_v2_restore(cluster: &str, shelf: &Shelf, named: Option<&str>, now: Time
 
 /// Only one host is restored, and the others join it: options about several hosts do not apply.
 fn v2_parameters(args: &RecoverArgs) -> Result<Parameters, Failure> {
+    if args.disable_auth {
+        return Err(Failure::usage("cannot disable authentication in a backup with v2 data")
+            .hint("to restore only the v3 data: etcdops backups extract NAME, then name the new backup"));
+    }
     if args.bump_revision.is_some() || !args.host_map.is_empty() || args.members.len() > 1 || args.old_data_to.is_some()
     {
         return Err(Failure::usage(

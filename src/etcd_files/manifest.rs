@@ -149,6 +149,9 @@ pub struct Extracted {
     /// The keys were written into a new database, which every version of etcd reads and which has no history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logical: bool,
+    /// Authentication was enabled in the other backup, and is disabled in this one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auth_disabled: bool,
 }
 
 /// The encrypted file. All other sizes and digests in the manifest are those of its content.
@@ -292,6 +295,16 @@ impl Manifest {
         self.extracted.as_ref().is_some_and(|extracted| extracted.logical)
     }
 
+    /// Whether it is a copy of another backup with authentication disabled.
+    pub fn has_auth_disabled(&self) -> bool {
+        self.extracted.as_ref().is_some_and(|extracted| extracted.auth_disabled)
+    }
+
+    /// Whether it is an altered copy of another backup, which it cannot replace.
+    pub fn is_altered(&self) -> bool {
+        self.is_logical() || self.has_auth_disabled()
+    }
+
     /// Whether it can restore data of the v2 API: one host starts from it, and the others join.
     pub fn is_v2_backup(&self) -> bool {
         self.forced_ids().is_some()
@@ -355,7 +368,7 @@ impl Manifest {
             let text = "it is a bare database: if it was copied while etcd ran, its last changes may be missing; a restore skips its hash check";
             return Some(text.to_owned());
         }
-        let Extracted { from, applied_entries, missing_entries, uncertain_entries, logical } =
+        let Extracted { from, applied_entries, missing_entries, uncertain_entries, logical, .. } =
             self.extracted.as_ref()?;
         let entries = match (missing_entries, uncertain_entries) {
             (0, 0) if *logical => {

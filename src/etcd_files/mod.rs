@@ -7,6 +7,7 @@ mod crc;
 pub mod damage;
 pub mod data_dir;
 pub mod digests;
+pub mod disable_auth;
 pub mod file;
 pub mod hash_kv;
 pub mod judge;

@@ -39,9 +39,9 @@ impl Manifest {
         self.form == Form::DataDir && !self.is_v2_backup() && self.content.revision > 0
     }
 
-    /// Whether it has holes, or no history.
+    /// Whether it has holes, no history, or no authentication.
     fn is_incomplete(&self) -> bool {
-        self.salvaged.is_some() || self.is_logical()
+        self.salvaged.is_some() || self.is_altered()
     }
 }
 
@@ -89,6 +89,14 @@ impl Shelf {
         self.made_from(name, true)
     }
 
+    /// The copy of this backup with authentication disabled, if there is one.
+    pub fn without_auth_from(&self, name: &str) -> Option<&StoredBackup> {
+        self.backups.iter().find(|kept| {
+            let extracted = kept.manifest.extracted.as_ref();
+            kept.manifest.is_good() && extracted.is_some_and(|made| made.auth_disabled && made.from == name)
+        })
+    }
+
     fn made_from(&self, name: &str, logical: bool) -> Option<&StoredBackup> {
         self.backups.iter().find(|kept| {
             let extracted = kept.manifest.extracted.as_ref();
@@ -112,6 +120,8 @@ impl Shelf {
         let good = self.backups.iter().filter(|kept| {
             kept.manifest.is_good() && fits(&kept.manifest) && kept.manifest.source.cluster_id.is_none_or(is_own)
         });
+        // A restore that opens the cluster to all clients must name its backup.
+        let good = good.filter(|kept| !kept.manifest.has_auth_disabled());
         // Each of these is a reason to prefer any backup without it, the first one most. The first of equal ones is the newest.
         good.min_by_key(|StoredBackup { manifest, .. }| {
             (
@@ -155,6 +165,17 @@ mod tests {
         assert_eq!(found(Some(Id(0x1a))), Some("own"));
         assert_eq!(found(None), Some("other"));
         assert_eq!(found(Some(Id(0x3c))), None);
+    }
+
+    #[test]
+    fn a_copy_with_authentication_disabled_is_never_the_default() {
+        let now = Timestamp::from_second(9).unwrap();
+        let mut copy = sample("b-no-auth", now);
+        let extracted = copy.manifest.extracted.get_or_insert_default();
+        (extracted.from, extracted.auth_disabled) = ("b".to_owned(), true);
+        let shelf = Shelf { backups: vec![copy], ..Shelf::default() };
+        assert_eq!(shelf.newest_of_any_form(None, now), None);
+        assert_eq!(shelf.without_auth_from("b"), shelf.backups.first());
     }
 
     #[test]

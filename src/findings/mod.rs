@@ -3,6 +3,7 @@
 mod check;
 mod effect;
 mod links;
+pub mod login;
 mod outcome;
 pub mod problem;
 mod report;

@@ -46,6 +46,8 @@ pub enum LibraryOp {
     Extract { from: String, name: String },
     /// Writes the keys of a backup into a new database, as a separate backup that every version of etcd can restore; the answer is that backup.
     Rewrite { from: String, name: String },
+    /// Copies a backup with authentication disabled, as a separate backup; the answer is that backup.
+    DisableAuth { from: String, name: String },
     /// Copies the file of a backup, and its manifest, to a folder outside the library.
     Copy { name: String, to: String },
     /// Removes backups that the retention rules no longer keep.
@@ -158,6 +160,7 @@ impl LibraryOp {
             Self::Salvage(_) => "salvage damaged data".to_owned(),
             Self::Extract { from, .. } => format!("take the database out of backup {from}"),
             Self::Rewrite { from, .. } => format!("write the keys of backup {from} into a new one"),
+            Self::DisableAuth { from, .. } => format!("copy backup {from} with authentication disabled"),
             Self::Copy { name, to } => format!("copy backup {name} to {to}"),
             Self::Remove { names } => format!("remove {} backups", names.len()),
             Self::CompareKeys(compare) => format!("compare the cluster with backup {}", compare.backup),

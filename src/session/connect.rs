@@ -72,6 +72,9 @@ impl Context {
     }
 
     async fn credentials(&self, settings: &Settings) -> Result<Option<Credentials>, Failure> {
+        if self.skips_password {
+            return Ok(None);
+        }
         let ask = async |question: &str| self.ask_secret(question).await;
         settings.credentials(ask).await
     }

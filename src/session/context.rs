@@ -15,11 +15,20 @@ pub struct Context {
     pub global: GlobalOptions,
     /// In tests, the simulated cluster that replaces the network and the clock.
     pub simulation: Option<Arc<dyn Transport>>,
+    /// Connections to etcd use no password, and none is read or asked for.
+    pub skips_password: bool,
 }
 
 impl Context {
     pub fn new(global: GlobalOptions) -> Self {
-        Self { ui: Ui::about(global.manner(), global.flags()), global, simulation: None }
+        Self { ui: Ui::about(global.manner(), global.flags()), global, simulation: None, skips_password: false }
+    }
+
+    /// The same context for a command that must work after the password was lost.
+    #[must_use]
+    pub fn without_password(&self) -> Self {
+        let (ui, global, simulation) = (Arc::clone(&self.ui), self.global.clone(), self.simulation.clone());
+        Self { ui, global, simulation, skips_password: true }
     }
 
     /// The runs of this machine.

@@ -56,6 +56,7 @@ fn how(manifest: &Manifest) -> String {
         return format!("salvaged, {}", salvaged.short());
     }
     let words = match (manifest.how, manifest.form) {
+        _ if manifest.has_auth_disabled() => "no auth",
         _ if manifest.is_logical() => "logical",
         (How::Live, _) => "live",
         (How::Added, _) if manifest.is_v2_backup() => "added, v2",

@@ -65,7 +65,10 @@ impl State {
                 self.keep(manifest);
             }
             LibraryOp::Extract { from, name } => self.extract(from, name, &op.what())?,
-            LibraryOp::Rewrite { from: name, .. } | LibraryOp::Copy { name, .. } | LibraryOp::Bring { name } => {
+            LibraryOp::Rewrite { from: name, .. }
+            | LibraryOp::DisableAuth { from: name, .. }
+            | LibraryOp::Copy { name, .. }
+            | LibraryOp::Bring { name } => {
                 self.kept(name, &op.what())?;
             }
             LibraryOp::Remove { names } => self.remove_backups(names),
@@ -95,6 +98,7 @@ impl State {
             missing_entries: 0,
             uncertain_entries: 0,
             logical: false,
+            auth_disabled: false,
         };
         self.keep(Manifest {
             name: name.to_owned(),

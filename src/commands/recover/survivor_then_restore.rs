@@ -87,7 +87,7 @@ pub(super) async fn restore_hosts(
 }
 
 /// Without known hosts the runbook chooses them, as with the command of `restore_command`.
-fn restore_parameters(args: &RecoverArgs, backup: &str, hosts: &[String]) -> Parameters {
+pub(super) fn restore_parameters(args: &RecoverArgs, backup: &str, hosts: &[String]) -> Parameters {
     let mut parameters = bump_parameters(args);
     parameters.insert("backup".to_owned(), json!(backup));
     parameters.extend(parameter("members", &hosts.join(",")));
@@ -155,20 +155,13 @@ fn restore_command(args: &RecoverArgs, hosts: &[String], backup: Option<&str>) -
     if !hosts.is_empty() {
         words.extend(["--members".to_owned(), hosts.join(",")]);
     }
-    match args.bump_revision {
-        None => {}
-        Some(0) => words.push("--bump-revision".to_owned()),
-        Some(by) => words.extend(["--bump-revision".to_owned(), by.to_string()]),
-    }
-    for (flag, given) in [("--dead", &args.act.dead), ("--accept", &args.act.accept)] {
-        words.extend(given.iter().flat_map(|word| [flag.to_owned(), word.clone()]));
-    }
+    words.extend(args.shared_flags());
     join(words)
 }
 
 /// The failure of a later run. If that run did not begin, the command has stopped halfway, when `done` was done, and `then` continues. If it
 /// was interrupted, it is resumed first, followed by `after`.
-fn stopped_between_runs(failure: Failure, done: &str, (then, after): (&str, Option<&str>)) -> Failure {
+pub(super) fn stopped_between_runs(failure: Failure, done: &str, (then, after): (&str, Option<&str>)) -> Failure {
     if !matches!(failure.exit, Exit::Usage | Exit::Refused | Exit::Declined) {
         return match after {
             Some(after) => failure.cause(format!("when that run is done: {after}")),

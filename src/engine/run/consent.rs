@@ -4,6 +4,7 @@ use futures_util::future::BoxFuture;
 
 use crate::engine::plan::impact::{DataLoss, OpenStep};
 use crate::engine::plan::types::{Plan, PlannedCall};
+use crate::engine::runbook::types::Allow;
 use crate::step::Risk;
 use crate::step::actions::messages::Confirm;
 
@@ -98,6 +99,8 @@ pub fn questions(plan: &Plan, state: &State) -> Vec<Question> {
 fn needs_cluster_name(plan: &Plan, open: &[OpenStep<'_>]) -> bool {
     matches!(plan.data_loss(open), DataLoss::Lost(_))
         || open.iter().any(|(_, step)| step.outage.is_some())
+        // The model predicts no outage if no member responds, for example to a wrong password.
+        || plan.summary.downtime.is_some() && open.iter().any(|(_, step)| step.allow.contains(&Allow::QuorumLoss))
         || !plan.dead.is_empty()
         || !plan.accepted.is_empty()
         || plan.requires.iter().any(|check| check.accepted)

@@ -60,8 +60,14 @@ fn entries_that_a_database_lacks_are_described() {
     assert_eq!(kept.manifest.lacks(), None);
     let mut lacks = |missing_entries, uncertain_entries| {
         let (from, applied_entries, logical) = ("x".to_owned(), 0, false);
-        kept.manifest.extracted =
-            Some(Extracted { from, applied_entries, missing_entries, uncertain_entries, logical });
+        kept.manifest.extracted = Some(Extracted {
+            from,
+            applied_entries,
+            missing_entries,
+            uncertain_entries,
+            logical,
+            auth_disabled: false,
+        });
         kept.manifest.lacks()
     };
     let told = |entries: &str| {

@@ -24,7 +24,8 @@ impl V2Names {
     pub(super) fn apply(&mut self, index: u64, data: &[u8]) {
         let wrapped = OldRequest::within(data).ok().flatten();
         // A bare request can also be parsed as a wrapped one with an empty path.
-        let Some(request) = wrapped.filter(|request| !request.path.is_empty()).or_else(|| OldRequest::read(data)) else {
+        let Some(request) = wrapped.filter(|request| !request.path.is_empty()).or_else(|| OldRequest::read(data))
+        else {
             return;
         };
         let mut parts = request.path.split(|byte| *byte == b'/').filter(|part| !part.is_empty());

@@ -44,7 +44,7 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<BackupDecision> {
     let mut reasons: Vec<Vec<String>> = vec![Vec::new(); backups.len()];
     let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
     let newest = |fits: fn(&Manifest) -> bool| {
-        backups.iter().position(|kept| kept.manifest.is_good() && !kept.manifest.is_logical() && fits(&kept.manifest))
+        backups.iter().position(|kept| kept.manifest.is_good() && !kept.manifest.is_altered() && fits(&kept.manifest))
     };
     let taken = newest(|manifest| manifest.is_restorable() && manifest.source.cluster_id.is_some());
     let (verified, restorable) = (newest(|_| true), taken.or_else(|| newest(Manifest::is_restorable)));
@@ -120,7 +120,7 @@ impl Upcoming {
 /// but empty. With the same settings the new cluster gets the same ID, so the backup with the highest revision is kept too.
 fn last_of_clusters(backups: &[StoredBackup]) -> Vec<(usize, String)> {
     let restorable =
-        |kept: &StoredBackup| kept.manifest.is_good() && kept.manifest.is_restorable() && !kept.manifest.is_logical();
+        |kept: &StoredBackup| kept.manifest.is_good() && kept.manifest.is_restorable() && !kept.manifest.is_altered();
     let mut places: Vec<usize> = (0..backups.len()).filter(|place| restorable(&backups[*place])).collect();
     let newest = first_of_clusters(backups, &places, "newest one");
     places.sort_by_key(|place| Reverse(backups[*place].manifest.content.store_revision()));
@@ -150,14 +150,14 @@ fn rules(keep: &Keep) -> [Rule; 5] {
 /// Whether the rules apply to this backup.
 fn counts(kept: &StoredBackup) -> bool {
     let manifest = &kept.manifest;
-    manifest.how == How::Live && manifest.is_good() && !manifest.is_logical() && !manifest.is_suspect()
+    manifest.how == How::Live && manifest.is_good() && !manifest.is_altered() && !manifest.is_suspect()
 }
 
 /// The reason why no rule may remove this backup.
 fn exempt(kept: &StoredBackup) -> Option<String> {
     let why = match kept.manifest.how {
         _ if kept.manifest.damage.is_some() => "corrupt (never pruned)",
-        _ if kept.manifest.is_logical() => "derived from another backup (never pruned)",
+        _ if kept.manifest.is_altered() => "derived from another backup (never pruned)",
         _ if kept.manifest.is_suspect() => "suspect, taken during a CORRUPT alarm (never pruned)",
         How::Cold => "offline backup (never pruned)",
         How::Added => "imported (never pruned)",
@@ -225,6 +225,7 @@ mod tests {
             missing_entries: 0,
             uncertain_entries: 0,
             logical: true,
+            auth_disabled: false,
         });
         let one = keep_last(1);
         assert_eq!(kept(&backups, &one), ["b0", "b1"]);

@@ -65,7 +65,7 @@ impl Library {
         let (applied_entries, missing_entries, uncertain_entries) =
             if has_log { (committed + uncertain, 0, 0) } else { (0, committed, uncertain) };
         let from = kept.manifest.name.clone();
-        let extracted = Extracted { from, applied_entries, missing_entries, uncertain_entries, logical: false };
+        let extracted = Extracted { from, applied_entries, missing_entries, uncertain_entries, ..Extracted::default() };
         let made = Derived { name, file: &file, found, extracted, from: kept.manifest };
         self.store_derived(made, draft, &what, watch)
     }

@@ -9,6 +9,7 @@ mod bucket;
 mod check;
 mod copy_and_remove;
 mod derived;
+mod disable_auth;
 mod encrypted;
 mod extract;
 mod fetch;
@@ -124,6 +125,7 @@ impl Library {
             LibraryOp::Salvage(salvage) => self.salvage(salvage, hosts, watch).await.map(found),
             LibraryOp::Extract { from, name } => block_in_place(|| self.extract(from, name, watch)).map(found),
             LibraryOp::Rewrite { from, name } => block_in_place(|| self.rewrite(from, name, watch)).map(found),
+            LibraryOp::DisableAuth { from, name } => block_in_place(|| self.disable_auth(from, name, watch)).map(found),
             LibraryOp::Copy { name, to } => block_in_place(|| self.copy(name, to, watch)).map(done),
             LibraryOp::Remove { names } => self.remove(names).map(done),
             LibraryOp::CompareKeys(compare) => self.compare_keys(compare, etcd, bound, watch).await,

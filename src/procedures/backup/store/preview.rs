@@ -3,9 +3,40 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use crate::etcd_files::StoredBackup;
-use crate::op::{Call, LibraryAnswer, LibraryOp, Reply, To, Watch};
+use super::{Library, SNAPSHOT};
+use crate::etcd_files::wal::Unapplied;
+use crate::etcd_files::{BackupContent, Form, How, Inspected, StoredBackup};
+use crate::op::{Call, CopySeen, LibraryAnswer, LibraryOp, Reply, To, Watch};
 use crate::transport::{FutureReply, Transport};
+
+impl Library {
+    /// The backup that a copy of this host's database would be, as far as that is known before it is taken.
+    pub fn expected_database(&self, host: &str, copy: &CopySeen) -> StoredBackup {
+        let content = BackupContent {
+            revision: copy.reaches(),
+            database_size: copy.db_size,
+            members: copy.members.clone(),
+            alarms: copy.alarms.clone(),
+            ..BackupContent::default()
+        };
+        let found = Inspected {
+            form: Form::Database,
+            size: copy.db_size,
+            sha256: None,
+            blake3: String::new(),
+            content,
+            identity: None,
+            v2_data: false,
+            forced: None,
+            unapplied: Unapplied::default(),
+        };
+        let name = format!("database-{host}");
+        let mut manifest = self.new_manifest(&name, How::Cold, None, (SNAPSHOT, found));
+        (manifest.source.cluster_id, manifest.source.member_id) = (copy.cluster, copy.member);
+        (manifest.source.host, manifest.source.version) = (Some(host.to_owned()), copy.version);
+        StoredBackup::new(manifest, self.folder.join(name).join(SNAPSHOT).display().to_string())
+    }
+}
 
 /// A transport, and a backup that its library does not have.
 pub struct PreviewTransport<'a> {

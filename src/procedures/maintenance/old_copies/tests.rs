@@ -107,8 +107,7 @@ fn a_salvaged_backup_and_one_made_from_another_do_not_cover_a_whole_copy() {
     let going_with = |manifest: Manifest| going(&found, &serving(NEW, 70), &shelf(manifest));
     assert_eq!(going_with(backup(OLD, 60)), ["/a.old"]);
     assert_eq!(going_with(Manifest { salvaged: Some(Box::default()), ..backup(OLD, 60) }), [""; 0]);
-    let extracted =
-        Extracted { from: "a".to_owned(), missing_entries: 0, uncertain_entries: 0, applied_entries: 0, logical: true };
+    let extracted = Extracted { from: "a".to_owned(), logical: true, ..Extracted::default() };
     assert_eq!(going_with(Manifest { extracted: Some(extracted), ..backup(OLD, 60) }), [""; 0]);
 }
 

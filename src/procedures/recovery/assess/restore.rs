@@ -68,6 +68,23 @@ impl Assessment<'_> {
         survivor.filter(|(_, copy)| !has_less(copy)).or(database)
     }
 
+    /// The database that has every acknowledged write, after etcd was shut down on these hosts. `None`: only a WAL can have them all.
+    ///
+    /// A member acknowledges a write after it has applied it, and flushes its database when it stops. Later WAL entries were therefore never
+    /// acknowledged, unless by a member that had crashed before or cannot be read.
+    pub fn database_after_shutdown(&self, shut_down: &[String]) -> Option<(&str, &CopySeen)> {
+        let copies = self.candidates();
+        let is_flushed = |host: &str, copy: &CopySeen| copy.sound_database && shut_down.iter().any(|name| name == host);
+        let (_, survivor) = self.survivor()?;
+        let own = || copies.read.iter().copied().filter(|(_, copy)| copy.there && copy.cluster == survivor.cluster);
+        let flushed = own().rev().filter(|&(host, copy)| is_flushed(host, copy));
+        let (host, newest) = flushed.max_by_key(|(_, copy)| (copy.consistent_index, copy.committed()))?;
+        let has_no_more = |(host, copy): (&str, &CopySeen)| {
+            !copy.running && (is_flushed(host, copy) || copy.last_index <= newest.consistent_index)
+        };
+        (own().all(has_no_more) && self.lost_with_other_voters(newest).is_empty()).then_some((host, newest))
+    }
+
     /// Why this copy should be restored on all hosts. `None`: a start or a survivor keeps as much.
     pub fn reason_to_restore(&self, copy: &CopySeen) -> Option<RestoreReason> {
         let Some((_, survivor)) = self.survivor() else {

@@ -67,7 +67,9 @@ impl<'a> Briefing<'a> {
         if self.remains.model.has_quorum() {
             self.warn(format!("{} has quorum and is serving. All its data is replaced.", cluster.name));
         }
-        if backup.manifest.content.auth {
+        if backup.manifest.has_auth_disabled() {
+            self.warn("Authentication is disabled. The cluster accepts any client until you enable it again.");
+        } else if backup.manifest.content.auth {
             let login = cluster.auth.user.as_ref().map_or("without a user".to_owned(), |user| format!("as {user}"));
             self.warn(format!("Users and passwords revert to those in the backup. etcdops connects {login}."));
         }

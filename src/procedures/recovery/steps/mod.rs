@@ -2,6 +2,7 @@
 
 mod briefing;
 pub mod cluster_report;
+mod enable_auth;
 pub mod etcd_delete_data;
 pub mod etcd_force_new_cluster;
 pub mod etcd_prove;

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
-use super::recovery_dead;
 use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
+use super::{enable_auth, recovery_dead};
 use crate::base::counted::{counted, grouped};
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::StoredBackup;
@@ -191,13 +191,20 @@ impl Restoration<'_> {
         let known = &self.wanted.known;
         let of_backup = self.remains.backup_loss(self.site, known, self.backup);
         let assessment = self.remains.assess(self.site, known);
-        let host = self.wanted.copy_of.as_deref().filter(|_| !self.remains.model.has_quorum());
+        let host = self.wanted.copy_of.as_deref().filter(|_| !self.may_take_writes());
         let Some(copy) = host.and_then(|host| assessment.copies().on(host)) else { return of_backup };
         let mut loss = assessment.restore_loss(copy);
         loss.revisions = loss.revisions.max(of_backup.revisions);
         let still_applies = |other: &OtherLoss| matches!(other, OtherLoss::V2Data | OtherLoss::IncompleteBackup(_));
         loss.other.extend(of_backup.other.into_iter().filter(still_applies));
         loss
+    }
+
+    /// Without a valid login the quorum cannot be seen, but members that run with authentication may serve other clients.
+    fn may_take_writes(&self) -> bool {
+        let serving = self.remains.copies().filter(|copy| copy.running && copy.auth);
+        let voters = serving.clone().map(|copy| copy.voters.len()).max();
+        self.remains.model.has_quorum() || voters.is_some_and(|voters| serving.count() > voters / 2)
     }
 
     fn warnings(&self, briefing: &mut Briefing<'_>, lent: bool) {
@@ -243,6 +250,10 @@ impl Restoration<'_> {
     fn next_steps(&self, briefing: &mut Briefing<'_>) {
         let (known, run) = (&self.wanted.known, self.site.run);
         let (members, leaving, others) = (self.members().collect::<Vec<_>>(), self.leaving(), self.others());
+        if self.backup.manifest.has_auth_disabled() {
+            let v2_default = self.units().filter_map(|(service, _)| service.version).any(|it| it.series() < (3, 4));
+            enable_auth::next_steps(briefing, self.site.cluster, members.first().copied(), v2_default);
+        }
         briefing.unfenced_hosts(recovery_dead::have_quorum(self.site, known, Some(self.backup), self.remains.copies()));
         if !self.revisions.passes_clients() {
             briefing.restart_clients();

@@ -55,6 +55,12 @@ fn no_alarm(world: &World) -> Option<String> {
 #[expect(clippy::too_many_lines, reason = "a table: one arm for each runbook")]
 pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
     Some(match name {
+        "fence-members" => vec![Way {
+            sizes: &[1, 3],
+            parameters: super::all_hosts,
+            end: |world| world.member_id("etcd-1").map(|_| "etcd-1 still runs".to_owned()),
+            ..PLAIN
+        }],
         "recover-from-backup" => vec![
             Way { label: "while it serves", sizes: &[1, 3], prepare: |world, _| world.take_backup(BACKUP), ..PLAIN },
             Way {

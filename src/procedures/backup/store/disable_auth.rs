@@ -1,0 +1,33 @@
+//! Copies a backup with authentication disabled, for a restore after the root password was lost.
+
+use super::derived::Derived;
+use super::{Library, SNAPSHOT, disk_error, refused, unnamed_file, unreadable};
+use crate::etcd_files::disable_auth::disable_auth;
+use crate::etcd_files::keys::DatabasePart;
+use crate::etcd_files::{BackupContent, Extracted, StoredBackup, WantedDigests, inspect};
+use crate::op::{CallError, Watch};
+
+impl Library {
+    /// The new backup is read again, and must have the same content apart from authentication.
+    pub(super) fn disable_auth(&self, from: &str, name: &str, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
+        let what = format!("copy backup {from} with authentication disabled");
+        let kept = self.kept(from, &what)?;
+        let draft = self.begin(name, &what)?;
+        let plain = self.plain(&kept)?;
+        watch.line("copying the database");
+        let source = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
+        let folder = draft.folder();
+        let to = unnamed_file::create(folder).map_err(|error| disk_error(&what, folder, &error))?;
+        let file = disable_auth(&source, to).map_err(|damage| refused(&what, damage))?;
+        let read = file.try_clone().map_err(|error| refused(&what, error))?;
+        let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&folder.join(SNAPSHOT), damage))?;
+        let counts = |content: &BackupContent| (content.revision, content.keys, content.entries, content.users);
+        if found.content.auth || counts(&found.content) != counts(&kept.manifest.content) {
+            return Err(refused(&what, "the copy does not match the backup"));
+        }
+        let before = kept.manifest.extracted.clone().unwrap_or_default();
+        let extracted = Extracted { auth_disabled: true, from: kept.manifest.name.clone(), ..before };
+        let made = Derived { name, file: &file, found, extracted, from: kept.manifest };
+        self.store_derived(made, draft, &what, watch)
+    }
+}
