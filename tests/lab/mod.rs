@@ -10,6 +10,7 @@ mod create;
 mod daily;
 mod examples;
 mod freeze;
+mod guards;
 mod guided;
 mod health;
 mod hints;

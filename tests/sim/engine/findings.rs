@@ -1,0 +1,213 @@
+//! The findings of `health` guard every plan, and never refuse their own cure.
+
+use etcdops::engine::plan::request::Refusal;
+use etcdops::findings::{Effect, Outcome};
+use etcdops::observe::Depth;
+use etcdops::procedures::health::examine::{self, examine};
+use etcdops::procedures::health::verdict::Health;
+
+use super::meanwhile::{At, told};
+use super::*;
+
+const ENV: &str = "/etc/default/etcd";
+
+type Setting = (World, ClusterConfig);
+type Fault = (&'static str, fn(&World));
+
+/// Faults on etcd-2 that leave the cluster serving.
+const FAULTS: &[Fault] = &[
+    ("none", |_| {}),
+    ("link between followers", |world| world.sever("etcd-2", "etcd-3")),
+    ("link to the leader", |world| world.sever("etcd-2", "etcd-1")),
+    ("isolated", |world| world.isolate_from_peers("etcd-2")),
+    ("stopped", |world| world.stop_etcd("etcd-2")),
+    ("powered off", |world| world.power_off("etcd-2")),
+    ("sudo refused", |world| world.allow_sudo("etcd-2", false)),
+    ("disk full", |world| world.fill_disk("etcd-2")),
+    ("force-new-cluster", |world| world.configure_force_new_cluster("etcd-2", true)),
+    ("data-dir changed", |world| add_setting(world, "ETCD_DATA_DIR=/srv/etcd")),
+    ("peer port changed", |world| {
+        add_setting(world, "ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2390");
+        add_setting(world, "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://etcd-2:2390");
+    }),
+    ("diverged", |world| {
+        world.corrupt("etcd-2");
+        world.raise_alarm("etcd-2", "CORRUPT");
+    }),
+];
+
+fn add_setting(world: &World, line: &str) {
+    world.write_file("etcd-2", ENV, &(world.read_file("etcd-2", ENV).unwrap() + line + "\n"));
+}
+
+fn with_fault(size: usize, fault: fn(&World)) -> Setting {
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), size).spare(1).build();
+    assert!(world.write());
+    world.make_leader("etcd-1");
+    fault(&world);
+    world.pass(Duration::from_secs(30));
+    (world, cluster)
+}
+
+fn health((world, cluster): &Setting) -> Health {
+    let request = examine::Request::new(Span::seconds(10), Depth::Thorough);
+    world.drive(examine(cluster, world, request)).unwrap().health
+}
+
+fn plan((world, cluster): &Setting, runbook: &str, parameters: Value, accept: &[&str]) -> Prepared {
+    let accept: Vec<String> = accept.iter().map(|name| (*name).to_owned()).collect();
+    accepting(world, cluster, (runbook, &serde_json::from_value(parameters).unwrap()), &accept)
+}
+
+#[track_caller]
+fn refusal(setting: &Setting, runbook: &str, parameters: Value) -> Refusal {
+    let mut refusals = plan(setting, runbook, parameters, &[]).err().unwrap_or_else(|| panic!("{runbook} is planned"));
+    assert_eq!((refusals.len(), setting.0.changes()), (1, 0), "{runbook}: {refusals:#?}");
+    refusals.remove(0)
+}
+
+#[track_caller]
+fn run(world: &World, plan: Prepared) {
+    let plan = plan.unwrap_or_else(|why| panic!("{why:#?}"));
+    let ending = carried_out(world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
+    assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
+    assert_eq!(world.check_promises(), Vec::<String>::new());
+}
+
+/// A stop that is planned is harmless. A stop that is refused has a reason that `health` shows too.
+fn assert_agreement(name: &str, setting: &Setting, host: &str) {
+    let health = health(setting);
+    let own = health.report.results.iter().filter(|result| result.concerns(host));
+    let mut own = own.filter_map(|result| match &result.outcome {
+        Outcome::Failed(problem) => Some(problem),
+        Outcome::Passed | Outcome::NotChecked(_) => None,
+    });
+    let fatal = own.find(|problem| matches!(problem.code.effect(), Effect::PreventsStart(_) | Effect::StopLosesData));
+    let was_up = setting.0.model().on_host(host).is_some_and(|member| member.up);
+    let is_reachable = host != "etcd-2" || !["powered off", "sudo refused"].contains(&name);
+    match (plan(setting, "stop", json!({ "hosts": host }), &[]), fatal.filter(|_| was_up)) {
+        (Ok(_), Some(problem)) => panic!("{name}: the stop of {host} is planned despite {problem:?}"),
+        (Err(refusals), Some(problem)) => {
+            let same: Vec<&Refusal> = refusals.iter().filter(|refusal| refusal.why == problem.text).collect();
+            assert_eq!(same.len(), 1, "{name}: {refusals:#?}");
+            assert_eq!(same[0].hint, Some(problem.hint.to_string()), "{name}");
+            assert!(same[0].accept.is_some(), "{name}");
+        }
+        (Err(refusals), None) => {
+            assert!(health.quorum.tolerates == 0 || !is_reachable, "{name}: {host} can be lost: {refusals:#?}");
+        }
+        (Ok(_), None) => {
+            let world = setting.0.fork();
+            world.stop_etcd(host);
+            world.pass(Duration::from_secs(30));
+            assert!(world.write(), "{name}: the cluster has no quorum without {host}");
+        }
+    }
+}
+
+#[test]
+fn health_and_the_guards_agree_on_every_stop() {
+    for size in [3, 4, 5] {
+        for (name, fault) in FAULTS {
+            let setting = with_fault(size, *fault);
+            for number in 1..=size {
+                assert_agreement(name, &setting, &format!("etcd-{number}"));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_cut_link_refuses_everything_that_takes_the_third_member_away() {
+    let setting = with_fault(3, |world| world.sever("etcd-2", "etcd-3"));
+    for (runbook, parameters) in [
+        ("stop", json!({ "hosts": "etcd-1" })),
+        // The leader comes last, so the whole plan must be checked.
+        ("restart", json!({ "hosts": "etcd-1,etcd-2,etcd-3" })),
+        ("reboot", json!({ "hosts": "etcd-1" })),
+        ("debug-log-on", json!({})),
+        ("backup-offline", json!({ "host": "etcd-1" })),
+        ("remove-member", json!({ "member": "etcd-1" })),
+        ("defrag", json!({ "min_gain": 0 })),
+    ] {
+        let refusal = refusal(&setting, runbook, parameters);
+        assert!(refusal.why.contains("without etcd-1, because etcd-2 and etcd-3 cannot reach"), "{refusal:?}");
+        assert_eq!(refusal.accept.as_deref(), Some("peers"), "{runbook}");
+    }
+    let overridden = plan(&setting, "stop", json!({ "hosts": "etcd-1" }), &["peers"]).unwrap();
+    assert_eq!(overridden.accepted, ["peers"]);
+    plan(&setting, "stop", json!({ "hosts": "etcd-1,etcd-2,etcd-3" }), &["quorum"]).unwrap();
+    let harmless = plan(&setting, "stop", json!({ "hosts": "etcd-3" }), &[]);
+    assert!(harmless.as_ref().is_ok_and(|plan| plan.summary.warnings.concat().contains("etcd-2")), "{harmless:#?}");
+    run(&setting.0, harmless);
+}
+
+#[test]
+fn a_link_that_is_cut_during_the_run_stops_it_before_the_next_restart() {
+    let setting = with_fault(3, |_| {});
+    let plan = plan(&setting, "restart", json!({ "hosts": "etcd-2" }), &[]).unwrap();
+    setting.0.make_leader("etcd-2");
+    setting.0.sever("etcd-1", "etcd-3");
+    let starts = setting.0.starts("etcd-2");
+    let ended = told(&setting.0, &plan, At::Begins("restart"), |world| world.make_leader("etcd-2"));
+    let (why, _) = ended.failed.unwrap();
+    assert!(why.contains("etcd-1 and etcd-3 cannot reach each other"), "{why}");
+    assert_eq!(setting.0.starts("etcd-2"), starts);
+}
+
+#[test]
+fn links_that_cannot_be_tested_refuse_a_stop_but_not_a_backup() {
+    let setting = with_fault(3, |world| {
+        for host in ["etcd-2", "etcd-3"] {
+            world.allow_sudo(host, false);
+        }
+    });
+    let refusal = refusal(&setting, "restart", json!({ "hosts": "etcd-1" }));
+    assert!(refusal.why.starts_with("Not checked: peer connections between etcd-2 and etcd-3"), "{refusal:?}");
+    assert_eq!(refusal.accept.as_deref(), Some("peers"));
+    setting.0.allow_sudo("etcd-1", false);
+    let backup = plan(&setting, "backup", json!({}), &[]);
+    assert!(backup.as_ref().is_ok_and(|plan| plan.summary.warnings.is_empty()), "{backup:#?}");
+    run(&setting.0, backup);
+}
+
+#[test]
+fn an_unreachable_host_is_reported_once_and_cannot_be_overridden() {
+    let setting = with_fault(5, |world| world.power_off("etcd-2"));
+    for runbook in ["start", "restart", "stop"] {
+        let refusal = refusal(&setting, runbook, json!({ "hosts": "etcd-2" }));
+        assert!(refusal.why.starts_with("failed to access etcd-2"), "{refusal:?}");
+        assert_eq!(refusal.accept, None);
+    }
+}
+
+#[test]
+fn a_member_that_cannot_start_again_can_be_replaced_and_does_not_block_the_others() {
+    let setting = with_fault(3, |world| add_setting(world, "ETCD_DATA_DIR=/srv/etcd"));
+    for (runbook, parameters) in [
+        ("stop", json!({ "hosts": "etcd-2" })),
+        ("restart", json!({ "hosts": "etcd-2" })),
+        ("debug-log-on", json!({ "hosts": "etcd-2" })),
+    ] {
+        assert_eq!(refusal(&setting, runbook, parameters).accept.as_deref(), Some("next_start"), "{runbook}");
+    }
+    let world = setting.0.fork();
+    run(&world, plan(&setting, "stop", json!({ "hosts": "etcd-2" }), &["next_start"]));
+    let all = plan(&setting, "stop", json!({ "hosts": "etcd-1,etcd-2,etcd-3" }), &["quorum"]).unwrap();
+    assert!(all.summary.warnings.concat().contains("ETCD_DATA_DIR=/srv/etcd"), "{:?}", all.summary);
+    run(&setting.0, plan(&setting, "restart", json!({ "hosts": "etcd-3" }), &[]));
+    run(&setting.0, plan(&setting, "replace-member", json!({ "member": "etcd-2", "host": "etcd-4" }), &[]));
+}
+
+#[test]
+fn clusters_of_one_and_two_need_no_further_override() {
+    for (size, accept) in [(1, &[][..]), (2, &["quorum"][..])] {
+        let setting = with_fault(size, |_| {});
+        setting.0.allow_quorum_loss();
+        for runbook in ["restart", "stop"] {
+            let plan = plan(&setting, runbook, json!({ "hosts": "etcd-1" }), accept);
+            assert!(plan.as_ref().is_ok_and(|plan| plan.summary.warnings.is_empty()), "{plan:#?}");
+            run(&setting.0, plan);
+        }
+    }
+}
