@@ -139,15 +139,15 @@ impl Watch<'_> {
         let others =
             others.map(|other| Party { log: other.is_witness(observed).then(|| log(other.host)).flatten(), ..other });
         let case = Case { cluster: self.site.cluster, observed, subject, others: others.collect() };
-        let Some(cause) = case.cause() else {
+        let Some(found) = case.cause() else {
             let text = format!("The cause on {host} is unknown. {}", case.evidence()?);
             return Some(Obstacle { text, hint: etcdops("logs").arg(host).to_string(), outlook: Outlook::Unknown });
         };
-        let evidence = cause.evidence.as_ref().map(|evidence| format!(". {evidence}")).unwrap_or_default();
+        let evidence = found.evidence.as_ref().map(|evidence| format!(". {evidence}")).unwrap_or_default();
         Some(Obstacle {
-            text: format!("{host} is blocked: {}{evidence}", cause.text.replace(HOST, &quote(host))),
-            hint: hint(&cause, host),
-            outlook: if cause.is_permanent { Outlook::Stuck } else { Outlook::MayPass },
+            text: format!("{host} is blocked: {}{evidence}", found.text.replace(HOST, &quote(host))),
+            hint: hint(&found, host),
+            outlook: if found.is_permanent { Outlook::Stuck } else { Outlook::MayPass },
         })
     }
 

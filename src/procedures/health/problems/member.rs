@@ -50,8 +50,8 @@ pub(super) fn member(
         return None;
     }
     let service = seen.host.as_ref().and_then(|host| evidence.services.get(host));
-    let case = case(evidence, cluster, seen);
-    let why = case.as_ref().and_then(|case| {
+    let inquiry = case(evidence, cluster, seen);
+    let why = inquiry.as_ref().and_then(|case| {
         // A certificate or a name that fails from here is a more direct cause than its effects on other members.
         let on_host = || explain(case.subject.service?, evidence.observed.is_new_on(case.subject.host));
         if shows_no_cause(seen) {
@@ -78,7 +78,7 @@ pub(super) fn member(
             let may_vote = is_mute_in_quorum(evidence, seen) && !is_starting(evidence, seen);
             let vote = if may_vote { " It may still vote." } else { "" };
             let text = format!("{}.{vote} The cause is unknown", cause.message.trim_end_matches('.'));
-            (text, case.as_ref().and_then(Case::evidence))
+            (text, inquiry.as_ref().and_then(Case::evidence))
         }
         (None, _) => (cause.message.clone(), None),
     };
