@@ -1,6 +1,7 @@
 //! The transport outside tests: etcd, HTTP, hosts, the library, and this machine.
 
 use std::future::Future;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,7 @@ pub struct RealTransport {
     http: Http,
     hosts: Option<Arc<Hosts>>,
     library: Option<Library>,
+    records: Option<PathBuf>,
     /// In tests, the simulated cluster that answers all calls.
     simulation: Option<Arc<dyn Transport>>,
 }
@@ -74,6 +76,7 @@ impl RealTransport {
             dialer,
             hosts,
             library: Library::of(cluster),
+            records: None,
             simulation: None,
         })
     }
@@ -82,6 +85,12 @@ impl RealTransport {
     #[must_use]
     pub(crate) fn or_simulated(self, simulation: Option<Arc<dyn Transport>>) -> Self {
         Self { simulation, ..self }
+    }
+
+    /// Uses the last known state of the cluster in this directory, and records differences between members there.
+    #[must_use]
+    pub fn with_records(self, directory: PathBuf) -> Self {
+        Self { records: Some(directory), ..self }
     }
 
     /// The backup library of the cluster.
@@ -203,6 +212,10 @@ impl Transport for RealTransport {
 
     fn silent_for(&self, url: &str) -> Duration {
         self.dialer.silent_for(url)
+    }
+
+    fn records(&self) -> Option<&Path> {
+        self.records.as_deref()
     }
 
     fn now(&self) -> jiff::Timestamp {

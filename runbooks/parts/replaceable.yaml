@@ -12,6 +12,7 @@ requires:
       of_cluster: ${{ cluster.known_id }}
       of_members: ${{ cluster.known_peer_urls }}
       of_ids: ${{ cluster.known_member_ids }}
+      known: ${{ cluster.known }}
   - strangers:
       on: ${{ inventory.alive }}
       backup: ${{ backup }}

@@ -2,12 +2,14 @@
 
 pub mod certificate;
 pub mod discover;
+pub mod doubt;
 pub mod host;
 pub mod inventory;
 pub mod member;
 pub mod member_lookup;
 pub mod model;
 pub mod observed;
+pub mod proxy;
 pub mod tls;
 pub mod upgrade;
 pub mod url_policy;

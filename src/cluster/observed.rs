@@ -5,8 +5,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::doubt::Doubt;
 use super::member::{Id, Member};
 use super::model::{Model, ModelMember};
+use super::proxy::Proxy;
 use super::version::Version;
 
 /// Why a query failed.
@@ -164,6 +166,32 @@ pub struct Remembered {
     /// The highest revision that was seen; 0: none is known.
     pub revision: u64,
     pub members: Vec<Member>,
+    #[serde(default, skip_serializing_if = "Earlier::is_empty")]
+    pub earlier: Earlier,
+}
+
+/// The IDs that a cluster and its members had before restores and rebuilds, the oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Earlier {
+    pub clusters: Vec<Id>,
+    pub members: Vec<Id>,
+}
+
+impl Earlier {
+    pub fn is_empty(&self) -> bool {
+        self.clusters.is_empty() && self.members.is_empty()
+    }
+
+    /// Adds a former state of the cluster.
+    pub fn add(&mut self, cluster: Option<Id>, members: &[Member]) {
+        self.clusters.extend(cluster.filter(|id| !self.clusters.contains(id)));
+        for member in members {
+            if !self.members.contains(&member.id) {
+                self.members.push(member.id);
+            }
+        }
+    }
 }
 
 impl Remembered {
@@ -189,12 +217,26 @@ pub struct Observed {
     /// Whether the member list came from a member (serializable) or is only what the inventory lists.
     pub member_list_known: bool,
     pub members: Vec<MemberSeen>,
+    /// Endpoints at which a grpc-proxy responds. They have no row.
+    #[serde(skip)]
+    pub proxies: Vec<Proxy>,
+    /// From the cluster's record on this machine.
+    #[serde(skip)]
+    pub doubt: Doubt,
+    /// The revision in that record before the first query. Another process may record a later one meanwhile.
+    #[serde(skip)]
+    pub recorded_revision: Option<u64>,
 }
 
 impl Observed {
     /// The members that etcd lists, each with its row.
     fn listed(&self) -> impl Iterator<Item = (&MemberSeen, &Member)> {
         self.members.iter().filter_map(|seen| Some((seen, seen.member.as_ref()?)))
+    }
+
+    /// Whether a member has reported the cluster ID and the member list.
+    pub fn is_identified(&self) -> bool {
+        self.member_list_known && self.cluster_id.is_some()
     }
 
     pub fn by_id(&self, id: Id) -> Option<&MemberSeen> {
@@ -231,7 +273,12 @@ impl Observed {
 
     /// What is known about the cluster now: from this query, or else from before.
     pub fn or_remembered(&self, before: &Remembered) -> Remembered {
+        let mut earlier = before.earlier.clone();
+        if before.cluster_id.zip(self.cluster_id).is_some_and(|(then, now)| then != now) {
+            earlier.add(before.cluster_id, &before.members);
+        }
         Remembered {
+            earlier,
             cluster_id: self.cluster_id.or(before.cluster_id),
             revision: self.highest_revision().unwrap_or_default().max(before.revision),
             members: self.members_or(before).into_iter().cloned().collect(),

@@ -9,6 +9,7 @@ use crate::cluster::observed::{MemberSeen, Standing};
 use crate::findings::problem::Problem;
 use crate::observe::alarms::Alarm;
 use crate::observe::compare::compare;
+use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::procedures::health::problems::{name, of_alarms};
 use crate::session::act::{act, given};
@@ -58,7 +59,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     if !evidence.observed.members.iter().any(answers) {
         return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));
     }
-    evidence.compared = compare(&evidence, cluster, &transport, remaining(), false).await;
+    compare(&mut evidence, &mut LastKnown::load(cluster, &transport), cluster, &transport, (remaining(), false)).await;
     // Before 3.4 etcd reports them only to a request that writes to its log, and looking writes nothing.
     let known = evidence.observed.members.iter().any(|seen| seen.alarms.is_some());
     let mut problems = of_alarms(&evidence, cluster);

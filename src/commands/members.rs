@@ -1,5 +1,6 @@
 //! `etcdops members`: the member list, even without a quorum.
 
+use crate::cluster::proxy::USE_MEMBERS;
 use crate::observe::{Depth, observe};
 use crate::session::remembered::remember;
 use crate::session::{Context, Exit, Failure};
@@ -12,6 +13,9 @@ pub async fn run(context: &Context) -> Result<Exit, Failure> {
     }
     let (settings, transport, bound) = context.connected_to_look().await?;
     let observed = observe(&settings.cluster, &transport, bound, Depth::Thorough).await;
+    if let Some(proxy) = observed.hidden_by_proxy() {
+        return Err(Failure::new(Exit::Unknown, proxy).hint(USE_MEMBERS));
+    }
     if ui.is_json() {
         health_view::members_json(ui, &settings.cluster, &observed);
     } else {

@@ -28,7 +28,7 @@ use crate::procedures::recovery::menu::Findings;
 use crate::session::act::{act, act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::calls::library;
-use crate::session::remembered::{known_id, last_record};
+use crate::session::remembered::{last_record, lineage};
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 
@@ -185,12 +185,12 @@ async fn from_backup(context: &Context, args: &RecoverArgs, backup: &str) -> Res
         named = Some(logical::rewrite(context, (&settings, &transport), &found, named.as_deref()).await?);
         found = shelf_of(cluster)?;
     }
-    let (runbook, mut parameters) = if needs_v2_restore(&cluster.name, &found, named.as_deref(), context.now())? {
+    let (runbook, mut parameters) = if needs_v2_restore(cluster, &found, named.as_deref(), context.now())? {
         ("recover-from-v2-backup", v2_parameters(args)?)
     } else {
         ("recover-from-backup", snapshot_parameters(cluster, args)?)
     };
-    let own = known_id(&cluster.name);
+    let own = &lineage(&found, cluster);
     let chosen = named.as_deref().map_or_else(|| found.newest_verified(own, context.now()), |name| found.find(name));
     if !args.act.only_shows() {
         context.ensure_key(&settings, &transport, chosen).await?;
@@ -264,11 +264,16 @@ fn snapshot_parameters(cluster: &ClusterConfig, args: &RecoverArgs) -> Result<Pa
 }
 
 /// Whether the backup is restored in the way of v2 data. If none is named and there is one with v2 data, the operator must choose.
-fn needs_v2_restore(cluster: &str, shelf: &Shelf, named: Option<&str>, now: Timestamp) -> Result<bool, Failure> {
+fn needs_v2_restore(
+    cluster: &ClusterConfig,
+    shelf: &Shelf,
+    named: Option<&str>,
+    now: Timestamp,
+) -> Result<bool, Failure> {
     if let Some(name) = named {
         return Ok(shelf.find(name).is_some_and(|kept| kept.manifest.is_v2_backup()));
     }
-    let own = known_id(cluster);
+    let own = &lineage(shelf, cluster);
     let Some(v2) = shelf.newest_v2(own, now) else {
         return Ok(false);
     };

@@ -65,7 +65,7 @@ pub struct BackupSource {
     pub host: Option<String>,
     /// The version of etcd that it was taken from.
     pub version: Option<Version>,
-    /// Set if its hash was compared because of a CORRUPT alarm.
+    /// Set if its hash was compared because the members' data was in doubt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agreement: Option<Agreement>,
 }
@@ -278,6 +278,9 @@ pub struct Manifest {
     /// Set if it was salvaged from damaged data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub salvaged: Option<Box<Salvaged>>,
+    /// The cluster IDs that restores of this backup have created, the newest last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restored_as: Vec<Id>,
     pub verified: Option<Verified>,
     /// The damage that the last check found.
     #[serde(default)]

@@ -14,6 +14,7 @@ pub mod judge;
 pub mod key_value;
 pub mod keys;
 pub mod kubernetes;
+pub mod lineage;
 pub mod manifest;
 pub mod off_site;
 pub mod packing;
@@ -30,6 +31,7 @@ pub mod wal;
 pub use damage::Damage;
 pub use digests::WantedDigests;
 pub use file::{Inspected, READER, blake3_of, inspect, inspect_any, inspect_archive};
+pub use lineage::Lineage;
 pub use manifest::{
     BackupContent, BackupSource, Compared, Encrypted, Extracted, Forced, Form, How, Manifest, Proof, Verified,
 };

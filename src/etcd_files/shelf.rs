@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::lineage::Whose;
 use super::manifest::{Form, Manifest};
 use crate::cluster::member::Id;
 
@@ -52,13 +53,13 @@ impl Shelf {
 
     /// The newest verified backup of this cluster that can be restored; of any cluster if the ID is unknown because no member answers. A backup
     /// without a cluster ID is only chosen if no other matches, and one that is dated after `now` only if there is no other.
-    pub fn newest_verified(&self, cluster_id: Option<Id>, now: Timestamp) -> Option<&StoredBackup> {
-        self.newest(cluster_id, now, Manifest::is_restorable)
+    pub fn newest_verified(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
+        self.newest(whose, now, Manifest::is_restorable)
     }
 
     /// Like `newest_verified`, but includes data directories. Their database is extracted before it is restored.
-    pub fn newest_of_any_form(&self, cluster_id: Option<Id>, now: Timestamp) -> Option<&StoredBackup> {
-        self.newest(cluster_id, now, |manifest| manifest.is_restorable() || manifest.is_cold())
+    pub fn newest_of_any_form(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
+        self.newest(whose, now, |manifest| manifest.is_restorable() || manifest.is_cold())
     }
 
     /// Whether any backup can be restored.
@@ -68,9 +69,9 @@ impl Shelf {
 
     /// The verified backup of this cluster with the highest revision that was taken before `time`. With the same settings a cluster that begins
     /// again without its data gets the same ID, so the newest backup may hold nothing.
-    pub fn furthest(&self, cluster_id: Option<Id>, time: Timestamp) -> Option<&StoredBackup> {
+    pub fn furthest(&self, whose: impl Whose, time: Timestamp) -> Option<&StoredBackup> {
         let fits = |manifest: &Manifest| manifest.taken < time && (manifest.is_restorable() || manifest.is_cold());
-        let newest = self.newest(cluster_id, time, fits)?;
+        let newest = self.newest(whose, time, fits)?;
         let id = newest.manifest.source.cluster_id;
         let is_whole = |manifest: &Manifest| manifest.is_good() && !manifest.is_incomplete() && !manifest.is_suspect();
         let same = self.backups.iter().filter(|kept| id.is_some() && kept.manifest.source.cluster_id == id);
@@ -106,17 +107,12 @@ impl Shelf {
     }
 
     /// The newest verified backup of this cluster with v2 data, which snapshots do not have.
-    pub fn newest_v2(&self, cluster_id: Option<Id>, now: Timestamp) -> Option<&StoredBackup> {
-        self.newest(cluster_id, now, |manifest| manifest.is_v2_backup() && manifest.v2_data)
+    pub fn newest_v2(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
+        self.newest(whose, now, |manifest| manifest.is_v2_backup() && manifest.v2_data)
     }
 
-    fn newest(
-        &self,
-        cluster_id: Option<Id>,
-        now: Timestamp,
-        fits: impl Fn(&Manifest) -> bool,
-    ) -> Option<&StoredBackup> {
-        let is_own = |id: Id| cluster_id.is_none_or(|wanted| id == wanted);
+    fn newest(&self, whose: impl Whose, now: Timestamp, fits: impl Fn(&Manifest) -> bool) -> Option<&StoredBackup> {
+        let is_own = |id: Id| whose.includes(id);
         let good = self.backups.iter().filter(|kept| {
             kept.manifest.is_good() && fits(&kept.manifest) && kept.manifest.source.cluster_id.is_none_or(is_own)
         });

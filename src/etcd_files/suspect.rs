@@ -1,4 +1,4 @@
-//! Backups that were taken during a CORRUPT alarm. Their files are intact, but their keys may be wrong.
+//! Backups that were taken while the members' data was in doubt. Their files are intact, but their keys may be wrong.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,14 +14,28 @@ pub enum Agreement {
     Minority,
     /// It was not compared, or there was no majority.
     Unknown,
+    /// The cluster had lost data and its members did not all agree, so the majority proves nothing.
+    Disputed,
 }
 
 impl Manifest {
     /// The recorded comparison. Without one, an alarm in the database itself shows that a comparison was needed. This covers files of other
     /// tools, backups of earlier releases, and etcd 3.3, whose status has no alarms.
     pub fn agreement(&self) -> Option<Agreement> {
-        let has_alarm = self.content.alarms.iter().any(|alarm| alarm == "CORRUPT");
-        self.source.agreement.or(has_alarm.then_some(Agreement::Unknown))
+        self.source.agreement.or(self.has_corrupt_alarm().then_some(Agreement::Unknown))
+    }
+
+    fn has_corrupt_alarm(&self) -> bool {
+        self.content.alarms.iter().any(|alarm| alarm == "CORRUPT")
+    }
+
+    /// Why the data was in doubt, as in `taken during a CORRUPT alarm`. Only meaningful if there is an agreement.
+    pub fn occasion(&self) -> &'static str {
+        match self.source.agreement {
+            Some(Agreement::Disputed) => "after a data loss",
+            _ if self.has_corrupt_alarm() => "during a CORRUPT alarm",
+            _ => "while the members' data was in doubt",
+        }
     }
 
     pub fn is_suspect(&self) -> bool {
@@ -34,10 +48,13 @@ impl Manifest {
             Agreement::Majority => return None,
             Agreement::Minority => "had diverged from the majority",
             Agreement::Unknown => "was not verified against a majority",
+            Agreement::Disputed => "may have the wrong data",
         };
+        let host = self.source.host.as_ref().map_or_else(String::new, |host| format!(" ({host})"));
         Some(format!(
-            "backup {} is suspect: it was taken during a CORRUPT alarm from a member that {source}",
-            self.name
+            "backup {} is suspect: it was taken {} from a member that {source}{host}",
+            self.name,
+            self.occasion()
         ))
     }
 }

@@ -78,6 +78,7 @@ impl Check {
             | Code::MemberUnstarted
             | Code::MemberBehind => Self::Members,
             Code::StrayEndpoint
+            | Code::GrpcProxy
             | Code::MemberNotInInventory
             | Code::MemberListsDiffer
             | Code::EvenVoterCount

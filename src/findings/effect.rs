@@ -127,6 +127,7 @@ impl Code {
             | Self::HostFenced
             // No change makes these worse.
             | Self::StrayEndpoint
+            | Self::GrpcProxy
             | Self::ClientUrlWrong
             | Self::EvenVoterCount
             | Self::LearnerNotPromoted

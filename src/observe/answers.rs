@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::member::{Id, Member};
+use crate::cluster::proxy::is_proxy_list;
 use crate::host::service::ServiceSeen;
 use crate::op::etcd::{MemberList, StatusAnswer};
 use crate::op::host::RecentLog;
@@ -88,6 +89,11 @@ impl EndpointAnswers {
     /// The member list that this endpoint reported.
     pub fn member_list(&self) -> Option<&[Member]> {
         Some(&self.members.as_ref()?.as_ref().ok()?.1)
+    }
+
+    /// Whether a grpc-proxy responds at this endpoint.
+    pub fn is_proxy(&self) -> bool {
+        matches!(&self.members, Some(Ok((id, members))) if is_proxy_list(*id, members))
     }
 
     /// Whether a read went through the quorum.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::observe::losses::Lost;
+use crate::observe::hashes::AgreedHash;
+use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, observe, observe_with_evidence, stores};
 use crate::op::StoreSeen;
 use crate::op::comparison::{CORRUPT, place_of, votes};
@@ -13,8 +14,80 @@ use crate::transport::Transport;
 
 pub use crate::op::comparison::{Comparison, EqualMembers};
 
-/// Compares the members if there is a reason to: an alarm, lost data, statuses that do not fit together, or because it is asked for.
+/// Compares the members if there is a reason to: an alarm, lost data, an earlier difference, statuses that do not fit together, or because it
+/// is asked for. The result goes into `evidence` and `record`, and a difference is saved for later commands.
 pub async fn compare(
+    evidence: &mut Evidence,
+    record: &mut Option<LastKnown>,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    (bound, is_wanted): (Span, bool),
+) {
+    let recall = |evidence: &mut Evidence, record: &LastKnown| {
+        evidence.observed.doubt = record.doubt(&evidence.look_result(cluster, transport.now()));
+        evidence.lost = Some(record.clone()).filter(|record| !record.findings.is_empty());
+    };
+    if let Some(record) = record {
+        recall(evidence, record);
+    }
+    let doubt = &evidence.observed.doubt;
+    let is_wanted = is_wanted || doubt.loss.is_some() || doubt.open_difference().is_some();
+    evidence.compared = by_hash(evidence, cluster, transport, bound, is_wanted).await;
+    if let Some(found) = &evidence.compared {
+        remember(found, evidence, record, cluster, transport);
+        if let Some(record) = record {
+            if has_stored_hash(record, evidence, transport, bound).await {
+                record.findings.retain(|finding| !finding.is_revision_drop());
+            }
+            recall(evidence, record);
+        }
+    }
+}
+
+/// Notes the result of a comparison in `record` and in its file.
+fn remember(
+    found: &Comparison,
+    evidence: &Evidence,
+    record: &mut Option<LastKnown>,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+) {
+    let (observed, now) = (&evidence.observed, transport.now());
+    if record.is_none() && found.differs() {
+        *record = Some(LastKnown::of(&evidence.look_result(cluster, now)));
+    }
+    let Some(record) = record else { return };
+    let agreed = record.hashes.update(found, observed, now);
+    // The hash from before a loss is the proof that the data is back, so it is not replaced.
+    if observed.doubt.loss.is_none() && record.findings.is_empty() && record.cluster_id == observed.cluster_id {
+        record.hashes.agreed = agreed.or(record.hashes.agreed);
+    }
+    let Some(folder) = transport.records() else { return };
+    let stored = LastKnown::read(folder, &cluster.name);
+    if stored.as_ref().is_none_or(|stored| stored.hashes != record.hashes) {
+        // The comparison is valid even if this machine cannot save it.
+        let _ = LastKnown { hashes: record.hashes.clone(), ..stored.unwrap_or_else(|| record.clone()) }.write(folder);
+    }
+}
+
+/// Whether lost data is back: all voters agree, and have the hash that was stored for the last revision before the loss.
+async fn has_stored_hash(record: &LastKnown, evidence: &Evidence, transport: &dyn Transport, bound: Span) -> bool {
+    let observed = &evidence.observed;
+    let Some(stored) = record.hashes.agreed.filter(|stored| Some(stored.revision) >= record.revision) else {
+        return false;
+    };
+    let may_be_back = observed.doubt.loss.is_some()
+        && record.hashes.difference.is_none()
+        && observed.cluster_id == record.cluster_id
+        && observed.read_revision >= Some(stored.revision);
+    if !may_be_back {
+        return false;
+    }
+    let then = Comparison::of(stored.revision, stores::all(observed, stored.revision, transport, bound).await);
+    AgreedHash::of(&then, observed) == Some(stored)
+}
+
+async fn by_hash(
     evidence: &Evidence,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
@@ -22,11 +95,10 @@ pub async fn compare(
     is_wanted: bool,
 ) -> Option<Comparison> {
     let alarmed = evidence.alarms.iter().any(|alarm| alarm.kind == CORRUPT);
-    let missed = evidence.findings().any(|finding| matches!(finding.lost, Lost::Revision { .. }));
     let observed = &evidence.observed;
     // During a write, a member may report the new revision with the old index: a second look excludes that.
     let apart = revisions_differ(observed) && revisions_differ(&observe(cluster, transport, bound, Depth::Brief).await);
-    if !is_wanted && !alarmed && !missed && !apart && !counts_differ(evidence) {
+    if !is_wanted && !alarmed && !apart && !counts_differ(evidence) {
         return None;
     }
     let revision = answering(observed).filter_map(|seen| seen.revision).min()?;
@@ -38,12 +110,19 @@ pub async fn compare(
 pub async fn compare_voters(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Comparison {
     let mut evidence = observe_with_evidence(cluster, transport, bound, Depth::Brief).await;
     evidence.observed.members.retain(votes);
-    let found = compare(&evidence, cluster, transport, bound, true).await.unwrap_or_default();
+    let found = by_hash(&evidence, cluster, transport, bound, true).await.unwrap_or_default();
+    let found = up_to_latest(found, &evidence.observed, transport, bound).await;
+    remember(&found, &evidence, &mut LastKnown::load(cluster, transport), cluster, transport);
+    found
+}
+
+/// Compares the majority again at its latest revision.
+async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Transport, bound: Span) -> Comparison {
     let Some((most, others)) = found.majority() else {
         return found;
     };
     // A lagging member lowers the revision of the comparison, which then says nothing about later writes.
-    let mut agreeing = evidence.observed;
+    let mut agreeing = observed.clone();
     agreeing.members.retain(|seen| most.places.contains(&place_of(seen)));
     let Some(latest) = agreeing.highest_revision().filter(|latest| *latest > found.revision) else {
         return found;

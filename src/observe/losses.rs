@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::record::LastKnown;
 use crate::base::clock::rfc3339;
+use crate::cluster::doubt::KnownLoss;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
@@ -27,6 +28,13 @@ pub enum Lost {
     Keys,
 }
 
+impl Lost {
+    /// Whether both are the same kind of loss.
+    pub fn is_like(&self, other: &Self) -> bool {
+        std::mem::discriminant(self) == std::mem::discriminant(other)
+    }
+}
+
 /// A loss that no run explains. It stays until one does, or until the operator accepts the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnexplainedLoss {
@@ -37,6 +45,16 @@ pub struct UnexplainedLoss {
     /// Hosts that did not answer then: they may still have the old data.
     #[serde(default)]
     pub away: Vec<String>,
+}
+
+impl UnexplainedLoss {
+    pub fn is_revision_drop(&self) -> bool {
+        matches!(self.lost, Lost::Revision { .. })
+    }
+
+    pub fn known(&self) -> KnownLoss {
+        KnownLoss { found: self.found.parse().unwrap_or_default(), away: self.away.clone() }
+    }
 }
 
 /// Whether so many keys are gone that it looks like a mistake, such as `del --prefix`.
@@ -60,16 +78,16 @@ impl LookResult<'_> {
         let mut open: Vec<UnexplainedLoss> = before.findings.clone();
         open.retain(|finding| !self.is_undone(before, &finding.lost));
         for lost in self.new_losses(before) {
-            let same = |known: &UnexplainedLoss| std::mem::discriminant(&known.lost) == std::mem::discriminant(&lost);
-            if !open.iter().any(same) {
+            if !open.iter().any(|known| known.lost.is_like(&lost)) {
                 let found = rfc3339(self.now);
                 let away = self.away(before);
                 open.push(UnexplainedLoss { lost, found, away });
             }
         }
-        // Another cluster has other members, revisions and keys: that is one loss.
+        // Another cluster has other members, revisions and keys: that is one loss. An earlier drop of the revision stays, in case the old
+        // cluster returns.
         if open.iter().any(|finding| matches!(finding.lost, Lost::Cluster { .. })) {
-            open.retain(|finding| matches!(finding.lost, Lost::Cluster { .. }));
+            open.retain(|finding| matches!(finding.lost, Lost::Cluster { .. } | Lost::Revision { .. }));
         }
         // A cluster that began again has no keys either.
         if open.iter().any(|finding| matches!(finding.lost, Lost::Revision { .. })) {
@@ -90,7 +108,8 @@ impl LookResult<'_> {
         let mut lost = Vec::new();
         // Only a read through the quorum returns the newest revision: a lagging member has an older one.
         let read = self.observed.read_revision;
-        lost.extend(read.filter(|now| Some(*now) < before.revision).map(|to| Lost::Revision { to }));
+        let reached = before.revision.min(self.observed.recorded_revision.or(before.revision));
+        lost.extend(read.filter(|now| Some(*now) < reached).map(|to| Lost::Revision { to }));
         let names = self.missing(before);
         if !names.is_empty() {
             lost.push(Lost::Members { names });
@@ -106,14 +125,15 @@ impl LookResult<'_> {
     fn is_undone(&self, before: &LastKnown, lost: &Lost) -> bool {
         match lost {
             Lost::Cluster { .. } => self.is_same_cluster(before),
-            // A cluster that began again may pass the old revision as well: only the very same state proves that the data is back.
-            Lost::Revision { .. } => {
-                let keys = self.keys.is_some() && self.keys == before.keys;
-                self.is_same_cluster(before) && self.observed.read_revision == before.revision && keys
-            }
             Lost::Members { .. } => self.is_same_cluster(before) && self.missing(before).is_empty(),
-            Lost::Keys => self.keys.is_some_and(|keys| Some(keys) >= before.keys.map(|keys| keys / 2)),
+            // New writes can bring the revision and the number of keys back to any value. Only a hash proves that the data is back.
+            Lost::Revision { .. } | Lost::Keys => false,
         }
+    }
+
+    /// Whether at least half as many keys exist as in the record.
+    pub fn has_most_keys(&self, before: &LastKnown) -> bool {
+        self.keys.is_some_and(|keys| Some(keys) >= before.keys.map(|keys| keys / 2))
     }
 
     /// Members of the record that are no longer members, if the number of voters fell.

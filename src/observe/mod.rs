@@ -4,6 +4,7 @@
 pub mod alarms;
 pub mod answers;
 pub mod compare;
+pub mod hashes;
 pub mod losses;
 pub mod peer_ports;
 pub mod record;
@@ -34,7 +35,7 @@ use crate::transport::{Transport, ask_host};
 use self::alarms::Alarm;
 use self::answers::Counted;
 use self::compare::Comparison;
-use self::losses::UnexplainedLoss;
+use self::losses::{LookResult, UnexplainedLoss};
 use self::record::LastKnown;
 use self::separate::SeparateCluster;
 
@@ -88,6 +89,11 @@ impl Evidence {
     pub fn keys(&self) -> Option<u64> {
         let mut members = self.observed.members.iter().filter(|seen| seen.member.is_some());
         members.find_map(|seen| Some(self.counts.get(&seen.endpoint)?.keys))
+    }
+
+    /// What is compared with the record of the cluster.
+    pub fn look_result<'a>(&'a self, cluster: &'a ClusterConfig, now: jiff::Timestamp) -> LookResult<'a> {
+        LookResult { cluster, observed: &self.observed, keys: self.keys(), now }
     }
 
     /// The unit on the host of a member, if it could be read.
@@ -149,9 +155,15 @@ pub fn observe_with_evidence<'a>(
     depth: Depth,
 ) -> LocalBoxFuture<'a, Evidence> {
     Box::pin(async move {
+        let record = LastKnown::load(cluster, transport);
         let mut survey = survey::Survey::new(cluster, transport, bound, depth);
         survey.run().await;
-        rows::evidence(cluster, survey.into_answers())
+        let mut evidence = rows::evidence(cluster, survey.into_answers());
+        evidence.observed.recorded_revision = record.as_ref().and_then(|record| record.revision);
+        if let Some(record) = record {
+            evidence.observed.doubt = record.doubt(&evidence.look_result(cluster, transport.now()));
+        }
+        evidence
     })
 }
 

@@ -4,18 +4,27 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::hashes::Hashes;
 use super::losses::{LookResult, Lost, UnexplainedLoss};
 use crate::base::clock::rfc3339;
 use crate::base::files::{FileError, create_private_dir, safe_name, write_private};
+use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
+use crate::cluster::doubt::{Doubt, KnownLoss};
+use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::{Earlier, Observed, Remembered, Standing};
+use crate::op::comparison::votes;
+use crate::transport::Transport;
 
 /// The format of the file.
 pub const SCHEMA: &str = "etcdops/record/v1";
 
 /// A record that is older than this is written again, even without a change.
 const LONG_AGO: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
+
+/// Whether a run explains a loss between a record and a look.
+pub type Explains<'a> = &'a dyn Fn(&LookResult<'_>, &LastKnown, &Lost) -> bool;
 
 /// The last known state. During an unexplained loss, the state before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +44,13 @@ pub struct LastKnown {
     /// The losses since then.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<UnexplainedLoss>,
+    #[serde(default, skip_serializing_if = "Hashes::is_empty")]
+    pub hashes: Hashes,
+    #[serde(default, skip_serializing_if = "Earlier::is_empty")]
+    pub earlier: Earlier,
+    /// Recent runs whose result is part of this state, so that they cannot explain a later loss.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub seen_runs: Vec<RunId>,
 }
 
 impl LastKnown {
@@ -42,11 +58,7 @@ impl LastKnown {
     ///
     /// A member without a quorum has a member list and nothing else, and after it has lost its data even that list is only the one of its
     /// settings: without the cluster's ID nothing that is known is replaced.
-    pub fn after(
-        before: Option<&Self>,
-        seen: &LookResult<'_>,
-        is_explained: &dyn Fn(&Self, &Lost) -> bool,
-    ) -> Option<Self> {
+    pub fn after(before: Option<&Self>, seen: &LookResult<'_>, is_explained: Explains<'_>) -> Option<Self> {
         if !seen.observed.member_list_known {
             return None;
         }
@@ -57,26 +69,73 @@ impl LastKnown {
             return Some(before.clone());
         }
         let mut findings = seen.findings(before);
-        findings.retain(|finding| !is_explained(before, &finding.lost));
-        let now = Self::of(seen);
+        let closed = findings.extract_if(.., |finding| is_explained(seen, before, &finding.lost)).collect::<Vec<_>>();
+        let now = before.continued(seen, &closed);
         if !findings.is_empty() {
             // If only members are missing, the others still have the data, and its revision continues to rise.
             let has_data = findings.iter().all(|finding| matches!(finding.lost, Lost::Members { .. }));
-            return Some(Self {
-                findings,
-                revision: if has_data { now.revision.max(before.revision) } else { before.revision },
-                ..before.clone()
-            });
+            let revision = if closed.iter().any(UnexplainedLoss::is_revision_drop) {
+                now.revision
+            } else if has_data {
+                now.revision.max(before.revision)
+            } else {
+                before.revision
+            };
+            return Some(Self { findings, revision, hashes: now.hashes, ..before.clone() });
         }
         let same = before.cluster_id == now.cluster_id;
         // A lower revision without a loss is that of a lagging member, unless a run has restored older data.
-        let fell =
-            !before.findings.is_empty() || now.revision < before.revision && seen.observed.read_revision.is_some();
+        let fell = !before.findings.is_empty() || closed.iter().any(UnexplainedLoss::is_revision_drop);
         Some(Self {
             revision: if same && !fell { now.revision.max(before.revision) } else { now.revision },
             keys: now.keys.or(before.keys.filter(|_| same)),
             ..now
         })
+    }
+
+    /// The record after the operator has accepted the observed state as correct.
+    pub fn accepted(before: Option<&Self>, seen: &LookResult<'_>) -> Self {
+        let Some(before) = before else { return Self::of(seen) };
+        let mut now = before.continued(seen, &seen.findings(before));
+        if let Some(difference) = &mut now.hashes.difference {
+            difference.accepted = true;
+            // The operator has chosen the majority over the members that are back, but knows nothing about the others.
+            let is_away = |host: &String| seen.observed.on_host(host).is_some_and(|row| row.revision.is_none());
+            now.hashes.closed_loss.take_if(|loss| !loss.away.iter().any(is_away));
+        }
+        now
+    }
+
+    /// The record of this look, with everything that outlasts the `closed` findings.
+    fn continued(&self, seen: &LookResult<'_>, closed: &[UnexplainedLoss]) -> Self {
+        let (hashes, earlier, seen_runs) = (self.hashes.clone(), self.earlier.clone(), self.seen_runs.clone());
+        let mut now = Self { hashes, earlier, seen_runs, ..Self::of(seen) };
+        if self.cluster_id.is_some() && self.cluster_id != now.cluster_id {
+            now.earlier.add(self.cluster_id, &self.members);
+            // Members with the old ID cannot return to this cluster.
+            now.hashes = Hashes { difference: now.hashes.difference.take(), ..Hashes::default() };
+        } else if let Some(loss) = closed.iter().find(|finding| finding.is_revision_drop()) {
+            now.hashes.closed_loss = Some(loss.known());
+            now.hashes.agreed = None;
+        }
+        now
+    }
+
+    /// The open finding of this kind.
+    pub fn finding(&self, lost: &Lost) -> Option<&UnexplainedLoss> {
+        self.findings.iter().find(|finding| finding.lost.is_like(lost))
+    }
+
+    /// The reasons to doubt that the observed voters hold the same data. A drop of the revision counts even before it is recorded.
+    pub fn doubt(&self, seen: &LookResult<'_>) -> Doubt {
+        let findings = if seen.observed.cluster_id.is_some() { seen.findings(self) } else { self.findings.clone() };
+        let open = findings.iter().find(|finding| finding.is_revision_drop()).map(UnexplainedLoss::known);
+        let mut doubt = Doubt { loss: open, difference: self.hashes.difference.clone() };
+        if doubt.loss.is_none() {
+            let matters = |_: &KnownLoss| doubt.open_difference().is_some() || all_voters_respond(seen.observed);
+            doubt.loss = self.hashes.closed_loss.clone().filter(matters);
+        }
+        doubt
     }
 
     /// The record of this look alone.
@@ -91,7 +150,7 @@ impl LastKnown {
             keys: seen.keys,
             members: rows.iter().filter_map(|row| row.member.clone()).collect(),
             hosts: seen.cluster.hosts.iter().map(|host| host.name.clone()).collect(),
-            findings: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -101,6 +160,7 @@ impl LastKnown {
             cluster_id: self.cluster_id,
             revision: self.revision.unwrap_or_default(),
             members: self.members.clone(),
+            earlier: self.earlier.clone(),
         }
     }
 
@@ -118,8 +178,15 @@ impl LastKnown {
     /// Reads `CLUSTER.json` in a folder. `None`: it is missing or cannot be read.
     pub fn read(folder: &Path, cluster: &str) -> Option<Self> {
         let text = std::fs::read(folder.join(file_name(cluster))).ok()?;
-        let record: Self = serde_json::from_slice(&text).ok()?;
-        (record.schema == SCHEMA).then_some(record)
+        let mut record: Self = serde_json::from_slice(&text).ok()?;
+        // Earlier versions took a grpc-proxy for a cluster with ID 0.
+        record.findings.retain(|finding| finding.lost != Lost::Cluster { now: Id(0) });
+        (record.schema == SCHEMA && record.cluster_id != Some(Id(0))).then_some(record)
+    }
+
+    /// The record of the cluster, if the transport keeps records.
+    pub fn load(cluster: &ClusterConfig, transport: &dyn Transport) -> Option<Self> {
+        Self::read(transport.records()?, &cluster.name)
     }
 
     /// Removes the file. An error is ignored: a file that stays is only compared with the next cluster of this name.
@@ -133,6 +200,10 @@ impl LastKnown {
         let text = serde_json::to_vec_pretty(self).expect("a record has text keys");
         write_private(&folder.join(file_name(&self.cluster)), &text)
     }
+}
+
+fn all_voters_respond(observed: &Observed) -> bool {
+    observed.members.iter().filter(|seen| votes(seen)).all(|seen| seen.standing != Standing::Unreachable)
 }
 
 /// A cluster's name as a file name: names that come from endpoints may hold anything.

@@ -96,6 +96,11 @@ fn are_one_process(one: &EndpointAnswers, other: &EndpointAnswers) -> bool {
     {
         return false;
     }
+    // A load balancer may send the query for the start time to another member than the query for the status.
+    let state = |endpoint: &EndpointAnswers| endpoint.status_ok().map(|status| (status.leader, status.raft_term));
+    if one.member_list().is_some_and(|members| members.len() > 1) && state(one) == state(other) {
+        return true;
+    }
     match (one.started, other.started) {
         (Some(one), Some(other)) => (one - other).abs() < SAME_START,
         _ => true,

@@ -51,10 +51,8 @@ pub(crate) async fn conclude(
         return Err(failure(ending, observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed))));
     }
     super::visited_hosts::forget_departed(plan);
-    if let Some(observed) = &observed
-        && plan.calls().any(|(_, call)| call.action.name.starts_with("member."))
-    {
-        super::remembered::after_run(context, &plan.cluster, observed);
+    if let Some(observed) = &observed {
+        super::remembered::after_run(context, plan, observed, transport).await;
     }
     if let Some(failure) = super::restored_keys::skipped_keys(plan) {
         return Err(failure);

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::settings::Settings;
-use super::{Context, Exit, Failure};
+use super::{Context, Exit, Failure, folders};
 use crate::base::duration::Span;
 use crate::base::secret::{Secret, SecretSource, keep, known};
 use crate::cluster::host::{Credentials, Route};
@@ -19,6 +19,10 @@ pub(crate) struct Secrets {
 
 fn unusable(error: &TlsError) -> Failure {
     Failure::of(Exit::Usage, error).hint("to see where this path is set: etcdops config show")
+}
+
+fn with_records(transport: Result<RealTransport, TlsError>) -> Result<RealTransport, Failure> {
+    Ok(transport.map_err(|error| unusable(&error))?.with_records(folders::records()))
 }
 
 impl Context {
@@ -50,7 +54,7 @@ impl Context {
         } else {
             RealTransport::of_cluster(cluster, credentials, None)
         };
-        transport.map_err(|error| unusable(&error))
+        with_records(transport)
     }
 
     /// Makes the transport of a command; asks for the passwords that are needed and not given. Connects nothing yet.
@@ -61,7 +65,7 @@ impl Context {
             let Secrets { credentials, sudo_password } = self.secrets(settings).await?;
             RealTransport::of_cluster(&settings.cluster, credentials, sudo_password)
         };
-        Ok(transport.map_err(|error| unusable(&error))?.or_simulated(self.simulation.clone()))
+        Ok(with_records(transport)?.or_simulated(self.simulation.clone()))
     }
 
     pub(crate) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {

@@ -10,6 +10,7 @@ pub(crate) mod confirm;
 pub(crate) mod connect;
 pub mod context;
 pub(super) mod current_run;
+mod explained;
 pub(crate) mod failed_starts;
 pub mod failure;
 pub(crate) mod find_unit;

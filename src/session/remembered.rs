@@ -1,17 +1,20 @@
 //! The last known state of each cluster, which commands save on this machine.
 
+use super::explained::{self, Effect};
 use super::settings::Settings;
 use super::{Context, folders};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::member::Id;
-use crate::cluster::observed::Observed;
-use crate::engine::run::store::Stored;
+use crate::cluster::observed::{Observed, Remembered};
+use crate::engine::plan::types::{Plan, PlannedCall};
+use crate::etcd_files::{Lineage, Manifest, Shelf};
+use crate::observe::compare::compare_voters;
 use crate::observe::losses::{LookResult, Lost};
 use crate::observe::record::LastKnown;
+use crate::procedures::backup::store;
+use crate::transport::Transport;
 
-/// Actions that bring a cluster back with other data, or with fewer members.
-const REPLACES_DATA: [&str; 3] = ["etcd.restore", "etcd.swap", "etcd.force_new_cluster"];
-const REMOVES_MEMBERS: &str = "member.remove";
+/// The number of runs that a record lists as seen. Older runs are ruled out by their time.
+const SEEN_RUNS: usize = 8;
 
 /// Saves the observations, for `health`, for recovery and for completion. A failure is not fatal: it is reported with `-v`.
 pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observed) {
@@ -27,8 +30,8 @@ pub(crate) fn compare(
 ) -> Option<LastKnown> {
     let seen = LookResult { cluster: &settings.cluster, observed, keys, now: context.now() };
     let before = last_record(&settings.cluster.name);
-    // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
-    let is_explained = |before: &LastKnown, lost: &Lost| settings.file.is_none() || is_explained(context, before, lost);
+    let is_explained =
+        |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| is_explained(context, settings, (seen, before), lost);
     let record = LastKnown::after(before.as_ref(), &seen, &is_explained)?;
     save(context, before.as_ref(), &record);
     (!record.findings.is_empty()).then_some(record)
@@ -36,31 +39,54 @@ pub(crate) fn compare(
 
 /// Saves the record, unless it says the same as the previous one.
 pub(crate) fn save(context: &Context, before: Option<&LastKnown>, record: &LastKnown) {
-    if before.is_none_or(|before| !record.says_the_same(before)) {
-        write(context, record);
+    if before.is_some_and(|before| record.says_the_same(before)) {
+        return;
     }
-}
-
-/// Saves the members after a run of this machine, so that completion does not offer one that has just left. Any other loss is left to `health`.
-pub(super) fn after_run(context: &Context, cluster: &ClusterConfig, observed: &Observed) {
-    let seen = LookResult { cluster, observed, keys: None, now: context.now() };
-    let before = last_record(&cluster.name);
-    let lost_nothing = |_: &LastKnown, lost: &Lost| matches!(lost, Lost::Members { .. });
-    if let Some(record) = before.and_then(|before| LastKnown::after(Some(&before), &seen, &lost_nothing))
-        && record.findings.is_empty()
+    let mut record = record.clone();
+    // Another command may have found a difference since `before` was read.
+    if before.is_some_and(|before| before.hashes == record.hashes)
+        && let Some(stored) = last_record(&record.cluster)
     {
-        write(context, &record);
+        record.hashes = stored.hashes;
+    }
+    write(context, &record);
+}
+
+/// Saves the state after a run that changed members or replaced data. From then on the run explains no further loss.
+pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observed, transport: &dyn Transport) {
+    let cluster = &plan.cluster;
+    let calls: Vec<&PlannedCall> = plan.calls().map(|(_, call)| call).collect();
+    let effects = Effect::of(calls.iter().copied());
+    let rewrites = effects.iter().any(Effect::rewrites_history);
+    if !rewrites && !calls.iter().any(|call| call.action.name.starts_with("member.")) {
+        return;
+    }
+    let restored = if rewrites { note_restore(context, plan, observed) } else { None };
+    let (seen, before) = (LookResult { cluster, observed, keys: None, now: context.now() }, last_record(&cluster.name));
+    let is_explained =
+        |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| explained::is_explained(context, seen, before, lost);
+    let record = LastKnown::after(before.as_ref(), &seen, &is_explained);
+    let Some(mut record) = record.filter(|_| before.is_some() || restored.is_some()) else { return };
+    if let Some(backup) = restored {
+        record.earlier.add(backup.source.cluster_id, &backup.content.members);
+    }
+    if record.findings.is_empty() && observed.read_revision.is_some() {
+        record.keys = record.keys.filter(|_| !rewrites);
+        record.seen_runs.push(plan.run.clone());
+        record.seen_runs.drain(..record.seen_runs.len().saturating_sub(SEEN_RUNS));
+    }
+    write(context, &record);
+    // The run may have replaced the member that differed.
+    if record.hashes.difference.is_some() || record.hashes.closed_loss.is_some() {
+        compare_voters(cluster, transport, cluster.call_timeout).await;
     }
 }
 
-/// Saves the observed state as the correct one, whatever was known before. `false`: no member reports the cluster's ID and its members.
-pub(crate) fn accept(context: &Context, settings: &Settings, observed: &Observed, keys: Option<u64>) -> bool {
-    let is_known = observed.member_list_known && observed.cluster_id.is_some();
-    if is_known {
-        let seen = LookResult { cluster: &settings.cluster, observed, keys, now: context.now() };
-        write(context, &LastKnown::of(&seen));
-    }
-    is_known
+/// Links the backup that the run has restored to the new cluster ID, and returns its manifest.
+fn note_restore(context: &Context, plan: &Plan, observed: &Observed) -> Option<Manifest> {
+    let name = plan.parameters.get("backup")?.as_str()?;
+    let noted = store::note_restore(&plan.cluster.library()?, name, observed.cluster_id?);
+    noted.inspect_err(|error| context.ui.detail(&format!("failed to record the restore: {error}"))).ok()?
 }
 
 fn write(context: &Context, record: &LastKnown) {
@@ -74,9 +100,14 @@ pub(crate) fn last_record(cluster: &str) -> Option<LastKnown> {
     LastKnown::read(&folders::records(), cluster)
 }
 
-/// The last known ID of the cluster.
-pub(crate) fn known_id(cluster: &str) -> Option<Id> {
-    last_record(cluster)?.cluster_id
+/// The last known state of the cluster, as plans use it.
+pub(crate) fn last_known(cluster: &str) -> Remembered {
+    last_record(cluster).map(|record| record.remembered()).unwrap_or_default()
+}
+
+/// The IDs under which the backups of this cluster were taken.
+pub(crate) fn lineage(store: &Shelf, cluster: &ClusterConfig) -> Lineage {
+    Lineage::of(store, cluster, &last_known(&cluster.name))
 }
 
 /// Forgets a deleted cluster: the next one of this name must not be compared with it.
@@ -84,33 +115,13 @@ pub(crate) fn forget(cluster: &str) {
     LastKnown::remove(&folders::records(), cluster);
 }
 
-/// Whether a run of this machine since that record explains the loss.
-pub(crate) fn is_explained(context: &Context, before: &LastKnown, lost: &Lost) -> bool {
-    let store = context.runs();
-    let Ok(since) = before.at.parse::<jiff::Timestamp>() else {
-        return false;
-    };
-    let runs = store.list().unwrap_or_default();
-    runs.iter().any(|run| {
-        // A journal that is older than the record belongs to an earlier run.
-        let is_recent = std::fs::metadata(store.journal_of(run))
-            .and_then(|record| record.modified())
-            .is_ok_and(|at| jiff::Timestamp::try_from(at).is_ok_and(|at| at >= since));
-        is_recent && store.load(run).is_ok_and(|run| explains(&run, &before.cluster, lost))
-    })
-}
-
-fn explains(run: &Stored, cluster: &str, lost: &Lost) -> bool {
-    let mut begun = run.plan.calls().filter(|(step, call)| {
-        let state = run.state.call(&step.path, call.host.as_deref());
-        state.is_some_and(|call| call.attempts > 0)
-    });
-    run.plan.cluster.name == cluster
-        && begun.any(|(_, call)| {
-            let action = call.action.name.as_str();
-            let founds = action == "etcd.configure" && call.action.with["state"] == "new";
-            founds
-                || REPLACES_DATA.contains(&action)
-                || matches!(lost, Lost::Members { .. }) && action == REMOVES_MEMBERS
-        })
+/// Whether the loss needs no attention, because a run of this machine explains it.
+pub(crate) fn is_explained(
+    context: &Context,
+    settings: &Settings,
+    (seen, before): (&LookResult<'_>, &LastKnown),
+    lost: &Lost,
+) -> bool {
+    // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
+    settings.file.is_none() || explained::is_explained(context, seen, before, lost)
 }

@@ -1,18 +1,18 @@
-//! Which voters hold the majority's data while a CORRUPT alarm is active, and which changes would put that data at risk.
+//! Which voters hold the majority's data while that is in doubt, and which changes would put data at risk.
 //!
-//! The alarm may name a member whose data is correct, so only the hashes count.
+//! The data is in doubt during a CORRUPT alarm, after hashes have differed, and after a loss. The alarm may name a member whose data is
+//! correct, so only the hashes count. After a loss the minority may be right, so its data is protected too.
 
 use super::Undone;
+use super::sides::Side;
 use crate::base::quote::quote;
+use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed};
-use crate::etcd_files::Agreement;
+use crate::etcd_files::{Agreement, Shelf};
 use crate::op::comparison::{CORRUPT, Comparison, place_of, votes};
 use crate::op::{Look, Observations};
-
-/// The command that shows the hashes and the steps to take.
-const EXPLAIN: &str = "etcdops alarms";
 
 /// Why a change must not be made.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,10 +38,13 @@ struct Voter {
     agreement: Agreement,
 }
 
-/// The voters of a cluster with a CORRUPT alarm, each compared with the majority.
+/// The voters of a cluster whose data is in doubt, each compared with the majority.
 pub struct Majority {
     voters: Vec<Voter>,
     comparison: Comparison,
+    has_alarm: bool,
+    /// `Some` after a loss: the sides of which the backup store has no backup.
+    unsaved: Option<Vec<Side>>,
 }
 
 /// Whether any member reports a CORRUPT alarm.
@@ -50,7 +53,7 @@ pub fn has_alarm(observed: &Observed) -> bool {
 }
 
 impl Majority {
-    /// Compares the current voters. `None`: there is no CORRUPT alarm, and no hash is requested.
+    /// Compares the current voters. `None`: their data is not in doubt, or they all agree and there is no alarm.
     pub fn of(seen: &Observations) -> Option<Self> {
         Self::among(seen, |_| true)
     }
@@ -61,7 +64,7 @@ impl Majority {
     }
 
     fn among(seen: &Observations, counts: impl Fn(Id) -> bool) -> Option<Self> {
-        let observed = seen.cluster().ok().filter(|observed| has_alarm(observed))?;
+        let observed = seen.cluster().ok().filter(|observed| has_alarm(observed) || observed.doubt.exists())?;
         let rows = observed.members.iter().filter(|row| votes(row));
         let rows = rows.filter_map(|row| Some((row.member.as_ref()?.id, row)));
         let rows: Vec<(Id, &MemberSeen)> = rows.filter(|(id, _)| counts(*id)).collect();
@@ -73,7 +76,16 @@ impl Majority {
             name: command_name(observed, row, *id),
             agreement: agreement(&comparison, place),
         });
-        Some(Self { voters: voters.collect(), comparison })
+        let voters = voters.collect();
+        let unsaved =
+            observed.doubt.loss.as_ref().map(|loss| unsaved(observed, &comparison, loss, seen.library().ok()));
+        let majority = Self { voters, comparison, has_alarm: has_alarm(observed), unsaved };
+        (majority.has_alarm || majority.is_disputed()).then_some(majority)
+    }
+
+    /// What the manifest of a backup of this member records.
+    pub fn mark(&self, id: Id) -> Agreement {
+        if self.unsaved.is_some() && self.is_disputed() { Agreement::Disputed } else { self.agreement(id) }
     }
 
     /// How a member's data compares with the majority's.
@@ -92,12 +104,13 @@ impl Majority {
         ids.filter(|id| self.exists() && self.excludes(*id)).collect()
     }
 
-    /// A member of the majority stays as long as any voter is outside it.
+    /// A member of the majority stays as long as any voter is outside it. After a loss, the other sides stay until all are saved.
     pub fn check_removal(&self, id: Id) -> Result<(), DataRisk> {
         let Some(voter) = self.voter(id).filter(|_| self.is_disputed()) else {
             return Ok(());
         };
         let refusal = format!("cannot remove {}", voter.name);
+        self.require_backups(&refusal)?;
         self.require_majority(&refusal)?;
         if voter.agreement != Agreement::Majority {
             return Ok(());
@@ -149,7 +162,12 @@ impl Majority {
 
     /// The result of the comparison in sentences, without the last period.
     pub fn summary(&self) -> String {
-        let mut sentences = vec![format!("A {CORRUPT} alarm is active")];
+        let mut sentences = vec![match (self.has_alarm, &self.unsaved) {
+            (true, None) => format!("A {CORRUPT} alarm is active"),
+            (true, Some(_)) => format!("A {CORRUPT} alarm is active, and the cluster has lost data"),
+            (false, Some(_)) => "The cluster has lost data, so the majority may be wrong".to_owned(),
+            (false, None) => "The members' hashes have differed".to_owned(),
+        }];
         if self.exists() {
             sentences.push(format!("Majority by hash: {}", self.names(Agreement::Majority).join(", ")));
         } else {
@@ -188,24 +206,49 @@ impl Majority {
         self.names(Agreement::Majority).first().map(|name| quote(name)).unwrap_or_default()
     }
 
+    /// The command that shows the hashes and the steps to take.
+    fn explain(&self) -> String {
+        if self.has_alarm && self.unsaved.is_none() { "etcdops alarms" } else { "etcdops health" }.to_owned()
+    }
+
+    fn require_backups(&self, refusal: &str) -> Result<(), DataRisk> {
+        let Some(unsaved) = self.unsaved.as_ref().filter(|unsaved| !unsaved.is_empty()) else {
+            return Ok(());
+        };
+        let names: Vec<&str> = unsaved.iter().flat_map(|side| &side.places).map(String::as_str).collect();
+        let refusal = format!("{refusal}: the data of {} has no backup from after the loss", names.join(", "));
+        Err(DataRisk { confirmed: true, ..self.risk(&refusal, self.explain()) })
+    }
+
     fn require_majority(&self, refusal: &str) -> Result<(), DataRisk> {
         if self.exists() {
             return Ok(());
         }
-        Err(self.risk(&format!("{refusal}: it is unknown which data is correct"), EXPLAIN.to_owned()))
+        Err(self.risk(&format!("{refusal}: it is unknown which data is correct"), self.explain()))
     }
 
     /// Unreachable members come first: etcd accepts no new member while one is down.
     fn replace_outsiders(&self, refusal: &str) -> DataRisk {
+        if self.unsaved.is_some() {
+            return self.risk(refusal, self.explain());
+        }
         let names = [self.names(Agreement::Unknown), self.names(Agreement::Minority)].concat();
         let commands: Vec<String> =
             names.iter().map(|name| format!("etcdops replace-member {}", quote(name))).collect();
-        self.risk(refusal, if commands.is_empty() { EXPLAIN.to_owned() } else { commands.join("\n") })
+        self.risk(refusal, if commands.is_empty() { self.explain() } else { commands.join("\n") })
     }
 
     fn risk(&self, refusal: &str, hint: String) -> DataRisk {
         DataRisk { why: format!("{refusal}. {}", self.summary()), hint, confirmed: self.comparison.differs() }
     }
+}
+
+/// The sides without a backup. A cluster with one side needs none.
+fn unsaved(observed: &Observed, comparison: &Comparison, loss: &KnownLoss, store: Option<&Shelf>) -> Vec<Side> {
+    let mut sides = Side::all(observed, comparison, loss);
+    let is_split = sides.len() > 1;
+    sides.retain(|side| is_split && store.is_none_or(|store| side.backup(store, loss).is_none()));
+    sides
 }
 
 fn agreement(comparison: &Comparison, place: &String) -> Agreement {

@@ -16,6 +16,7 @@ pub mod observation;
 mod output;
 pub mod peer_links;
 pub mod restoring;
+pub mod sides;
 
 use serde_json::Value;
 
@@ -184,7 +185,7 @@ pub trait Action: Send + Sync {
     fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
         Ok(())
     }
-    /// Refuses a change that could lose the majority's data during a CORRUPT alarm. Every plan checks this, whatever its runbook requires.
+    /// Refuses a change that could lose data while the members' data is in doubt. Every plan checks this, whatever its runbook requires.
     fn check_majority(&self, _site: &Site<'_>, _model: &Model, _seen: &Observations) -> Result<(), DataRisk> {
         Ok(())
     }

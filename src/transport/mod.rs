@@ -15,6 +15,7 @@ pub mod tls;
 
 use std::error::Error;
 use std::future::Future;
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -44,6 +45,11 @@ pub trait Transport: Send + Sync {
     /// For how long the port of this URL has not answered connection attempts; zero if it has, or was not tried.
     fn silent_for(&self, _url: &str) -> Duration {
         Duration::ZERO
+    }
+
+    /// The directory with the last known state of each cluster. `None`: nothing is remembered.
+    fn records(&self) -> Option<&Path> {
+        None
     }
 
     /// The bastion's clock.

@@ -75,7 +75,7 @@ fn verified(manifest: &Manifest) -> Cell {
         return Cell::toned(format!("DAMAGED: {damage}"), Tone::Bad);
     }
     if manifest.is_suspect() {
-        return Cell::toned("SUSPECT: taken during a CORRUPT alarm", Tone::Warning);
+        return Cell::toned(format!("SUSPECT: taken {}", manifest.occasion()), Tone::Warning);
     }
     match &manifest.verified {
         None => Cell::toned("no", Tone::Warning),

@@ -75,6 +75,7 @@ fn keep(cli: &Cli, name: &str) {
         extracted: None,
         encrypted: None,
         salvaged: None,
+        restored_as: Vec::new(),
         verified: Some(Verified { at: now(), run: None, digest: None, boot: None }),
         damage: None,
     };

@@ -148,6 +148,7 @@ impl State {
             forced: None,
             extracted: None,
             salvaged: None,
+            restored_as: Vec::new(),
             verified: None,
             encrypted: None,
             damage: None,

@@ -7,12 +7,13 @@ use tokio::task::JoinHandle;
 use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
-use crate::etcd_files::Shelf;
 use crate::etcd_files::off_site::Sent;
+use crate::etcd_files::{Lineage, Shelf};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::procedures::backup::{off_site_problems, problems, store};
 use crate::session::Context;
+use crate::session::remembered::last_known;
 use crate::session::settings::Settings;
 
 /// The backup library, read in parallel: it may be on a file server that never answers.
@@ -68,7 +69,9 @@ impl LibraryReading {
             Ok(Ok((found, sent))) => {
                 let mut problems = Vec::new();
                 if !by_default || !found.backups.is_empty() {
-                    problems = problems::problems(&found, observed.cluster_id, context.now());
+                    let known = observed.or_remembered(&last_known(&settings.cluster.name));
+                    problems =
+                        problems::problems(&found, &Lineage::of(&found, &settings.cluster, &known), context.now());
                     let places = &settings.cluster.backups.copies;
                     problems.extend(off_site_problems::problems(places, &sent, context.now()));
                 }

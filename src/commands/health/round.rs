@@ -9,7 +9,7 @@ use super::{LATE, Mode};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
-use crate::observe::losses::Lost;
+use crate::observe::losses::{LookResult, Lost};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence};
 use crate::procedures::health::examine::{self, Examined, HostAnswer, Request};
@@ -49,9 +49,8 @@ pub(super) async fn examine(
     let (asked, verbose) = (mode != Mode::InFleet, context.ui.manner.verbose > 0);
     let (suspects, others) = hosts_by_suspicion(settings, asked, verbose);
     let before = last_record(&cluster.name);
-    // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
-    let is_explained = |before: &LastKnown, lost: &Lost| {
-        mode == Mode::Accepting || settings.file.is_none() || remembered::is_explained(context, before, lost)
+    let is_explained = |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| {
+        remembered::is_explained(context, settings, (seen, before), lost)
     };
     let (healthy, is_healthy) = watch::channel(None);
     let progress = |_: &Evidence, health: &Health, _: &[String]| {
@@ -63,6 +62,7 @@ pub(super) async fn examine(
         no_hosts: (!asked).then_some("--all"),
         inspected: recent.as_ref().map_or(&[][..], |(_, hosts)| hosts),
         deep: mode == Mode::Deep,
+        accept: mode == Mode::Accepting,
         before: before.as_ref(),
         is_explained: &is_explained,
         progress: Some(&progress),
@@ -75,8 +75,9 @@ pub(super) async fn examine(
         old_copies::ask(if verbose { &suspects[..] } else { &[] }, transport, bound, false)
     );
     if mode == Mode::Accepting {
-        accept(context, settings, &evidence);
-    } else if let Some(record) = &record {
+        report_acceptance(context, settings, &evidence);
+    }
+    if let Some(record) = &record {
         remembered::save(context, before.as_ref(), record);
     }
     if health.verdict != ClusterVerdict::Healthy {
@@ -181,10 +182,10 @@ async fn add_runs(
     }
 }
 
-fn accept(context: &Context, settings: &Settings, evidence: &Evidence) {
+fn report_acceptance(context: &Context, settings: &Settings, evidence: &Evidence) {
     let ui = &context.ui;
     let name = &settings.cluster.name;
-    if remembered::accept(context, settings, &evidence.observed, evidence.keys()) {
+    if evidence.observed.is_identified() {
         ui.say(&format!("Accepted the current state of {name}."));
     } else {
         ui.warn(&format!("cannot accept the state of {name}: no member reports the cluster ID and member list"));

@@ -22,6 +22,9 @@ pub(super) async fn members(
     host: Option<String>,
 ) -> Result<Observed, Failure> {
     let mut observed = look(context, draft, secrets).await?;
+    if observed.hidden_by_proxy().is_some() {
+        return Err(failure(draft, &observed));
+    }
     if shows(&observed, Symptom::TlsRequired) && draft.discovery.is_none() {
         for url in &mut draft.endpoints {
             *url = url.replacen("http://", "https://", 1);
@@ -102,6 +105,9 @@ async fn ask_for_files(
 }
 
 fn failure(draft: &ClusterDraft, observed: &Observed) -> Failure {
+    if let Some(proxy) = observed.hidden_by_proxy() {
+        return Failure::refused(proxy).hint("use a URL from the --endpoints flag of the proxy: etcdops init URL");
+    }
     let cause = causes(observed).find(|cause| needs_files(cause)).or_else(|| causes(observed).next());
     let failure = Failure::refused(format!("failed to connect to {}", draft.endpoints.join(", ")))
         .cause(cause.map_or("no response", |cause| cause.message.as_str()));

@@ -4,7 +4,7 @@ use super::{make_backup, shelf_of};
 use crate::base::files::safe_name;
 use crate::cluster::host::ClusterConfig;
 use crate::op::LibraryOp;
-use crate::session::remembered::known_id;
+use crate::session::remembered::lineage;
 use crate::session::{Context, Failure};
 use crate::transport::Transport;
 
@@ -18,7 +18,7 @@ pub(super) async fn extract_if_needed(
 ) -> Result<Option<String>, Failure> {
     let shelf = shelf_of(cluster)?;
     let found = match wanted {
-        "" => shelf.newest_of_any_form(known_id(&cluster.name), context.now()),
+        "" => shelf.newest_of_any_form(&lineage(&shelf, cluster), context.now()),
         name => shelf.find(name),
     };
     let Some(cold) = found.filter(|kept| kept.manifest.is_cold() && kept.manifest.is_good()) else {

@@ -7,6 +7,7 @@ use super::recent_failures::recent_failures;
 use super::{ADDING, RecoverArgs, from_backup, from_copy, off_site, parameter, salvage, shelf_of};
 use crate::cluster::host::Host;
 use crate::cluster::observed::CauseKind;
+use crate::cluster::proxy::USE_MEMBERS;
 use crate::etcd_files::Shelf;
 use crate::findings::login::{login_hint, lost_password_hint};
 use crate::findings::problem::Severity;
@@ -44,6 +45,9 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
         leftovers::ask(&hosts, &transport, settings.look_timeout()),
     )
     .await;
+    if let Some(proxy) = found.evidence.observed.hidden_by_proxy() {
+        return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));
+    }
     let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
     let voters = found.evidence.recall(cluster, &members);
     let around = Circumstances { now: context.now(), inventory: settings.file.is_some(), voters };

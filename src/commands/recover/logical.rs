@@ -8,7 +8,7 @@ use crate::connect::RealTransport;
 use crate::etcd_files::Shelf;
 use crate::op::LibraryOp;
 use crate::procedures::backup::store::Library;
-use crate::session::remembered::known_id;
+use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
 
@@ -19,7 +19,7 @@ pub(super) async fn rewrite(
     shelf: &Shelf,
     named: Option<&str>,
 ) -> Result<String, Failure> {
-    let own = known_id(&settings.cluster.name);
+    let own = &lineage(shelf, &settings.cluster);
     let kept = named.map_or_else(|| shelf.newest_verified(own, context.now()), |name| shelf.find(name));
     let Some(kept) = kept else {
         let name = named.map_or_else(String::new, |name| format!(" `{name}`"));

@@ -9,7 +9,7 @@ use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::{LibraryAnswer, LibraryOp};
 use crate::session::act_options::ActOptions;
 use crate::session::calls::{library, watched_library};
-use crate::session::remembered::known_id;
+use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
@@ -28,7 +28,7 @@ pub(super) async fn fetch(
     }
     let all = with_copies(context, settings, transport, shelf_of(cluster)?).await;
     let kept = match wanted {
-        "" => all.newest_of_any_form(known_id(&cluster.name), context.now()),
+        "" => all.newest_of_any_form(&lineage(&all, cluster), context.now()),
         url if is_url(url) => Some(by_url(&all, url)?),
         name => all.find(name),
     };

@@ -6,10 +6,11 @@ use super::RehearseArgs;
 use super::programs::{self, Programs};
 use crate::base::files::free_space;
 use crate::base::size::bytes;
+use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::Fault;
 use crate::procedures::backup::store::{Library, list};
-use crate::session::remembered::known_id;
+use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::can_ask;
@@ -39,7 +40,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
         Some(name) => shelf
             .find(name)
             .ok_or_else(|| nothing(format!("there is no backup {name}")).hint("etcdops backups list"))?,
-        None => default_backup(context, &cluster.name, &shelf)
+        None => default_backup(context, cluster, &shelf)
             .ok_or_else(|| nothing(format!("{} has no verified backup", cluster.name)).hint("etcdops backup"))?,
     };
     check_readable(context, settings, kept)?;
@@ -59,8 +60,8 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
 }
 
 /// The one that `recover --from-backup` takes.
-fn default_backup<'a>(context: &Context, cluster: &str, shelf: &'a Shelf) -> Option<&'a StoredBackup> {
-    let own = known_id(cluster);
+fn default_backup<'a>(context: &Context, cluster: &ClusterConfig, shelf: &'a Shelf) -> Option<&'a StoredBackup> {
+    let own = &lineage(shelf, cluster);
     let now = context.now();
     let snapshot = shelf.newest_of_any_form(own, now);
     snapshot.or_else(|| shelf.newest_v2(own, now))

@@ -206,7 +206,7 @@ fn no_backup(cache: &ExpressionCache<'_>) -> Refusal {
     if let Some(kept) = library.newest_verified(None, cache.sources.run.reference_time()) {
         let backup = &kept.manifest.name;
         let anyway = format!("or use it anyway: etcdops recover --from-backup {backup} --accept backup");
-        let why = format!("{why}\nThe newest backup, {backup}, is of another cluster or from before a restore.");
+        let why = format!("{why}\nThe newest backup, {backup}, is of another cluster.");
         return Refusal { hint: Some(format!("{hint}\n{anyway}")), ..Refusal::usage(why) };
     }
     let damaged = library.backups.iter().find_map(|kept| {

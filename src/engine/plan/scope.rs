@@ -16,6 +16,7 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::engine::runbook::scope::entity;
 use crate::engine::runbook::types::ParameterType;
+use crate::etcd_files::Lineage;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::CallError;
 
@@ -265,9 +266,10 @@ impl ExpressionCache<'_> {
     fn backups(&self) -> Value {
         let library = self.sources.library();
         let all: Vec<Value> = library.backups.iter().map(|kept| self.backup(kept)).collect();
-        let (id, now) = (self.known.cluster_id, self.sources.run.reference_time());
-        let verified = library.newest_verified(id, now);
-        let v2 = library.newest_v2(id, now);
+        let (lineage, now) =
+            (Lineage::of(library, self.sources.config, &self.known), self.sources.run.reference_time());
+        let verified = library.newest_verified(&lineage, now);
+        let v2 = library.newest_v2(&lineage, now);
         json!({
             "newest": all.first(),
             "newest_verified": verified.map(|kept| self.backup(kept)),

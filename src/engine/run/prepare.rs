@@ -9,6 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
+use crate::cluster::proxy::USE_MEMBERS;
 use crate::engine::plan::build::{Built, build, looks_ahead};
 use crate::engine::plan::drift;
 use crate::engine::plan::request::{Refusal, Request};
@@ -50,6 +51,9 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
             gathering.ask(looks_ahead(request));
         }
         for _ in 0..MOST_ROUNDS {
+            if let Some(proxy) = known.peek::<Observed>(&Look::Cluster).and_then(Observed::hidden_by_proxy) {
+                return Err(vec![Refusal { hint: Some(USE_MEMBERS.to_owned()), ..Refusal::at("", proxy) }]);
+            }
             let missing = match build(request, &known) {
                 Built::Plan(plan) => return Ok(plan),
                 Built::Refused(refusals) => return Err(refusals),

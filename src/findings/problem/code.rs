@@ -34,6 +34,7 @@ codes! {
     TlsFailed,
     NotEtcd,
     StrayEndpoint,
+    GrpcProxy,
     HostUnreachable,
     PeerLinkDown,
     MemberIsolated,

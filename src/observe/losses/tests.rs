@@ -34,7 +34,7 @@ fn after(before: Option<&LastKnown>, observed: &Observed, keys: u64, is_explaine
     let last = before.map_or(start, |before| before.at.parse::<jiff::Timestamp>().unwrap());
     let seen =
         LookResult { cluster: &cluster, observed, keys: Some(keys), now: last + jiff::SignedDuration::from_hours(1) };
-    LastKnown::after(before, &seen, &|_, _| is_explained).unwrap()
+    LastKnown::after(before, &seen, &|_, _, _| is_explained).unwrap()
 }
 
 fn lost(record: &LastKnown) -> Vec<&Lost> {
@@ -64,10 +64,10 @@ fn data_that_is_gone_stays_missed_until_a_run_explains_it() {
 }
 
 #[test]
-fn data_that_is_back_as_it_was_is_not_lost_any_more() {
+fn equal_counters_do_not_close_a_loss() {
     let whole = after(None, &observed(7, &[1, 2, 3], 101), 100, false);
     let missed = after(Some(&whole), &observed(7, &[1, 2, 3], 1), 0, false);
-    assert_eq!(after(Some(&missed), &observed(7, &[1, 2, 3], 101), 100, false).findings, []);
+    assert_eq!(lost(&after(Some(&missed), &observed(7, &[1, 2, 3], 101), 100, false)), [&Lost::Revision { to: 1 }]);
     let same_revision = after(Some(&missed), &observed(7, &[1, 2, 3], 101), 40, false);
     assert_eq!(lost(&same_revision), [&Lost::Revision { to: 1 }]);
 }
@@ -149,10 +149,49 @@ fn a_prefix_that_was_deleted_with_nearly_all_keys_is_missed() {
     assert_eq!(lost(&few), [&Lost::Keys]);
     assert_eq!(few.keys, Some(1000), "what was there is remembered");
     let back = after(Some(&few), &observed(7, &[1, 2, 3], 3001), 900, false);
-    assert_eq!(lost(&back), Vec::<&Lost>::new());
+    assert_eq!(lost(&back), [&Lost::Keys], "they may be other keys");
     let half = after(Some(&whole), &observed(7, &[1, 2, 3], 2500), 500, false);
     assert_eq!(lost(&half), Vec::<&Lost>::new());
     // A handful of locks may all be released.
     let locks = after(None, &observed(7, &[1, 2, 3], 20), 12, false);
     assert_eq!(lost(&after(Some(&locks), &observed(7, &[1, 2, 3], 31), 1, false)), Vec::<&Lost>::new());
+}
+
+#[test]
+fn a_revision_that_another_process_recorded_during_the_look_is_not_lost() {
+    let newer = after(None, &observed(7, &[1, 2, 3], 105), 100, false);
+    let slow = Observed { recorded_revision: Some(100), ..observed(7, &[1, 2, 3], 101) };
+    let next = after(Some(&newer), &slow, 100, false);
+    assert_eq!((lost(&next), next.revision), (vec![], Some(105)));
+}
+
+#[test]
+fn a_member_that_returns_after_an_accepted_loss_is_doubted() {
+    let cluster = cluster();
+    let look = |observed| LookResult { cluster: &cluster, observed, keys: Some(0), now: jiff::Timestamp::UNIX_EPOCH };
+    let whole = after(None, &observed(7, &[1, 2, 3], 101), 100, false);
+    let (mut wiped, back) = (observed(7, &[1, 2, 3], 1), observed(7, &[1, 2, 3], 101));
+    (wiped.members[0].standing, wiped.members[0].revision) = (Standing::Unreachable, None);
+    assert!(whole.doubt(&look(&wiped)).loss.is_some(), "before any command has recorded the loss");
+    let accepted = LastKnown::accepted(Some(&after(Some(&whole), &wiped, 0, false)), &look(&wiped));
+    assert!(accepted.findings.is_empty() && !accepted.doubt(&look(&wiped)).exists());
+    assert_eq!(accepted.doubt(&look(&back)).loss.unwrap().away, ["etcd-1"]);
+}
+
+#[test]
+fn the_ids_from_before_each_restore_are_kept() {
+    let first = after(None, &observed(7, &[1], 101), 100, false);
+    let second = after(Some(&first), &observed(8, &[2], 90), 90, true);
+    let third = after(Some(&second), &observed(9, &[3], 90), 90, true);
+    assert_eq!((third.earlier.clusters, third.earlier.members), (vec![Id(7), Id(8)], vec![Id(1), Id(2)]));
+}
+
+#[test]
+fn a_recorded_proxy_is_ignored() {
+    let folder = tempfile::tempdir().unwrap();
+    let whole = after(None, &observed(7, &[1, 2, 3], 101), 100, false);
+    after(Some(&whole), &observed(0, &[0], 0), 100, false).write(folder.path()).unwrap();
+    assert_eq!(LastKnown::read(folder.path(), "c"), Some(whole));
+    after(None, &observed(0, &[0], 0), 100, false).write(folder.path()).unwrap();
+    assert_eq!(LastKnown::read(folder.path(), "c"), None);
 }

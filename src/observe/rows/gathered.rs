@@ -4,6 +4,7 @@ use super::{Reports, belongs, is_mute, is_not_ready, leader};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
+use crate::cluster::proxy::Proxy;
 use crate::observe::answers::{Answers, EndpointAnswers};
 use crate::observe::views::{MemberListVersion, label, views};
 use crate::observe::{Evidence, separate};
@@ -11,6 +12,9 @@ use crate::op::{EtcdAnswer, Fault, HttpAnswer};
 
 pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
     let Answers { endpoints, services, logs } = answers;
+    // The status from a proxy is that of any member behind it, and its keys may be those of one namespace.
+    let (proxies, endpoints): (Vec<_>, Vec<_>) = endpoints.into_iter().partition(EndpointAnswers::is_proxy);
+    let proxies = proxies.into_iter().map(|proxy| Proxy { serves: proxy.proves_quorum(), url: proxy.url });
     let mut views = views(&endpoints).into_iter();
     let chosen = views.next();
     let other_views = other_views(&endpoints, chosen.as_ref(), views);
@@ -48,6 +52,8 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
             downgrade_to: answering().find_map(|status| status.downgrade_to.filter(|_| belongs(status, cluster_id))),
             member_list_known,
             members: rows,
+            proxies: proxies.collect(),
+            ..Observed::default()
         },
         mute: urls(is_mute),
         not_ready: urls(is_not_ready),

@@ -219,7 +219,10 @@ impl Survey<'_> {
     }
 
     pub(super) fn after_members(&mut self, endpoint: usize) {
-        if let Some(Ok((_, members))) = &self.answers.endpoints[endpoint].members {
+        let place = &self.answers.endpoints[endpoint];
+        if let Some(Ok((_, members))) = &place.members
+            && !place.is_proxy()
+        {
             let new = members.iter().filter(|member| !self.known.contains(member));
             self.learn(new.cloned().collect());
         }

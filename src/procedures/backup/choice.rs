@@ -5,6 +5,7 @@ use crate::base::counted::counted;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
+use crate::etcd_files::lineage::{Lineage, Whose};
 use crate::etcd_files::manifest::Manifest;
 use crate::etcd_files::shelf::{Shelf, StoredBackup};
 
@@ -15,19 +16,26 @@ pub struct ClusterIdentity<'a> {
     pub peer_urls: &'a [String],
     /// IDs of its members. A restore changes them.
     pub members: &'a [Id],
+    /// The IDs from before restores and rebuilds.
+    pub lineage: Option<&'a Lineage>,
 }
 
-/// The reason to doubt that a backup belongs to this cluster as it is now. Either the backup has another cluster ID; or it has none, and its
-/// members are unknown to the inventory and the peer URLs, or none of them is still a member.
+/// The reason to doubt that a backup belongs to this cluster. Either its cluster ID is not in the lineage; or it has none, and its
+/// members are unknown to the inventory and the peer URLs, or none of them has ever been a member.
 pub fn doubt(manifest: &Manifest, cluster: &ClusterConfig, whose: ClusterIdentity<'_>) -> Option<String> {
     let name = &manifest.name;
     if let Some(own) = manifest.source.cluster_id {
-        let wanted = whose.id.filter(|wanted| *wanted != own)?;
-        let of = &manifest.cluster;
-        let before = if *of == cluster.name { ": from before it was restored, or of another one" } else { "" };
-        return Some(format!("backup {name} is of cluster {own} ({of}), not {wanted}{before}"));
+        let is_earlier = whose.lineage.is_some_and(|lineage| lineage.includes(own));
+        let wanted = whose.id.filter(|wanted| *wanted != own && !is_earlier)?;
+        return Some(format!(
+            "backup {name} is of cluster {own} ({}), not {wanted} or a known predecessor",
+            manifest.cluster
+        ));
     }
     let members = &manifest.content.members;
+    if whose.lineage.is_some_and(|lineage| lineage.has_any_member(members)) {
+        return None;
+    }
     let has_known_member = members.iter().any(|member| {
         let is_known = |url: &String| {
             let mut hosts = cluster.hosts.iter();
@@ -45,7 +53,7 @@ pub fn doubt(manifest: &Manifest, cluster: &ClusterConfig, whose: ClusterIdentit
     let why = if known.is_empty() {
         "it names no member".to_owned()
     } else if has_known_member {
-        format!("none of its members is one now, as before a restore: {}", known.join(", "))
+        format!("none of its member IDs is known in this cluster: {}", known.join(", "))
     } else {
         format!("this cluster knows none of its members: {}", known.join(", "))
     };
@@ -73,8 +81,15 @@ impl Shelf {
     /// the cluster began again without its data, and the last ones before are as empty.
     fn before(&self, kept: &StoredBackup) -> Option<&StoredBackup> {
         let own = kept.manifest.source.cluster_id;
+        let is_older = |other: &StoredBackup| {
+            other.manifest.source.cluster_id == own && other.manifest.taken < kept.manifest.taken
+        };
+        let is_first = !self.backups.iter().any(is_older);
         let earlier = self.backups.iter().filter(|other| {
-            let same = own.is_none() || other.manifest.source.cluster_id == own;
+            // A cluster that was rebuilt without its data has a new ID and the same peer URLs.
+            let is_rebuilt =
+                other.manifest.content.peer_urls().any(|url| kept.manifest.content.peer_urls().any(|own| own == url));
+            let same = own.is_none() || other.manifest.source.cluster_id == own || is_rebuilt && is_first;
             same && other.manifest.is_good() && other.manifest.taken < kept.manifest.taken
         });
         let reach = |kept: &StoredBackup| kept.manifest.content.store_revision();
@@ -159,7 +174,7 @@ mod tests {
         };
         let seen = ["http://10.9.9.9:2380".to_owned()];
         let doubted = |manifest: &Manifest, id: Option<u64>| {
-            let whose = ClusterIdentity { id: id.map(Id), peer_urls: &seen, members: &[] };
+            let whose = ClusterIdentity { id: id.map(Id), peer_urls: &seen, ..ClusterIdentity::default() };
             doubt(manifest, &cluster, whose)
         };
         for (name, url) in
@@ -177,12 +192,11 @@ mod tests {
         assert!(doubted(&other, Some(1)).unwrap().contains("is of cluster 2 (c), not 1"));
         assert_eq!(doubted(&other, None), None);
         assert_eq!(doubted(&backup(Some(1), "other", "http://elsewhere:2380"), Some(1)), None);
-        assert!(doubted(&other, Some(1)).unwrap().ends_with("from before it was restored, or of another one"));
     }
 
-    /// Typed once more after a recovery, the same file would take back all that was written since.
+    /// Another cluster may use the same host names.
     #[test]
-    fn a_backup_from_before_a_restore_is_recognised_by_its_members() {
+    fn a_backup_with_unknown_member_ids_is_doubted() {
         let cluster = cluster();
         let mut kept = holding("b", 9, 1);
         kept.manifest.source.cluster_id = None;
@@ -194,6 +208,6 @@ mod tests {
         assert_eq!(doubted(&[]), None, "no member was seen before");
         assert_eq!(doubted(&[Id(6), Id(7)]), None);
         let told = doubted(&[Id(6), Id(8)]).unwrap();
-        assert!(told.contains("none of its members is one now, as before a restore: etcd-2"), "{told}");
+        assert!(told.contains("none of its member IDs is known in this cluster: etcd-2"), "{told}");
     }
 }

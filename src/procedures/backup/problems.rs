@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::member::Id;
+use crate::etcd_files::lineage::Whose;
 use crate::etcd_files::{Manifest, Shelf};
 use crate::findings::problem::{Code, Problem, warning};
 
@@ -12,8 +12,8 @@ use crate::findings::problem::{Code, Problem, warning};
 const OLD: i64 = 25;
 
 /// Reports a missing or old verified backup, and one that is dated in the future, whose age is not judged.
-pub fn problems(shelf: &Shelf, cluster_id: Option<Id>, now: Timestamp) -> Vec<Problem> {
-    let lack = match shelf.newest_verified(cluster_id, now) {
+pub fn problems(shelf: &Shelf, whose: impl Whose, now: Timestamp) -> Vec<Problem> {
+    let lack = match shelf.newest_verified(whose, now) {
         Some(newest) if newest.manifest.is_ahead(now) => None,
         Some(newest) => too_old(now.duration_since(newest.manifest.taken).as_hours())
             .map(|age| (Code::BackupOld, format!("The newest verified backup is {age} old."))),
@@ -51,6 +51,7 @@ pub(super) fn too_old(hours: i64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::member::Id;
     use crate::etcd_files::manifest::tests::sample;
     use crate::findings::problem::Severity;
     use crate::observe::sample::assert_contains;

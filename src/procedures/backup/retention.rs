@@ -158,7 +158,7 @@ fn exempt(kept: &StoredBackup) -> Option<String> {
     let why = match kept.manifest.how {
         _ if kept.manifest.damage.is_some() => "corrupt (never pruned)",
         _ if kept.manifest.is_altered() => "derived from another backup (never pruned)",
-        _ if kept.manifest.is_suspect() => "suspect, taken during a CORRUPT alarm (never pruned)",
+        _ if kept.manifest.is_suspect() => "suspect (never pruned)",
         How::Cold => "offline backup (never pruned)",
         How::Added => "imported (never pruned)",
         How::Live if kept.manifest.verified.is_none() => "not verified (never pruned)",

@@ -22,8 +22,8 @@ use crate::cluster::observed::Standing;
 use crate::findings::Gap;
 use crate::host::service::ServiceSeen;
 use crate::observe::compare::compare;
-use crate::observe::losses::{LookResult, Lost};
-use crate::observe::record::LastKnown;
+use crate::observe::losses::LookResult;
+use crate::observe::record::{Explains, LastKnown};
 use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::step::peer_links::live;
 use crate::transport::Transport;
@@ -51,10 +51,12 @@ pub struct Request<'a> {
     pub inspected: &'a [HostAnswer],
     /// Compare the members' hashes even if nothing suggests a difference.
     pub deep: bool,
+    /// The operator accepts the current state as correct.
+    pub accept: bool,
     /// The last known state of the cluster.
     pub before: Option<&'a LastKnown>,
     /// Whether a run explains a loss since that state.
-    pub is_explained: &'a dyn Fn(&LastKnown, &Lost) -> bool,
+    pub is_explained: Explains<'a>,
     /// Called once etcd has been queried, and again whenever a host responds.
     pub progress: Option<Progress<'a>>,
 }
@@ -70,8 +72,9 @@ impl Request<'_> {
             dead: &[],
             inspected: &[],
             deep: false,
+            accept: false,
             before: None,
-            is_explained: &|_, _| false,
+            is_explained: &|_, _, _| false,
             progress: None,
         }
     }
@@ -150,9 +153,12 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
     let mut evidence = observe_with_evidence(cluster, transport, request.limit, request.depth).await;
     let voters = evidence.recall(cluster, request.before.map_or(&[][..], |record| &record.members));
     let seen = LookResult { cluster, observed: &evidence.observed, keys: evidence.keys(), now: transport.now() };
-    let record = LastKnown::after(request.before, &seen, request.is_explained);
-    evidence.lost = record.clone().filter(|record| !record.findings.is_empty());
-    evidence.compared = compare(&evidence, cluster, transport, remaining(), request.deep).await;
+    let mut record = if request.accept && seen.observed.is_identified() {
+        Some(LastKnown::accepted(request.before, &seen))
+    } else {
+        LastKnown::after(request.before, &seen, request.is_explained)
+    };
+    compare(&mut evidence, &mut record, cluster, transport, (remaining(), request.deep)).await;
     let around = Circumstances { now: transport.now(), inventory: request.inventory, voters };
     EtcdState { evidence, record, around }
 }

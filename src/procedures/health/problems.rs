@@ -15,7 +15,9 @@ mod membership;
 mod moved;
 mod names;
 mod no_quorum;
+mod proxy;
 pub(super) mod separate;
+mod sides;
 pub(crate) mod space;
 
 mod versions;
@@ -92,6 +94,9 @@ pub(super) fn all(
 ) -> Vec<CheckResult> {
     let members = &evidence.observed.members;
     let placed = |problem: Problem| CheckResult::failed(concerned::hosts(evidence, problem.code), problem);
+    if let Some(proxy) = proxy::hides_members(evidence) {
+        return vec![placed(proxy)];
+    }
     let ill = members
         .iter()
         .filter(|seen| !separate::is_reported(evidence, seen) && !losses::is_reported(evidence, seen))
@@ -126,6 +131,7 @@ pub(super) fn all(
     last.extend(learners(members));
     last.extend(old_data(evidence));
     last.extend(views(evidence));
+    last.extend(proxy::ignored(evidence));
     found.extend(last.into_iter().map(placed));
     found
 }

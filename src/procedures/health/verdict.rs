@@ -227,6 +227,7 @@ fn impaired(evidence: &Evidence, quorum: Quorum) -> bool {
     refuses
         || serves_twice
         || differs
+        || observed.doubt.open_difference().is_some()
         || evidence.lost.is_some()
         || behind
         || unhealthy

@@ -7,7 +7,7 @@ use crate::op::Observations;
 use crate::step::majority::Majority;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, observation};
 
-/// Compares the voters' hashes if a CORRUPT alarm is active. Read-only.
+/// Compares the voters' hashes during a CORRUPT alarm, after hashes have differed, and after a data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MembersCompare {
@@ -19,9 +19,9 @@ pub struct MembersCompare {
 pub const KIND: ActionKind = ActionKind::of::<MembersCompare>("members.compare").gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
-    Output::bool("alarm", "A CORRUPT alarm is active."),
+    Output::bool("alarm", "A CORRUPT alarm is active, or the voters are not verified to agree."),
     Output::list("outsiders", "The IDs of the voters that diverged from the majority or were not compared."),
-    Output::text("agreement", "`majority`, `minority` or `unknown` for the member; none without an alarm."),
+    Output::text("agreement", "`majority`, `minority`, `unknown`, or `disputed` after a loss; none without `alarm`."),
     Output::SAYS,
 ];
 
@@ -31,18 +31,16 @@ impl Action for MembersCompare {
     }
 
     fn describe(&self, _site: &Site<'_>) -> String {
-        "compare the members' hashes if a CORRUPT alarm is active".to_owned()
+        "compare the members' hashes if their data is in doubt".to_owned()
     }
 
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = seen.cluster()?;
         let Some(majority) = Majority::of(seen) else {
-            return Ok(
-                json!({ "alarm": false, "outsiders": [], "agreement": null, SAYS: "No CORRUPT alarm is active" }),
-            );
+            return Ok(json!({ "alarm": false, "outsiders": [], "agreement": null, SAYS: "The data is not in doubt" }));
         };
         let row = self.member.as_ref().map(|word| observation::member(observed, word)).transpose()?.flatten();
-        let agreement = row.and_then(|row| row.member.as_ref()).map(|member| majority.agreement(member.id));
+        let agreement = row.and_then(|row| row.member.as_ref()).map(|member| majority.mark(member.id));
         Ok(
             json!({ "alarm": true, "outsiders": majority.outsiders(), "agreement": agreement, SAYS: majority.summary() }),
         )

@@ -7,7 +7,8 @@ use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::step::majority::Majority;
 use crate::step::{Deferred, Site, observation};
 
-/// If a CORRUPT alarm is active, a member has the same hash as the majority of the voters.
+/// A member has the same hash as the majority of the voters. Checked only during a CORRUPT alarm, after hashes have
+/// differed, and after a data loss.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InMajority {
@@ -21,13 +22,13 @@ pub const KIND: ConditionKind = ConditionKind::of::<InMajority>("majority");
 impl Condition for InMajority {
     fn text(&self, _site: &Site<'_>) -> String {
         let member = self.includes.as_ref().map_or_else(|| "the leader".to_owned(), |member| member.named("member"));
-        format!("{member} holds the majority's data, if a CORRUPT alarm is active")
+        format!("{member} holds the majority's data, if the data is in doubt")
     }
 
     fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let observed = seen.cluster()?;
         let Some(majority) = Majority::of(seen) else {
-            return Ok("no CORRUPT alarm is active".to_owned());
+            return Ok("the data is not in doubt".to_owned());
         };
         let checked = match self.includes.as_ref().map(Deferred::known_text) {
             None => majority.check_leader(observed.leader),

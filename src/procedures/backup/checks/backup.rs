@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::clock::rfc3339;
 use crate::cluster::member::Id;
-use crate::etcd_files::{Manifest, Shelf};
+use crate::cluster::observed::Remembered;
+use crate::etcd_files::{Lineage, Manifest, Shelf};
 use crate::op::Observations;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -34,6 +35,10 @@ pub struct BackupIs {
     /// For a backup without a cluster ID, one of its members has one of these IDs. A restore changes all member IDs.
     #[serde(default)]
     pub of_ids: Vec<String>,
+    /// The last known state of the cluster: `cluster.known`. With it, backups from before a restore or rebuild count as this cluster's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<serde_json::Value>")]
+    pub known: Option<Remembered>,
 }
 
 pub const KIND: ConditionKind = ConditionKind::of::<BackupIs>("backup").acceptable();
@@ -46,14 +51,16 @@ impl BackupIs {
     }
 
     /// Why the backup may belong to another cluster.
-    fn another_clusters(&self, site: &Site<'_>, manifest: &Manifest) -> Option<String> {
+    fn another_clusters(&self, site: &Site<'_>, manifest: &Manifest, library: Option<&Shelf>) -> Option<String> {
         let id = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let urls = self.of_members.as_deref();
         if manifest.source.cluster_id.is_none() && urls.is_none() {
             return None;
         }
         let members: Vec<Id> = self.of_ids.iter().filter_map(|id| id.parse().ok()).collect();
-        let whose = ClusterIdentity { id, peer_urls: urls.unwrap_or_default(), members: &members };
+        let lineage = self.known.as_ref().zip(library).map(|(known, store)| Lineage::of(store, site.cluster, known));
+        let whose =
+            ClusterIdentity { id, peer_urls: urls.unwrap_or_default(), members: &members, lineage: lineage.as_ref() };
         doubt(manifest, site.cluster, whose)
     }
 
@@ -88,6 +95,7 @@ impl Condition for BackupIs {
             text.push_str(" and brings v2 data back");
         }
         match &self.of_cluster {
+            Some(_) if self.known.is_some() => text.push_str(" and of this cluster"),
             Some(id) => text.push_str(&format!(" and of cluster {id}")),
             None if self.of_members.is_some() => text.push_str(" and of this cluster"),
             None => {}
@@ -98,8 +106,8 @@ impl Condition for BackupIs {
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let name = self.is.known_text();
         let kept = if self.verified { seen.checked_backup(name) } else { seen.backup(name) };
-        // For the hint.
-        let library = self.verified.then(|| seen.library()).and_then(Result::ok);
+        // For the hint and the lineage.
+        let library = (self.verified || self.known.is_some()).then(|| seen.library()).and_then(Result::ok);
         let Some(kept) = kept? else {
             let saw = format!("there is no backup {name}");
             return refuse(saw, "etcdops backups list");
@@ -132,7 +140,7 @@ impl Condition for BackupIs {
                 format!("etcdops recover --from-backup {name}"),
             );
         }
-        if let Some(why) = self.another_clusters(site, manifest) {
+        if let Some(why) = self.another_clusters(site, manifest, library) {
             return refuse(why, "take one of this cluster: etcdops backups list");
         }
         Ok(format!("taken {}", rfc3339(manifest.taken)))
@@ -163,6 +171,7 @@ mod tests {
             of_cluster: None,
             of_members: None,
             of_ids: Vec::new(),
+            known: None,
         };
         let ours = BackupIs { of_cluster: Some("2b".to_owned()), verified: false, restorable: false, ..proved.clone() };
         let both = BackupIs { of_cluster: Some("2b".to_owned()), ..proved.clone() };
@@ -198,6 +207,7 @@ mod tests {
             of_cluster: None,
             of_members: Some(Vec::new()),
             of_ids: Vec::new(),
+            known: None,
         };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         kept.manifest.source.cluster_id = None;

@@ -15,8 +15,8 @@ use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
 
-/// Takes and verifies a snapshot from a healthy member. During a CORRUPT alarm it uses a member with the majority's
-/// hash. Without a majority, the backup is marked as suspect.
+/// Takes and verifies a snapshot from a healthy member. If the members' data is in doubt, it uses a member with the
+/// majority's hash. Without a majority, or after a data loss, the backup is marked as suspect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupTake {
@@ -59,17 +59,18 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
     })
 }
 
-/// What the operator must know about a backup that was taken during a CORRUPT alarm.
+/// What the operator must know about a backup that was taken while the data was in doubt.
 fn alarm_warning(manifest: &Manifest) -> Option<String> {
-    let from_majority = "The backup was taken during a CORRUPT alarm, from a member with the majority's hash.";
-    manifest.suspicion().or_else(|| manifest.agreement().map(|_| from_majority.to_owned()))
+    let from_majority =
+        |_| format!("The backup was taken {}, from a member with the majority's hash.", manifest.occasion());
+    manifest.suspicion().or_else(|| manifest.agreement().map(from_majority))
 }
 
-/// The end of a step's result if the backup was taken during a CORRUPT alarm.
+/// The end of a step's result if the backup was taken while the data was in doubt.
 pub(super) fn alarm_note(manifest: &Manifest) -> String {
     match (manifest.suspicion(), manifest.agreement()) {
         (Some(warning), _) => format!("; {warning}"),
-        (None, Some(_)) => "; taken during a CORRUPT alarm from a member with the majority's hash".to_owned(),
+        (None, Some(_)) => format!("; taken {} from a member with the majority's hash", manifest.occasion()),
         (None, None) => String::new(),
     }
 }
@@ -108,7 +109,7 @@ impl Action for BackupTake {
             name(site, self.purpose.as_deref()),
             &member.endpoint,
             member.host.as_deref(),
-            agreement(member),
+            majority.as_ref().zip(member.member.as_ref()).map(|(majority, member)| majority.mark(member.id)),
         ))
     }
 

@@ -9,6 +9,7 @@ use super::{Library, Plain, on_disk, shelf};
 use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
+use crate::cluster::member::Id;
 use crate::etcd_files::manifest::Encrypted;
 use crate::etcd_files::wal::Position;
 use crate::etcd_files::{Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, WantedDigests};
@@ -124,6 +125,20 @@ async fn changed(path: &Path, encrypted: &Encrypted) -> Result<Option<String>, C
         }
         Ok(_) => None,
     })
+}
+
+/// The number of restores that a manifest records.
+const MOST_RESTORES: usize = 32;
+
+/// Records in a backup's manifest that its restore created this cluster, so that every machine with the backup store knows the lineage.
+pub fn note_restore(folder: &Path, name: &str, cluster: Id) -> Result<Option<Manifest>, CallError> {
+    let Some(StoredBackup { mut manifest, .. }) = shelf::find(folder, name)? else { return Ok(None) };
+    if !manifest.restored_as.contains(&cluster) {
+        manifest.restored_as.push(cluster);
+        manifest.restored_as.drain(..manifest.restored_as.len().saturating_sub(MOST_RESTORES));
+        replace_manifest(&folder.join(name), &manifest)?;
+    }
+    Ok(Some(manifest))
 }
 
 /// Replaces the manifest, but not its owner: root may verify a backup of a user, who must be able to read it afterwards.

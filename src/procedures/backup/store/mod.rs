@@ -26,6 +26,7 @@ mod tool;
 mod unnamed_file;
 mod unpack;
 
+pub use check::note_restore;
 pub(crate) use encrypted::Plain;
 pub use keys::KeyChangeList;
 pub use off_site::sent;
@@ -173,6 +174,7 @@ impl Library {
             extracted: None,
             encrypted: None,
             salvaged: None,
+            restored_as: Vec::new(),
             verified: Some(Verified { at: now, run: run.cloned(), digest: Some(compared), boot: None }),
             damage: None,
         }

@@ -79,6 +79,10 @@ impl Transport for PreviewTransport<'_> {
         self.world.silent_for(url)
     }
 
+    fn records(&self) -> Option<&std::path::Path> {
+        self.world.records()
+    }
+
     fn now(&self) -> jiff::Timestamp {
         self.world.now()
     }

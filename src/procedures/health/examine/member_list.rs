@@ -1,5 +1,6 @@
 //! Passes on the first member list that etcd returns, so that hosts can be inspected while other queries still run.
 
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -54,6 +55,10 @@ impl Transport for MemberListTap<'_> {
 
     fn silent_for(&self, url: &str) -> Duration {
         self.transport.silent_for(url)
+    }
+
+    fn records(&self) -> Option<&Path> {
+        self.transport.records()
     }
 
     fn now(&self) -> jiff::Timestamp {

@@ -1,15 +1,79 @@
 //! Members that hold different data, and the alarm CORRUPT. The majority shows which member is wrong; the alarm may name a good one.
 
 use super::space::disarm;
-use super::{Evidence, and_list};
+use super::{Evidence, and_list, sides};
+use crate::base::clock::rfc3339;
 use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
-use crate::findings::problem::{Code, Problem, critical};
+use crate::etcd_files::Shelf;
+use crate::findings::problem::{Code, Problem, critical, notice, warning};
 use crate::observe::compare::{Comparison, EqualMembers};
-use crate::observe::losses::Lost;
+use crate::observe::hashes::voters;
+use crate::observe::losses::UnexplainedLoss;
 
 /// `raised_by`: the members that raised the alarm CORRUPT, if there is one.
 pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
+    let differs = evidence.compared.as_ref().is_some_and(Comparison::differs);
+    // A lost revision is a problem of its own, which describes the difference.
+    if raised_by.is_none() && evidence.findings().any(UnexplainedLoss::is_revision_drop) {
+        return None;
+    }
+    if raised_by.is_none() && !differs {
+        return earlier(evidence);
+    }
+    let mut problem = current(evidence, raised_by)?;
+    if let Some(hint) = sides::hint(evidence, &Shelf::default()) {
+        problem.text.push_str(" The cluster has lost data before, so the majority may be wrong.");
+        problem.hint = hint;
+    }
+    Some(problem)
+}
+
+/// A difference that an earlier command found, and that this comparison has neither confirmed nor ruled out.
+fn earlier(evidence: &Evidence) -> Option<Problem> {
+    let known = evidence.observed.doubt.difference.as_ref()?;
+    let text = format!("The members had different data at revision {} on {}.", known.revision, rfc3339(known.found));
+    let deep = etcdops("health").arg("--deep");
+    if known.accepted {
+        return Some(notice(
+            Code::DataDiffers,
+            format!("{text} This was accepted."),
+            Hint::when("To compare them again", deep),
+        ));
+    }
+    let found = evidence.compared.clone().unwrap_or_default().verified_among(&voters(&evidence.observed));
+    let found = with_names(evidence, &found);
+    let missing: Vec<&str> = found.unknown.iter().map(|(place, _)| place.as_str()).collect();
+    let why = match found.unknown.first() {
+        Some((_, why)) => format!("{} could not be compared again: {why}", and_list(&missing)),
+        None => "A member has not reached that revision yet".to_owned(),
+    };
+    let hint = Hint::text("This clears when all voters have the same hash.")
+        .line(Hint::when("To clear it without a comparison", etcdops("health").arg("--accept-state")));
+    Some(warning(Code::DataDiffers, format!("{text} {why}."), hint))
+}
+
+/// The sentence that describes the current difference, without calling any side correct.
+pub(super) fn described(evidence: &Evidence) -> Option<String> {
+    let found = with_names(evidence, evidence.compared.as_ref().filter(|found| found.differs())?);
+    let all: Vec<String> = found.groups.iter().map(|group| held(&found, group)).collect();
+    Some(format!("The members have different data {}: {}.", point(&found), all.join("; ")))
+}
+
+fn point(found: &Comparison) -> String {
+    if found.by_revision { "after the same changes".to_owned() } else { format!("at revision {}", found.revision) }
+}
+
+fn held(found: &Comparison, group: &EqualMembers) -> String {
+    let keys = counted(group.store.keys, "key", "keys");
+    let places = group.places.join(", ");
+    if found.by_revision {
+        return format!("{places} ({keys}, revision {})", group.store.revision);
+    }
+    format!("{places} ({keys}, hash {:08x})", group.store.hash)
+}
+
+fn current(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
     let alarm = raised_by.map(|by| format!("The cluster refuses all writes because of a CORRUPT alarm ({by})"));
     let found = evidence.compared.as_ref().filter(|found| !found.groups.is_empty());
     let Some(found) = found else {
@@ -48,11 +112,6 @@ pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Pr
             )
         });
     }
-    // A lost revision is a problem of its own, which names the members that still have the data.
-    let mut findings = evidence.findings();
-    if alarm.is_none() && findings.any(|finding| matches!(finding.lost, Lost::Revision { .. })) {
-        return None;
-    }
     let before = alarm.map_or_else(String::new, |alarm| format!("{alarm}. "));
     let (text, mut hint) = difference(&found, raised_by.is_some());
     if raised_by.is_some() {
@@ -83,16 +142,8 @@ fn with_names(evidence: &Evidence, found: &Comparison) -> Comparison {
 fn difference(found: &Comparison, has_alarm: bool) -> (String, Hint) {
     let cold_backup = etcdops("backup").arg("--offline");
     let restore = etcdops("recover").arg("--from-backup");
-    let at =
-        if found.by_revision { "after the same changes".to_owned() } else { format!("at revision {}", found.revision) };
-    let held = |group: &EqualMembers| {
-        let keys = counted(group.store.keys, "key", "keys");
-        let places = group.places.join(", ");
-        if found.by_revision {
-            return format!("{places} ({keys}, revision {})", group.store.revision);
-        }
-        format!("{places} ({keys}, hash {:08x})", group.store.hash)
-    };
+    let at = point(found);
+    let held = |group: &EqualMembers| held(found, group);
     let Some((most, others)) = found.majority() else {
         let all: Vec<String> = found.groups.iter().map(held).collect();
         let places = found.groups.iter().flat_map(|group| &group.places);

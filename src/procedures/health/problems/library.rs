@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::{all_are_damaged, from_backup};
+use super::{all_are_damaged, from_backup, sides};
 use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::Shelf;
 use crate::observe::Evidence;
@@ -14,6 +14,11 @@ pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf, 
         let recover = Hint::from(etcdops("recover"));
         for problem in health.problems_mut().filter(|problem| problem.hint == recover) {
             problem.hint = etcdops("recover").arg("--salvage").into();
+        }
+    }
+    if let Some((unsaved, hint)) = sides::hint(evidence, &Shelf::default()).zip(sides::hint(evidence, shelf)) {
+        for problem in health.problems_mut().filter(|problem| problem.hint == unsaved) {
+            problem.hint = hint.clone();
         }
     }
     let Some(record) = &evidence.lost else { return };

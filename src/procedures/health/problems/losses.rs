@@ -1,12 +1,12 @@
 //! Data of an earlier look that is gone, with the hosts that may still have it.
 
-use super::{Evidence, and_list, etcdctl, from_backup, subject};
+use super::{Evidence, and_list, difference, etcdctl, from_backup, sides, subject};
 use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{MemberSeen, Standing};
+use crate::cluster::observed::MemberSeen;
+use crate::etcd_files::Shelf;
 use crate::findings::problem::{Code, Problem, critical, warning};
-use crate::observe::compare::Comparison;
 use crate::observe::losses::{Lost, UnexplainedLoss};
 use crate::observe::record::LastKnown;
 use crate::procedures::health::verdict::Alert;
@@ -25,7 +25,7 @@ pub(crate) fn alert(evidence: &Evidence) -> Option<Alert> {
     record.findings.iter().find_map(|finding| match finding.lost {
         Lost::Cluster { .. } => Some(Alert::ClusterChanged),
         Lost::Revision { .. } => (!may_be_back(evidence, record)).then_some(Alert::DataLost),
-        Lost::Keys => Some(Alert::DataLost),
+        Lost::Keys => (!keys_may_be_back(evidence, record)).then_some(Alert::DataLost),
         Lost::Members { .. } => is_alone(evidence).then_some(Alert::MembersLost),
     })
 }
@@ -46,7 +46,13 @@ pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> 
 
 /// The cluster has at least as many revisions and keys as before the loss: its data was put back, or as much was written again.
 fn may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
-    record.keys.is_some() && evidence.keys() >= record.keys && evidence.observed.read_revision >= record.revision
+    let has_counters =
+        record.keys.is_some() && evidence.keys() >= record.keys && evidence.observed.read_revision >= record.revision;
+    has_counters && sides::of(evidence).is_none() && evidence.observed.doubt.difference.is_none()
+}
+
+fn keys_may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
+    evidence.keys().zip(record.keys).is_some_and(|(now, before)| now >= before / 2)
 }
 
 fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, finding: &UnexplainedLoss) -> Problem {
@@ -72,7 +78,7 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
                 finding.found,
                 still_there(evidence, finding)
             ),
-            bring_back(evidence, finding, Hint::from(etcdops("recover")).line(from_backup(None))),
+            bring_back(evidence, Hint::from(etcdops("recover")).line(from_backup(None))),
         ),
         Lost::Cluster { now } => {
             let before = record.cluster_id.map_or_else(String::new, |id| id.to_string());
@@ -84,10 +90,19 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
                     and_list(&names),
                     still_there(evidence, finding)
                 ),
-                bring_back(evidence, finding, from_backup(None)),
+                bring_back(evidence, from_backup(None)),
             )
         }
         Lost::Members { names } => members_lost(evidence, cluster, record, names),
+        Lost::Keys if keys_may_be_back(evidence, record) => warning(
+            Code::KeysLost,
+            format!(
+                "Deleted keys may have been restored. The cluster was at revision {revision}{keys} on {at}, and nearly empty on {}. It now has {}.",
+                finding.found,
+                counted(evidence.keys().unwrap_or_default(), "key", "keys")
+            ),
+            Hint::when("If the data is complete", accept_state()).line(from_backup(None)),
+        ),
         Lost::Keys => critical(
             Code::KeysLost,
             format!(
@@ -135,24 +150,19 @@ fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown
     )
 }
 
-/// Members that hold keys which the others lack.
-fn with_more(evidence: &Evidence) -> Vec<&String> {
-    evidence.compared.iter().flat_map(Comparison::with_more).collect()
-}
-
+/// The sentences about members that may still have the old data.
 fn still_there(evidence: &Evidence, finding: &UnexplainedLoss) -> String {
-    let more = with_more(evidence);
-    if !more.is_empty() {
-        let names: Vec<&str> = more.into_iter().map(String::as_str).collect();
-        return format!(
-            " {} keys that the other members lack, and may still have the old data.",
-            subject(&names, "has", "have")
-        );
+    let mut text = difference::described(evidence).map_or_else(String::new, |sentence| format!(" {sentence}"));
+    if sides::of(evidence).is_none() {
+        return text;
     }
     if finding.away.is_empty() {
-        return String::new();
+        text.push_str(" The minority may still have the old data.");
+    } else {
+        let away = subject(&finding.away, "was", "were");
+        text.push_str(&format!(" {away} unreachable when the loss was found, and may still have the old data."));
     }
-    format!(" {} unreachable at that time and may still have the old data.", subject(&finding.away, "was", "were"))
+    text
 }
 
 fn add_again(cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> Hint {
@@ -161,26 +171,7 @@ fn add_again(cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> H
     hosts.map(|host| etcdops("add-member").arg(host)).collect()
 }
 
-/// How to bring back the data of absent hosts. A host that starts while the others serve would take over their data.
-fn bring_back(evidence: &Evidence, finding: &UnexplainedLoss, otherwise: Hint) -> Hint {
-    let Some(host) = with_more(evidence).into_iter().chain(&finding.away).next() else {
-        return otherwise.line(accept());
-    };
-    let restore = Hint::when("Back up the old data", etcdops("backup").args(["--offline", host]))
-        .line(Hint::when("Restore that backup", etcdops("recover").arg("--from-backup")))
-        .line(accept());
-    let is_off = |host: &String| {
-        let seen = evidence.observed.on_host(host);
-        seen.is_none_or(|seen| seen.standing == Standing::Unreachable)
-    };
-    if !is_off(host) {
-        return restore;
-    }
-    let rows = evidence.observed.members.iter();
-    let serving = rows.filter(|seen| seen.standing != Standing::Unreachable);
-    let serving: Vec<&String> = serving.filter_map(|seen| seen.host.as_ref()).collect();
-    Hint::text(format!("Keep {} powered off until etcd is stopped on the other hosts.", and_list(&finding.away)))
-        .line(etcdops("stop").args(serving).args(["--accept", "quorum"]))
-        .line(format!("Then power on {host}."))
-        .line(restore)
+/// The choice between the sides if a member may still have the old data.
+fn bring_back(evidence: &Evidence, otherwise: Hint) -> Hint {
+    sides::hint(evidence, &Shelf::default()).unwrap_or_else(|| otherwise.line(accept()))
 }

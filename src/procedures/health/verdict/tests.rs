@@ -90,13 +90,13 @@ fn leaderless(number: u64) -> MemberSeen {
 fn evidence(quorum_proved: bool, members: Vec<MemberSeen>) -> Evidence {
     Evidence {
         observed: Observed {
-            downgrade_to: None,
             cluster_id: Some(Id(77)),
             leader: members.iter().find_map(|seen| seen.leader),
             quorum_proved,
             read_revision: quorum_proved.then_some(5),
             member_list_known: true,
             members,
+            ..Observed::default()
         },
         ..Evidence::default()
     }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Remembered;
-use crate::etcd_files::{Shelf, StoredBackup};
+use crate::etcd_files::{Lineage, Shelf, StoredBackup};
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 
 /// How a backup relates to the present cluster.
@@ -18,7 +18,7 @@ pub enum BackupStanding {
     /// It was taken before the cluster was bootstrapped again under the same ID. Its revision does not count as seen, because the operator may
     /// have accepted that loss.
     Earlier,
-    /// It is an older backup, or it may belong to another cluster.
+    /// It is an older backup, is from before a restore, or may belong to another cluster.
     Other,
 }
 
@@ -56,26 +56,29 @@ pub struct BackupCandidate<'a> {
 }
 
 impl<'a> BackupCandidate<'a> {
-    /// The newest backup with v2 data, if there is one, and the newest snapshot of this cluster. If the cluster has none, as after a restore, the
+    /// The newest backup with v2 data, if there is one, and the newest snapshot of this cluster under any of its IDs. If the cluster has none, the
     /// newest of all. Also the one that goes furthest, if the newest was taken after the cluster was bootstrapped again without its data.
     pub fn all(store: &'a Shelf, cluster: &ClusterConfig, known: &Remembered, now: Timestamp) -> Vec<Self> {
         let urls: Vec<String> = known.members.iter().flat_map(|member| member.peer_urls.clone()).collect();
         let ids: Vec<Id> = known.members.iter().map(|member| member.id).collect();
-        let identity = ClusterIdentity { id: known.cluster_id, peer_urls: &urls, members: &ids };
-        let newest = store.newest_of_any_form(known.cluster_id, now).or_else(|| store.newest_of_any_form(None, now));
+        let lineage = Lineage::of(store, cluster, known);
+        let identity =
+            ClusterIdentity { id: known.cluster_id, peer_urls: &urls, members: &ids, lineage: Some(&lineage) };
+        let newest = store.newest_of_any_form(&lineage, now).or_else(|| store.newest_of_any_form(None, now));
         let revision = |kept: &StoredBackup| kept.manifest.content.store_revision();
-        let furthest = newest.and_then(|newest| store.furthest(Some(newest.manifest.source.cluster_id?), now));
+        let same_id = newest.and_then(|newest| newest.manifest.source.cluster_id);
+        let furthest = [known.cluster_id, same_id].into_iter().flatten().filter_map(|id| store.furthest(Some(id), now));
+        let furthest =
+            furthest.filter(|kept| kept.manifest.source.cluster_id.is_some()).max_by_key(|kept| revision(kept));
         let earlier = furthest.filter(|kept| newest.is_some_and(|newest| revision(kept) > revision(newest)));
         let candidate = |kept: &'a StoredBackup| {
-            let doubt = doubt(&kept.manifest, cluster, identity);
-            let standing = match doubt {
-                _ if earlier == Some(kept) => BackupStanding::Earlier,
-                None => BackupStanding::Current,
-                Some(_) => BackupStanding::Other,
-            };
-            Self { kept, doubt, standing }
+            // The revision of a backup from before a restore says nothing about the present cluster.
+            let is_present = doubt(&kept.manifest, cluster, ClusterIdentity { lineage: None, ..identity }).is_none();
+            let standing = if is_present { BackupStanding::Current } else { BackupStanding::Other };
+            let standing = if earlier == Some(kept) { BackupStanding::Earlier } else { standing };
+            Self { kept, doubt: doubt(&kept.manifest, cluster, identity), standing }
         };
-        [store.newest_v2(known.cluster_id, now), newest, earlier].into_iter().flatten().map(candidate).collect()
+        [store.newest_v2(&lineage, now), newest, earlier].into_iter().flatten().map(candidate).collect()
     }
 
     pub fn revision(&self) -> BackupRevision {

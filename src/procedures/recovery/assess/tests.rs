@@ -37,7 +37,7 @@ fn assess<'a>(cluster: &'a ClusterConfig, copies: &'a [CopySeen], history: Histo
 }
 
 fn seen_at(revision: u64) -> History {
-    History::of(&Remembered { cluster_id: OURS, revision, members: Vec::new() })
+    History::of(&Remembered { cluster_id: OURS, revision, ..Remembered::default() })
 }
 
 #[test]

@@ -165,6 +165,7 @@ impl Strangers {
             cluster_id: self.of_cluster.as_ref().and_then(|id| id.parse().ok()),
             revision: self.revision,
             members: self.seen.clone(),
+            ..Remembered::default()
         };
         Ok(UnmanagedVoters::of(site.cluster, site.dead, &copies, &before, backup.unwrap_or_default()))
     }
@@ -225,8 +226,12 @@ mod tests {
 
     /// The voters reported without a host, and whether they could serve.
     fn loose(copy: Option<&CopySeen>, seen: &[u64], backup: &[u64], dead: &[&str]) -> (usize, bool) {
-        let before =
-            Remembered { cluster_id: (!seen.is_empty()).then_some(Id(9)), revision: 50, members: members(seen) };
+        let before = Remembered {
+            cluster_id: (!seen.is_empty()).then_some(Id(9)),
+            revision: 50,
+            members: members(seen),
+            ..Remembered::default()
+        };
         let copies = Copies { read: copy.map(|copy| ("etcd-1", copy)).into_iter().collect(), ..Copies::default() };
         let dead: Vec<String> = dead.iter().map(ToString::to_string).collect();
         let mut found = UnmanagedVoters::default();

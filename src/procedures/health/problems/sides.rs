@@ -1,0 +1,77 @@
+//! The advice if members may hold different data after a loss. The majority may be the side that lost its data, so every side is saved
+//! first, and the operator chooses.
+
+use super::{Evidence, and_list};
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::doubt::KnownLoss;
+use crate::cluster::observed::Standing;
+use crate::etcd_files::Shelf;
+use crate::observe::losses::{Lost, UnexplainedLoss};
+use crate::step::sides::Side;
+
+/// The loss that makes the majority doubtful.
+fn loss(evidence: &Evidence) -> Option<KnownLoss> {
+    let mut open =
+        evidence.findings().filter(|finding| matches!(finding.lost, Lost::Revision { .. } | Lost::Cluster { .. }));
+    open.next().map(UnexplainedLoss::known).or_else(|| evidence.observed.doubt.loss.clone())
+}
+
+/// The loss and the sides, if there is more than one side.
+pub(super) fn of(evidence: &Evidence) -> Option<(KnownLoss, Vec<Side>)> {
+    let loss = loss(evidence)?;
+    let sides = Side::all(&evidence.observed, &evidence.compared.clone().unwrap_or_default(), &loss);
+    (sides.len() > 1).then_some((loss, sides))
+}
+
+/// The backups that `store` still lacks, then one option for each side.
+pub(super) fn hint(evidence: &Evidence, store: &Shelf) -> Option<Hint> {
+    let (loss, sides) = of(evidence)?;
+    let (off, on): (Vec<&Side>, Vec<&Side>) =
+        sides.iter().filter(|side| side.backup(store, &loss).is_none()).partition(|side| is_off(evidence, side));
+    let save = |side: &&Side| {
+        Hint::when(format!("Back up {}", and_list(&side.places)), etcdops("backup").args(side.backup_arguments()))
+    };
+    let mut lines: Vec<Hint> = Vec::new();
+    let hosts: Vec<String> = off.iter().flat_map(|side| side.places.clone()).collect();
+    if !off.is_empty() {
+        // A member that starts while the others serve may be overwritten by their leader.
+        lines.push(Hint::text(format!(
+            "Keep {} powered off until etcd is stopped on the other hosts.",
+            and_list(&hosts)
+        )));
+    }
+    lines.extend(on.iter().map(save));
+    if !off.is_empty() {
+        let serving = evidence.observed.members.iter().filter(|seen| seen.standing != Standing::Unreachable);
+        let serving: Vec<&String> = serving.filter_map(|seen| seen.host.as_ref()).collect();
+        lines.push(etcdops("stop").args(serving).args(["--accept", "quorum"]).into());
+        lines.push(Hint::text(format!("Then power on {}.", and_list(&hosts))));
+        lines.extend(off.iter().map(save));
+    }
+    for side in sides.iter().filter(|side| !side.is_majority) {
+        let restore = match side.backup(store, &loss) {
+            Some(kept) => etcdops("recover").args(["--from-backup", &kept.manifest.name]),
+            None => etcdops("recover").arg("--from-copy").args(side.places.first()),
+        };
+        lines.push(Hint::when(format!("To keep the data of {}", and_list(&side.places)), restore));
+    }
+    let keep = sides.iter().find(|side| side.is_majority);
+    let keep =
+        keep.map_or_else(|| "the current data".to_owned(), |side| format!("the data of {}", and_list(&side.places)));
+    lines.push(Hint::when(format!("To keep {keep}"), etcdops("health").arg("--accept-state")));
+    if evidence.compared.as_ref().is_some_and(|found| found.differs() && found.majority().is_some()) {
+        lines.push(Hint::when("Then, for the members to replace", etcdops("health").arg("--deep")));
+    }
+    lines.into_iter().reduce(Hint::line)
+}
+
+/// Whether the side's host may be powered off, so that etcd would start with it.
+fn is_off(evidence: &Evidence, side: &Side) -> bool {
+    side.places.iter().all(|host| {
+        evidence
+            .observed
+            .on_host(host)
+            .is_none_or(|seen| seen.standing == Standing::Unreachable && evidence.service_of(seen).is_none())
+            && !evidence.observed.members.iter().any(|seen| seen.endpoint == *host)
+    })
+}

@@ -1,0 +1,77 @@
+//! The sides of a cluster whose members may hold different data after a loss, and the backups that save them.
+
+use jiff::SignedDuration;
+
+use crate::cluster::doubt::KnownLoss;
+use crate::cluster::member::Id;
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::etcd_files::{Agreement, Manifest, Shelf, StoredBackup};
+use crate::op::comparison::{Comparison, place_of};
+
+/// An offline backup is dated by the clock of its host.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
+
+/// Members that hold the same data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Side {
+    /// Hosts, or endpoints if the inventory has no host for them.
+    pub places: Vec<String>,
+    ids: Vec<Id>,
+    /// More than half of the voters are on this side, so a snapshot comes from it.
+    pub is_majority: bool,
+}
+
+impl Side {
+    /// The groups of a comparison, the largest first. A host that missed the loss is a side of its own until it is verified to be in a group.
+    pub fn all(observed: &Observed, compared: &Comparison, loss: &KnownLoss) -> Vec<Self> {
+        let row = |place: &String| observed.members.iter().find(|seen| place_of(seen) == *place);
+        // A member with a longer history agrees with the others up to their revision, but does not follow their leader.
+        let is_serving = |place: &String| row(place).is_some_and(|seen| seen.standing == Standing::Healthy);
+        let is_placed =
+            |place: &String| is_serving(place) && compared.groups.iter().any(|group| group.places.contains(place));
+        let apart: Vec<&String> = loss.away.iter().filter(|host| !is_placed(host)).collect();
+        let mut groups: Vec<Vec<String>> = compared.groups.iter().map(|group| group.places.clone()).collect();
+        if groups.is_empty() {
+            groups.push(
+                observed.members.iter().filter(|seen| seen.standing == Standing::Healthy).map(place_of).collect(),
+            );
+        }
+        for group in &mut groups {
+            group.retain(|place| !apart.contains(&place));
+        }
+        groups.retain(|group| !group.is_empty());
+        groups.extend(apart.into_iter().map(|host| vec![host.clone()]));
+        let is_voter = |seen: &&MemberSeen| seen.member.as_ref().is_some_and(|member| !member.learner);
+        let voters = observed.members.iter().filter(is_voter).count();
+        let side = |places: Vec<String>| Self {
+            ids: places.iter().filter_map(|place| Some(row(place)?.member.as_ref()?.id)).collect(),
+            is_majority: places.len() * 2 > voters && places.iter().all(is_serving),
+            places,
+        };
+        groups.into_iter().map(side).collect()
+    }
+
+    pub fn includes(&self, id: Id) -> bool {
+        self.ids.contains(&id)
+    }
+
+    /// The newest verified backup of this side from after the loss.
+    pub fn backup<'a>(&self, store: &'a Shelf, loss: &KnownLoss) -> Option<&'a StoredBackup> {
+        let saves = |manifest: &Manifest| {
+            let source = &manifest.source;
+            let skew = if source.agreement == Some(Agreement::Disputed) { CLOCK_SKEW } else { SignedDuration::ZERO };
+            let is_own = source.member_id.is_some_and(|id| self.includes(id))
+                || source.host.as_ref().is_some_and(|host| self.places.contains(host));
+            is_own && manifest.is_good() && loss.found.duration_since(manifest.taken) <= skew
+        };
+        store.backups.iter().find(|kept| saves(&kept.manifest))
+    }
+
+    /// The arguments of `etcdops backup` that save this side.
+    pub fn backup_arguments(&self) -> Vec<&str> {
+        match self.places.first() {
+            Some(host) if !self.is_majority => vec!["--offline", host],
+            _ => Vec::new(),
+        }
+    }
+}
