@@ -190,7 +190,11 @@ mod tests {
     }
 
     fn peer(proof: PeerProof, trouble: Option<&str>) -> Observation {
-        Observation::Host(HostAnswer::Peer(PeerSeen { proof, refused: false, trouble: trouble.map(str::to_owned) }))
+        Observation::Host(HostAnswer::Peer(PeerSeen {
+            proof,
+            trouble: trouble.map(str::to_owned),
+            ..PeerSeen::default()
+        }))
     }
 
     /// The answers of the hosts: this one for `b`, the requested one for the listener.
@@ -269,7 +273,12 @@ mod tests {
                 tokio::task::yield_now().await;
             }
             let trouble = Some("Connection refused".to_owned());
-            Observation::Host(HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, refused: true, trouble }))
+            Observation::Host(HostAnswer::Peer(PeerSeen {
+                proof: PeerProof::Tcp,
+                refused: true,
+                trouble,
+                ..PeerSeen::default()
+            }))
         })
         .await;
         (seen.remove(1), attempts.get())
@@ -312,7 +321,11 @@ mod tests {
                 }
                 tokio::task::yield_now().await;
             }
-            Observation::Host(HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, refused: true, trouble: None }))
+            Observation::Host(HostAnswer::Peer(PeerSeen {
+                proof: PeerProof::Tcp,
+                refused: true,
+                ..PeerSeen::default()
+            }))
         });
         let clock = async {
             loop {

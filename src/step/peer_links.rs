@@ -41,6 +41,17 @@ pub fn peer_urls(seen: &MemberSeen) -> &[String] {
     seen.member.as_ref().map_or(&[], |member| &member.peer_urls)
 }
 
+pub fn is_loopback(url: &str) -> bool {
+    parse_url(url).is_some_and(|place| place.is_loopback())
+}
+
+/// The peer URL in a host's settings, unless it is a loopback URL.
+pub fn configured_url(service: &ServiceSeen) -> Option<&str> {
+    let mut urls =
+        service.setting("initial-advertise-peer-urls")?.split(',').map(|url| url.trim().trim_end_matches('/'));
+    urls.find(|url| parse_url(url).is_some_and(|place| !place.is_loopback()))
+}
+
 /// A connection that failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {

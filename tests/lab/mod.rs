@@ -23,6 +23,7 @@ mod newcomer;
 mod next_start;
 mod old_data;
 mod packages;
+mod peer_links;
 mod peers;
 mod places;
 mod pods;

@@ -1,8 +1,9 @@
 //! What both sides of the proof of a connection between members have in common.
 
+use super::peer_probe::Probe;
 use super::script::Values;
 use crate::base::frame::Frame;
-use crate::host::service::ServiceSeen;
+use crate::host::service::{LinkFault, PeerReply, ServiceSeen};
 
 /// How far a connection between two peers was proved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub struct PeerSeen {
     pub refused: bool,
     /// Why the connection does not work.
     pub trouble: Option<String>,
+    /// A running etcd completed the TLS handshake, and then failed the request in this way.
+    pub after_handshake: Option<LinkFault>,
 }
 
 pub(super) fn read(records: &Frame) -> PeerSeen {
@@ -33,7 +36,11 @@ pub(super) fn read(records: &Frame) -> PeerSeen {
         Some("there") => PeerProof::There,
         _ => PeerProof::None,
     };
-    PeerSeen { proof, refused: records.yes("refused"), trouble: records.text("trouble") }
+    let after_handshake = match records.text("request").and_then(|text| Some(Probe::parse(&text)?.reply(true))) {
+        Some(PeerReply::Failed(fault @ (LinkFault::SourceAddress(_) | LinkFault::Rejected))) => Some(fault),
+        _ => None,
+    };
+    PeerSeen { proof, refused: records.yes("refused"), trouble: records.text("trouble"), after_handshake }
 }
 
 /// The shell variables with which a script proves a connection as the host's etcd would make it.

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::peer;
-use super::script::{PEER, Script, Values};
+use super::script::{PEER, PEER_PROBE, Script, Values};
 use super::{Inspection, Op, PeerSeen, Query};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -33,7 +33,7 @@ impl Op for PeerReach {
     fn script(&self, _host: &Host) -> Result<Script, String> {
         let Self { address, port, .. } = self;
         let target = if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") };
-        Ok(Script::new(&[PEER, FUNCTIONS], "op_peer_reach")
+        Ok(Script::new(&[PEER, PEER_PROBE, FUNCTIONS], "op_peer_reach")
             .with("address", address)
             .with("port", port)
             .with("target", target)

@@ -56,6 +56,13 @@ leads_here() {
   done
   return 1
 }
+# etcd compares the source address with the client's certificate after the handshake, and closes the connection if they differ.
+# Only a response shows that it accepts this host.
+request_from_member() {
+  case $out in *etcdserver* | *noisrev/* | *'verify error'* | *' alert '*) return ;; esac
+  [ "$good" = yes ] || [ "$why" = 'the handshake did not end' ] || return 0
+  (scheme=https longest=4; probe_peer; put request "$tool $code $out")
+}
 op_peer_reach() {
   all_usable
   ! leads_here || trouble 'its own etcd answers there'
@@ -73,6 +80,7 @@ op_peer_reach() {
     sleep 0.03
   done
   put proof $proof
+  [ "$proof" != tls ] || [ "$patient" = yes ] || request_from_member
   [ "$refused" = no ] || put refused yes
   [ "$good" = yes ] || { [ "$code" != 124 ] || why='no answer in time'; put trouble "$why"; }
 }

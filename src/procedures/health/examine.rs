@@ -14,7 +14,7 @@ use self::hosts::Inspection;
 pub use self::hosts::{HostAnswer, host_gap};
 use self::member_list::MemberListTap;
 use super::verdict::{Circumstances, Health, verdict};
-use super::{data_disks, next_start, peer_links};
+use super::{data_disks, next_start, package_defaults, peer_links};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -177,6 +177,7 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> 
     let (links, results) = peer_links::check(cluster, observed, &hosts);
     health.report.links = links;
     health.report.add(results);
+    health.report.add(package_defaults::check(&evidence, &hosts));
     peer_links::drop_symptoms(observed, &mut health.report);
     coverage::complete(&mut health, &evidence, &hosts, &gaps);
     (evidence, health)
@@ -184,9 +185,11 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> 
 
 /// Adds the services of unhealthy members, which explain their state. A brief query does not collect them.
 fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceSeen)]) -> Evidence {
+    // The remedy for a split cluster needs the settings of the member that is kept.
+    let is_split = evidence.separate.iter().any(|separate| separate.twin);
     for (host, service) in hosts {
         let is_unhealthy = evidence.observed.on_host(host).is_some_and(|seen| seen.standing != Standing::Healthy);
-        if is_unhealthy && !matches!(evidence.services.get(host), Some(Ok(_))) {
+        if (is_unhealthy || is_split) && !matches!(evidence.services.get(host), Some(Ok(_))) {
             evidence.services.insert(host.clone(), Ok(service.clone()));
         }
     }

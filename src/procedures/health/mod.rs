@@ -12,6 +12,7 @@ pub mod leftovers;
 pub mod log_levels;
 pub mod next_start;
 pub mod notes;
+mod package_defaults;
 pub mod peer_links;
 pub mod problems;
 pub mod summary;

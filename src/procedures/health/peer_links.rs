@@ -59,14 +59,29 @@ pub fn check(
     (links, results)
 }
 
-/// Removes the problems that only say that a member has no leader, if a broken link explains that.
+/// Keeps one problem for each cause. A broken link replaces the problem that only says that a member has no leader, and
+/// gives way to the wrong setting that breaks it.
 pub fn drop_symptoms(observed: &Observed, report: &mut Report) {
-    let cut_off: Vec<&str> =
-        live(observed).filter(|seen| is_cut_off(observed, &report.links, seen)).map(name).collect();
+    let cut_off = live(observed).filter(|seen| is_cut_off(observed, &report.links, seen));
+    let cut_off: Vec<String> = cut_off.map(|seen| name(seen).to_owned()).collect();
+    let has_wrong_url = |result: &&CheckResult| code(result) == Some(Code::PeerUrlWrong);
+    let wrong_url: Vec<String> =
+        report.results.iter().filter(has_wrong_url).flat_map(|result| result.hosts.clone()).collect();
     report.results.retain(|result| {
-        let is_symptom = matches!(&result.outcome, Outcome::Failed(problem) if problem.code == Code::MemberUnhealthy);
-        !is_symptom || result.hosts.is_empty() || !result.hosts.iter().all(|host| cut_off.contains(&host.as_str()))
+        let explained = match code(result) {
+            Some(Code::MemberUnhealthy) => &cut_off,
+            Some(Code::PeerLinkDown) => &wrong_url,
+            _ => return true,
+        };
+        result.hosts.is_empty() || !result.hosts.iter().all(|host| explained.contains(host))
     });
+}
+
+fn code(result: &CheckResult) -> Option<Code> {
+    match &result.outcome {
+        Outcome::Failed(problem) => Some(problem.code),
+        Outcome::Passed | Outcome::NotChecked(_) => None,
+    }
 }
 
 /// Whether a broken link to the leader explains why this member is unhealthy.
@@ -196,8 +211,11 @@ impl Survey<'_> {
                 "Raft still works over the opposite direction, but snapshots and lease renewals can fail.".to_owned(),
             );
         }
-        let (code, hosts) =
-            if isolated.is_empty() { (Code::PeerLinkDown, &involved) } else { (Code::MemberIsolated, &isolated) };
+        let (code, hosts) = match group.first().map(|link| family(link)) {
+            _ if !isolated.is_empty() => (Code::MemberIsolated, isolated),
+            Some(Family::Listener(member)) => (Code::PeerLinkDown, vec![member]),
+            _ => (Code::PeerLinkDown, involved),
+        };
         CheckResult {
             check: Check::PeerLinks,
             hosts: hosts.iter().map(ToString::to_string).collect(),

@@ -93,6 +93,9 @@ impl Condition for ServiceIs {
         }
         match (self.running, service.why_not_stopped()) {
             (Some(true), _) if !service.is_active() => return not(format!("unit is {}", service.active)),
+            (Some(false), Some(why)) if service.is_active() && seen.cluster().is_ok_and(|now| now.is_new_on(host)) => {
+                return refuse(format!("{host}: may still be running: {why}"), format!("etcdops stop {host}"));
+            }
             (Some(false), Some(why)) => return not(format!("may still be running: {why}")),
             _ => {}
         }

@@ -8,6 +8,7 @@ use crate::cluster::observed::MemberSeen;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::separate::SeparateCluster;
 use crate::procedures::health::verdict::Alert;
+use crate::step::peer_links::configured_url;
 
 /// Whether a problem of this module is about this row.
 pub(super) fn is_reported(evidence: &Evidence, seen: &MemberSeen) -> bool {
@@ -106,7 +107,8 @@ fn split(evidence: &Evidence, cluster: &ClusterConfig, twins: &[&SeparateCluster
         return critical(Code::SplitBrain, text, hint);
     };
     let mut steps = vec![etcdops("stop").args(&hosts)];
-    let peer_url = cluster.host(kept).and_then(|host| host.peer_url.as_ref());
+    let configured = || configured_url(evidence.services.get(kept)?.as_ref().ok()?);
+    let peer_url = cluster.host(kept).and_then(|host| host.peer_url.as_deref()).or_else(configured);
     steps.extend(peer_url.map(|url| etcdops("update-member").args([kept, "--peer-url", url])));
     steps.extend(hosts.iter().map(|host| etcdops("add-member").arg(host)));
     let steps: Hint = steps.into_iter().collect();

@@ -2,11 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::etcdops;
+use crate::cluster::host::Shell;
 use crate::cluster::inventory::address::parse_url;
+use crate::host::service::LinkFault;
 use crate::op::host::{PeerProof, PeerSeen};
 use crate::op::{self, Observations};
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
+use crate::step::peer_links::{closed_after_handshake, configured_url, is_loopback, source_address_hint};
 
 /// The members and a new host reach each other's peer ports, with the certificates that etcd will use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -57,6 +61,7 @@ impl From<String> for NoPaths {
 struct PeerPath<'a> {
     from: &'a str,
     to: String,
+    url: String,
     address: String,
     port: u16,
     tls: bool,
@@ -76,6 +81,7 @@ impl Peers {
             Ok::<_, String>(PeerPath {
                 from,
                 to: to.to_owned(),
+                url: url.to_owned(),
                 address: place.host,
                 port: place.port,
                 tls: place.is_https,
@@ -118,6 +124,34 @@ impl Peers {
                 self.and
             )
         })
+    }
+
+    /// The refusal if the failed connections have a cause that the error of a single one does not show.
+    fn known_cause(
+        &self,
+        site: &Site<'_>,
+        seen: &Observations,
+        reached: &[(&PeerPath<'_>, &PeerSeen)],
+    ) -> Option<Verdict> {
+        for (path, result) in reached {
+            let (from, to, url) = (path.from, &path.to, &path.url);
+            if let Some(LinkFault::SourceAddress(address)) = result.after_handshake {
+                let saw = format!("{from} cannot reach {to} at {url}. {}", closed_after_handshake(from, address));
+                return Some(refuse(saw.trim_end_matches('.'), source_address_hint(from)));
+            }
+            let remote = site.cluster.host(to).filter(|host| host.shell != Shell::Local && *to != self.and);
+            if let Some(host) = remote.filter(|_| result.trouble.is_some() && is_loopback(url)) {
+                let in_inventory = host.peer_url.as_deref().filter(|url| !is_loopback(url));
+                let update = etcdops("update-member").args([to.as_str(), "--peer-url"]);
+                let update = match in_inventory.or_else(|| configured_url(seen.service(to).ok()?)) {
+                    Some(url) => update.arg(url),
+                    None => update.placeholder("URL"),
+                };
+                let saw = format!("{to} is registered with the loopback peer URL {url}, which {from} cannot reach");
+                return Some(refuse(saw, update.to_string()));
+            }
+        }
+        None
     }
 
     /// How the connections were proved, for the message.
@@ -207,6 +241,9 @@ impl Condition for Peers {
                 None => Ok(proof),
             };
         }
+        if let Some(refusal) = self.known_cause(site, seen, &reached) {
+            return refusal;
+        }
         let says = |words: &str| closed.iter().any(|one| one.contains(words));
         let hint = if says("its own etcd answers there") {
             "the peer URL points to another member. Use the address at which the others reach this member"
@@ -225,7 +262,7 @@ impl PeerPath<'_> {
     }
 
     fn trouble(&self, seen: &PeerSeen, listening: &PeerSeen, silent: bool) -> Option<String> {
-        let why = seen.trouble.as_ref()?;
+        let why = seen.trouble.as_deref().or_else(|| seen.after_handshake.as_ref().map(LinkFault::summary))?;
         // If nothing listens there, a refused connection proves that packets arrive.
         let nothing_listens = if self.to_new { listening.proof == PeerProof::None } else { silent };
         if nothing_listens && seen.refused {
@@ -250,6 +287,7 @@ mod tests {
             proof,
             refused: trouble == Some("Connection refused"),
             trouble: trouble.map(str::to_owned),
+            after_handshake: None,
         }))
     }
 
@@ -275,6 +313,17 @@ mod tests {
             verdict = Some(condition.judged(&site, seen));
         });
         verdict.unwrap()
+    }
+
+    #[test]
+    fn a_member_that_rejects_the_source_address_is_found() {
+        let fault = crate::host::service::LinkFault::SourceAddress("10.0.0.114".parse().ok());
+        let closed = PeerSeen { proof: PeerProof::Tls, after_handshake: Some(fault), ..PeerSeen::default() };
+        let good = || seen(PeerProof::Tls, None);
+        let Err(Unmet::No { saw, .. }) = judged(&[good(), Observation::Host(HostAnswer::Peer(closed)), good()]) else {
+            panic!("the new member could not fetch the member list");
+        };
+        assert!(saw.contains("certificate of etcd-4 does not cover the source address 10.0.0.114"), "{saw}");
     }
 
     #[test]

@@ -1,0 +1,77 @@
+//! Broken peer links that open connections hide, on real hosts with TLS.
+
+use serde_json::Value;
+
+use crate::support::lab::Lab;
+
+/// The exit code of a command, and its output on one line.
+fn run(lab: &Lab, arguments: &[&str]) -> (Option<i32>, String) {
+    let done = lab.etcdops(arguments);
+    let output = format!("{} {}", done.stdout, done.stderr);
+    (done.code, output.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+/// The texts of the problems with peer links.
+fn link_problems(lab: &Lab) -> Vec<String> {
+    let health = lab.etcdops(&["health", "-o", "json", "--timeout", "30s"]);
+    let document: Value = serde_json::from_str(&health.stdout).unwrap_or_else(|_| panic!("{health:#?}"));
+    let is_link = |problem: &&Value| problem["code"] == "peer-link-down" || problem["code"] == "member-isolated";
+    let problems = document["problems"].as_array().unwrap().iter().filter(is_link);
+    problems.map(|problem| problem["text"].as_str().unwrap().to_owned()).collect()
+}
+
+#[track_caller]
+fn assert_one_problem(lab: &Lab, text: &str) {
+    let problems = link_problems(lab);
+    assert!(problems.len() == 1 && problems[0].contains(text), "{problems:#?}");
+}
+
+fn block_new_connections(lab: &Lab, host: &str, from: &str) {
+    let rule = format!("ip saddr {from} tcp dport 2380 tcp flags syn drop");
+    lab.exec(host, &format!("nft 'table ip new {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}'"));
+}
+
+fn pids(lab: &Lab) -> [String; 3] {
+    ["etcd-1", "etcd-2", "etcd-3"].map(|host| lab.exec(host, "pidof etcd"))
+}
+
+#[test]
+fn hidden_link_faults_are_named_and_cause_no_outage() {
+    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--tls"]) else {
+        return;
+    };
+    lab.etcdctl(&["put", "key", "kept"]);
+    let rejected = || lab.exec("etcd-1", "journalctl -u etcd | grep -c 'rejected connection'; true");
+    let (before, rejected_before) = (pids(&lab), rejected());
+    assert_eq!(link_problems(&lab), Vec::<String>::new());
+    assert_eq!(rejected(), rejected_before, "the test connections are not logged");
+
+    block_new_connections(&lab, "etcd-2", "10.77.0.13");
+    block_new_connections(&lab, "etcd-3", "10.77.0.12");
+    assert_one_problem(&lab, "etcd-2 and etcd-3 cannot reach each other on port 2380");
+    let (code, output) = run(&lab, &["stop", "etcd-1", "--yes"]);
+    assert_eq!(code, Some(3), "{output}");
+    assert!(output.contains("cannot reach each other"), "{output}");
+    for host in ["etcd-2", "etcd-3"] {
+        lab.exec(host, "nft delete table ip new");
+    }
+
+    // etcd keeps the CA that it read at its start.
+    lab.exec("etcd-2", "cd /etc/etcd/pki; cp ca.crt /root; openssl req -x509 -newkey ed25519 -nodes -keyout /dev/null -out ca.crt -subj /CN=other 2>&1");
+    assert_one_problem(&lab, "etcd-2 would not rejoin");
+    let (code, output) = run(&lab, &["restart", "etcd-2", "--yes"]);
+    assert_eq!(code, Some(3), "{output}");
+    lab.exec("etcd-2", "cat /root/ca.crt >/etc/etcd/pki/ca.crt");
+
+    // The new host connects from an address that its certificate does not have.
+    lab.exec("etcd-4", "ip addr add 10.77.0.114/24 dev eth0; ip route replace 10.77.0.0/24 dev eth0 src 10.77.0.114");
+    let (code, output) = run(&lab, &["add-member", "etcd-4", "--no-backup", "--yes"]);
+    assert_eq!(code, Some(3), "{output}");
+    assert!(output.contains("source address 10.77.0.114"), "{output}");
+
+    assert_eq!(pids(&lab), before, "no member was restarted");
+    assert_eq!(lab.etcdctl(&["member", "list"]).lines().count(), 3);
+    let (code, output) = run(&lab, &["restart", "etcd-2", "--yes"]);
+    assert_eq!(code, Some(0), "{output}");
+    assert_eq!(lab.etcdctl(&["get", "key", "--print-value-only"]).trim(), "kept");
+}
