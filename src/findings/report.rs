@@ -87,7 +87,7 @@ impl Report {
     }
 
     /// The problems that the checks found.
-    pub fn problems(&self) -> impl Iterator<Item = &Problem> {
+    pub fn problems(&self) -> impl Iterator<Item = &Problem> + Clone {
         self.results.iter().filter_map(|result| match &result.outcome {
             Outcome::Failed(problem) => Some(problem),
             Outcome::Passed | Outcome::NotChecked(_) => None,
