@@ -57,7 +57,7 @@ fn cells(copy: &CopySeen, verbose: bool) -> Vec<Cell> {
     let words = [Some(state), role.filter(|_| copy.there), running, copy.fenced.then_some("fenced")];
     let mut cells = vec![Cell::toned(words.into_iter().flatten().collect::<Vec<_>>().join(", "), tone)];
     if copy.there {
-        cells.push(Cell::new(copy.reaches().to_string()));
+        cells.push(Cell::new(revision(copy)));
     }
     if copy.there && verbose {
         cells.push(Cell::new(copy.member.map(|id| id.to_string()).unwrap_or_default()));
@@ -65,6 +65,15 @@ fn cells(copy: &CopySeen, verbose: bool) -> Vec<Cell> {
             .extend([copy.committed(), copy.uncommitted(), copy.last_term].map(|number| Cell::new(number.to_string())));
     }
     cells
+}
+
+/// A range if the WAL has requests that the database lacks, because not every request creates a revision.
+fn revision(copy: &CopySeen) -> String {
+    match copy.store_revision().zip(copy.revision_after_start()) {
+        None => "unknown".to_owned(),
+        Some((stored, at_most)) if stored < at_most => format!("{stored}-{at_most}"),
+        Some((stored, _)) => stored.to_string(),
+    }
 }
 
 fn notes(copy: Result<&CopySeen, &CallError>, verbose: bool) -> Vec<String> {
@@ -86,7 +95,16 @@ fn notes(copy: Result<&CopySeen, &CallError>, verbose: bool) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::natural_order;
+    use super::{CopySeen, natural_order, revision};
+
+    #[test]
+    fn requests_in_the_wal_are_not_shown_as_revisions() {
+        let unreadable = CopySeen { there: true, commit: 1010, unapplied: 1004, ..CopySeen::default() };
+        assert_eq!(revision(&unreadable), "unknown");
+        let behind = CopySeen { revision: 616, consistent_index: 900, unapplied: 65, ..unreadable };
+        assert_eq!(revision(&behind), "616-681");
+        assert_eq!(revision(&CopySeen { unapplied: 0, ..behind }), "616");
+    }
 
     #[test]
     fn hosts_are_sorted_by_name_and_number() {

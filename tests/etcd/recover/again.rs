@@ -141,6 +141,16 @@ fn the_menu_leads_to_the_plan_of_the_chosen_option() {
     assert!(shown.contains(&format!("from backup {}", play.backups()[0])), "{shown}");
 }
 
+/// etcd reports revision 1 for a database that stores revision 0, which must not look like a rollback.
+#[test]
+fn a_stopped_cluster_that_never_had_a_key_is_started() {
+    let play = Play::up();
+    let _ = play.run(&["health"]).code(0);
+    let _ = play.run(&["stop", "etcd-1", "etcd-2", "etcd-3", "--accept", "quorum", "--yes"]).code(0);
+    let _ = play.run(&["recover", "--start", "--yes"]).code(0);
+    wait_until("the cluster is healthy", || play.run(&["health"]).code == 0);
+}
+
 /// A member was stopped for a reason. The copy is also taken without a quorum, and none of it stays on the host.
 #[test]
 fn a_cold_copy_of_a_stopped_member_starts_nothing() {

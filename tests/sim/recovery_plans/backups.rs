@@ -88,3 +88,33 @@ fn a_backup_that_was_just_made_from_a_stopped_member_loses_nothing() {
     }
     assert_eq!(lost(), DataLoss::None);
 }
+
+#[test]
+fn a_copy_whose_wal_was_replayed_loses_no_writes() {
+    let (world, cluster) = backed_up(V35);
+    for host in ["etcd-1", "etcd-2", "etcd-3"] {
+        world.stop_etcd(host);
+    }
+    let planned = |extracted: Extracted| {
+        world.change_backups(|all| all[0].manifest.extracted = Some(extracted));
+        Asked { parameters: json!({"copy_of": "etcd-1"}), ..Asked::default() }.planned(&world, &cluster)
+    };
+    let replayed = planned(Extracted { applied_entries: 3, ..Extracted::default() });
+    assert_eq!(replayed.summary.data_loss, None);
+    assert!(loss(&replayed).contains("no history"), "{}", loss(&replayed));
+    assert!(planned(Extracted { missing_entries: 3, ..Extracted::default() }).summary.data_loss.is_some());
+}
+
+#[test]
+fn a_restore_with_authentication_disabled_says_so_and_how_to_enable_it_again() {
+    let (world, cluster) = backed_up(V35);
+    let disabled = Extracted { auth_disabled: true, ..Extracted::default() };
+    world.change_backups(|all| all[0].manifest.extracted = Some(disabled));
+    assert!(Asked::default().plan(&world, &cluster).is_err(), "it must be named");
+    let plan = Asked { parameters: json!({"backup": "own"}), ..Asked::default() }.planned(&world, &cluster);
+    assert!(loss(&plan).contains("accepts any client"), "{}", loss(&plan));
+    let steps = afterwards(&plan);
+    let first: Vec<&str> = steps.lines().take(3).collect();
+    assert!(first[0].ends_with("user passwd root") && first[1].ends_with("auth enable"), "{steps}");
+    assert!(first[2].contains("password_file"), "{steps}");
+}

@@ -109,6 +109,12 @@ impl Restoration<'_> {
         let entries = self.units().map(|(service, site)| as_member(service, &site));
         let loss = self.loss();
         let mut briefing = Briefing::new(self.site, &self.remains, &loss);
+        // These apply to the backup even if they are no loss.
+        let of_backup = self.remains.backup_loss(self.site, &self.wanted.known, self.backup);
+        let stated = loss.warnings();
+        for warning in of_backup.warnings().into_iter().filter(|warning| !stated.contains(warning)) {
+            briefing.warn(warning);
+        }
         self.warnings(&mut briefing, lent);
         self.next_steps(&mut briefing);
         briefing.add_to(json!({
@@ -195,7 +201,12 @@ impl Restoration<'_> {
         let Some(copy) = host.and_then(|host| assessment.copies().on(host)) else { return of_backup };
         let mut loss = assessment.restore_loss(copy);
         loss.revisions = loss.revisions.max(of_backup.revisions);
-        let still_applies = |other: &OtherLoss| matches!(other, OtherLoss::V2Data | OtherLoss::IncompleteBackup(_));
+        // A database without history, or with fewer keys than an earlier backup, still has every write of its host.
+        let extracted = self.backup.manifest.extracted.as_ref();
+        let lacks_writes = extracted.is_some_and(|made| made.missing_entries + made.uncertain_entries > 0);
+        let still_applies = |other: &OtherLoss| {
+            *other == OtherLoss::V2Data || lacks_writes && matches!(other, OtherLoss::IncompleteBackup(_))
+        };
         loss.other.extend(of_backup.other.into_iter().filter(still_applies));
         loss
     }
