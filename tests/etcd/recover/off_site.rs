@@ -37,4 +37,7 @@ fn the_cluster_comes_back_from_a_copy_when_the_library_is_lost() {
         .says(&["Fetched backup ", " from s3://etcd-backups/etcd/playground/"]);
     let keys = play.control(&["get", "--prefix", "", "--keys-only"]);
     assert_eq!((keys.trim(), play.run(&["health"]).code), ("early", 0));
+    let health = play.json(&["health"]);
+    let problems = health["problems"].as_array().unwrap();
+    assert!(problems.iter().all(|problem| problem["code"] != "off-site-copy-missing"), "{health:#}");
 }

@@ -53,13 +53,30 @@ impl Library {
                 known.failed = Some(Failed { at: clock::now(), why: error.message.clone() });
                 failed.get_or_insert(error);
             }
-            // Places that the inventory no longer names are forgotten.
-            sent.places.retain(|to, _| self.off_site.iter().any(|place| place.to == *to));
-            SENT_SCHEMA.clone_into(&mut sent.schema);
-            let text = serde_json::to_vec_pretty(&sent).unwrap_or_default();
-            write_private(&self.folder.join(RECORD), &text).map_err(|error| on_disk("record the copies", &error))?;
+            self.record(sent)?;
         }
         failed.map_or(Ok(()), Err)
+    }
+
+    /// Saves the record of copies. The caller holds the lock.
+    fn record(&self, mut sent: Sent) -> Result<(), CallError> {
+        // Places that the inventory no longer names are forgotten.
+        sent.places.retain(|to, _| self.off_site.iter().any(|place| place.to == *to));
+        SENT_SCHEMA.clone_into(&mut sent.schema);
+        let text = serde_json::to_vec_pretty(&sent).unwrap_or_default();
+        write_private(&self.folder.join(RECORD), &text).map_err(|error| on_disk("record the copies", &error))
+    }
+
+    /// Records that a place has this backup. A machine that has lost its backup store knows of no copies otherwise.
+    async fn record_fetched(&self, place: &OffSite, manifest: &Manifest, watch: &dyn Watch) -> Result<(), CallError> {
+        let _lock = self.lock(watch).await?;
+        let mut sent = sent(&self.folder);
+        let known = sent.places.entry(place.to.clone()).or_default();
+        if !known.backups.contains(&manifest.name) {
+            known.backups.push(manifest.name.clone());
+        }
+        known.newest = known.newest.max(Some(manifest.taken));
+        self.record(sent)
     }
 
     /// Updates one place and its `record`. A backup that is damaged here does not stop the others, and nothing is deleted before all copies
@@ -168,7 +185,13 @@ impl Library {
         let mut failed = None;
         for place in &self.off_site {
             match self.bring_from(place, name, watch).await {
-                Ok(Some(kept)) => return Ok(kept),
+                Ok(Some(kept)) => {
+                    // The record only informs `health`, and must not stop a recovery.
+                    if let Err(error) = self.record_fetched(place, &kept.manifest, watch).await {
+                        watch.line(&error.to_string());
+                    }
+                    return Ok(kept);
+                }
                 Ok(None) => {}
                 Err(error) => _ = failed.get_or_insert(error),
             }
