@@ -268,6 +268,19 @@ fn hosts_that_the_inventory_lacks_are_one_line() {
 }
 
 #[test]
+fn a_member_that_never_started_is_not_said_to_run_on_an_unknown_host() {
+    let mut unstarted = MemberSeen { host: None, standing: Standing::Unreachable, ..row(4) };
+    let member = unstarted.member.as_mut().unwrap();
+    (member.name, member.client_urls) = (String::new(), Vec::new());
+    let mut cluster = cluster();
+    cluster.hosts.push(crate::cluster::host::Host::named("h1"));
+    let health = judge_in(&cluster, &evidence(true, vec![row(1), row(2), row(3), unstarted]));
+    let unknown_host = crate::findings::problem::Code::MemberNotInInventory;
+    assert!(health.problems().iter().all(|problem| problem.code != unknown_host), "{}", hints(&health));
+    assert!(hints(&health).contains("etcdops remove-member"), "{}", hints(&health));
+}
+
+#[test]
 fn a_learner_that_was_not_promoted_is_a_notice() {
     let mut learner = row(4);
     learner.member.as_mut().unwrap().learner = true;
