@@ -72,7 +72,8 @@ fn add_urls(
     }
     let hears_peers = |urls: &str| own.iter().all(|at| AdvertisedUrl::by_peers(at).is_served_by(Some(urls)));
     if seen.value("listen-peer-urls").is_none_or(|urls| lacks_tls(urls, own[0]) || exact && !hears_peers(urls)) {
-        default_to("listen-peer-urls", listen_urls(&own)?);
+        let same_addresses = seen.value("listen-peer-urls").map(with_tls).filter(|urls| exact && hears_peers(urls));
+        default_to("listen-peer-urls", same_addresses.map_or_else(|| listen_urls(&own), Ok)?);
     }
     let client = site.host.and_then(|host| host.client_url.as_deref());
     let Some(client) = client.map(|url| url.trim_end_matches('/')) else {
@@ -81,7 +82,8 @@ fn add_urls(
     let hears_clients = |urls: &str| AdvertisedUrl::by_clients(client, false).is_served_by(Some(urls));
     let kept = seen.value("listen-client-urls");
     let kept = kept.filter(|urls| !lacks_tls(urls, client) && (!exact || hears_clients(urls)));
-    let listens = kept.map_or_else(|| listen_urls(&[client]), |urls| Ok(urls.to_owned()))?;
+    let same_addresses = seen.value("listen-client-urls").map(with_tls).filter(|urls| exact && hears_clients(urls));
+    let listens = kept.map(str::to_owned).or(same_addresses).map_or_else(|| listen_urls(&[client]), Ok)?;
     if kept.is_none() {
         default_to("listen-client-urls", listens.clone());
     }
@@ -146,6 +148,11 @@ fn with_name(members: &str, own: &str) -> String {
 /// The URL uses TLS, but etcd is set to listen without it.
 fn lacks_tls(listens: &str, url: &str) -> bool {
     url.starts_with("https:") && !listens.contains("https:")
+}
+
+/// The same listen addresses with TLS. Adding TLS must not expose etcd on more interfaces.
+fn with_tls(listens: &str) -> String {
+    listens.replace("http://", "https://")
 }
 
 /// The host advertises a URL without TLS, but etcd will answer other machines with TLS only.
@@ -301,5 +308,7 @@ mod tests {
         // More narrow addresses stay.
         let own = ["http://10.0.0.4:2379,http://127.0.0.1:2379", plain[1], "http://10.0.0.4:2380", plain[3]];
         assert_eq!(changed("http://etcd-4:2379", own), [""; 4]);
+        let with_tls = ["https://10.0.0.4:2379,https://127.0.0.1:2379", secure[1], "https://10.0.0.4:2380", secure[3]];
+        assert_eq!(changed("https://etcd-4:2379", own), with_tls);
     }
 }
