@@ -73,6 +73,7 @@ steps:
     steps:
       - id: aside
         phase: *add
+        title: Make sure that ${{ host.name }} joins without old data
         # In a recovery also hosts without data: a boot before the fence is in place may found a cluster there.
         when: recovering or not facts.etcd.data_dir_empty
         do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}

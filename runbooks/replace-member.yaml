@@ -16,6 +16,7 @@ facts:
 let:
   # What this machine sees of the client port is not all: its way alone may be closed.
   runs: ${{ facts.old.all | selectattr('active') | list | length > 0 }}
+  exited: ${{ (facts.old.all | selectattr('failed') | list + facts.old.all | selectattr('crashing') | list) | length > 0 }}
   whole: ${{ facts.old.all | rejectattr('data_dir_empty') | list | length > 0 }}
   # Several members may have one name, such as etcd's default.
   is_unique: ${{ cluster.members | selectattr('name', 'eq', member.name) | list | length == 1 }}
@@ -34,7 +35,7 @@ steps:
     include: backup
     with: {copies: false, purpose: "before-replace-${{ known_as }}"}
   - id: stopped
-    when: member.is_member and not member.up and not runs and whole
+    when: member.is_member and not member.up and not runs and whole and not exited
     do:
       plan.warn:
         text: >-

@@ -16,6 +16,8 @@ let:
   target: ${{ facts.path.to }}
   from: "${{ dict(binaries=binaries) if binaries else dict(package=package) if package else dict(command=command) if command else none }}"
   changes: ${{ facts.path.versions | length > 0 }}
+  members: ${{ cluster.hosts | map(attribute='name') | list }}
+  spares: ${{ inventory.hosts | map(attribute='name') | reject('in', members) | list }}
 facts:
   path:
     do:
@@ -42,6 +44,13 @@ steps:
     when: not changes and not facts.path.cancels
     do: {note: {text: "all members run etcd ${{ facts.path.to }}; nothing to do"}}
   - {id: note, do: {plan.warn: {text: "${{ facts.path.note }}"}}}
+  - id: spares
+    when: changes and spares | length > 0
+    do:
+      plan.warn:
+        text: >-
+          Spare hosts keep their etcd version (${{ spares | join(', ') }}). Install etcd ${{ target }} there before you add
+          them to the cluster.
   - id: backup
     phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
     when: take_backup and changes

@@ -28,6 +28,27 @@ fn a_cold_copy_is_as_old_as_its_copying_however_late_it_is_fetched() {
     assert_eq!(taken(&world), taken(&at_once));
 }
 
+#[test]
+fn an_offline_backup_is_kept_if_the_member_does_not_recover() {
+    let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
+    let host = BTreeMap::from([("host".to_owned(), json!("etcd-1"))]);
+    let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|why| panic!("{why:#?}"));
+    let started = |kind: &EventKind| match kind {
+        EventKind::StepEnded { step, .. } => {
+            plan.calls().any(|(planned, call)| planned.path == *step && call.action.name == "service.start")
+        }
+        _ => false,
+    };
+    let kept = killed_behind(&world, &plan, started);
+    world.damage_wal("etcd-1");
+    world.kill_etcd("etcd-1");
+    let ending = carried_out(&world, &plan, &kept).unwrap();
+    assert_ne!(ending.outcome, RunOutcome::Done, "{ending:?}");
+    let mut verified = Vec::new();
+    world.change_backups(|all| verified = all.iter().map(|kept| kept.manifest.is_good()).collect());
+    assert_eq!(verified, [true]);
+}
+
 /// Runs a runbook that copies the data of etcd-1. It must take a backup, end cleanly, and leave that etcd stopped.
 #[track_caller]
 fn copies_without_starting_etcd(world: &World, cluster: &ClusterConfig, runbook: &str) {

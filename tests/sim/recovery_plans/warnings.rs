@@ -1,0 +1,60 @@
+//! Plans must not claim more than is known, and must name what they leave undone.
+
+use std::time::Duration;
+
+use crate::world::{PROGRAMS, World};
+use etcdops::engine::run::consent::{QuestionKind, questions};
+use etcdops::engine::run::state::State;
+use serde_json::json;
+
+use super::{Asked, V35, backed_up, loss};
+
+fn upgrade() -> Asked<'static> {
+    Asked { runbook: "upgrade", parameters: json!({"to": "3.6", "binaries": PROGRAMS}), ..Asked::default() }
+}
+
+#[test]
+fn an_upgrade_names_the_spare_hosts_that_keep_their_version() {
+    for spares in [0, 1] {
+        let (world, cluster) = World::of(V35, 3).spare(spares).build();
+        let warnings = loss(&upgrade().planned(&world, &cluster));
+        assert_eq!(warnings.contains("etcd-4"), spares == 1, "{warnings}");
+    }
+}
+
+#[test]
+fn an_upgrade_does_not_claim_v2_keys_that_no_member_serves() {
+    let (world, cluster) = World::of(V35, 3).build();
+    world.hold_v2_data();
+    upgrade().refused(&world, &cluster, "cannot tell whether");
+}
+
+#[test]
+fn a_start_is_suggested_instead_of_a_replacement_only_if_etcd_did_not_crash() {
+    let replace = Asked { runbook: "replace-member", parameters: json!({"member": "etcd-3"}), ..Asked::default() };
+    let (world, cluster) = World::of(V35, 3).build();
+    let suggests_start = |world: &World| {
+        world.pass(Duration::from_secs(60));
+        loss(&replace.planned(world, &cluster)).contains("etcdops start")
+    };
+    let stopped = world.fork();
+    stopped.stop_etcd("etcd-3");
+    assert!(suggests_start(&stopped));
+    world.damage_wal("etcd-3");
+    world.kill_etcd("etcd-3");
+    assert!(!suggests_start(&world));
+}
+
+/// As after a failed login, the plan sees no quorum that it could take away.
+#[test]
+fn fencing_all_members_needs_the_cluster_name_even_if_none_responds() {
+    let (world, mut cluster) = backed_up(V35);
+    cluster.endpoints.clear();
+    for host in &mut cluster.hosts {
+        (host.client_url, host.peer_url) = (Some("http://nowhere:2379".to_owned()), None);
+    }
+    let parameters = json!({"hosts": "etcd-1,etcd-2,etcd-3"});
+    let plan = Asked { runbook: "fence-members", parameters, ..Asked::default() }.planned(&world, &cluster);
+    let [question] = questions(&plan, &State::default()).try_into().unwrap();
+    assert_eq!(question.kind, QuestionKind::TypedPlan(cluster.name.clone()));
+}
