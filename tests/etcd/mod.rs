@@ -13,6 +13,7 @@ mod backups_packed;
 mod backups_stale;
 mod backups_stalled;
 mod completion;
+mod disable_auth;
 mod flags;
 mod health;
 mod init;

@@ -18,6 +18,7 @@ mod keys;
 mod kubelet;
 mod leases;
 mod logs;
+mod lost_password;
 mod membership;
 mod newcomer;
 mod next_start;

@@ -13,7 +13,8 @@ use crate::procedures::health::verdict::Quorum;
 /// Members on hosts that are not in the inventory. A member that has never started runs nowhere, and has its own problem.
 pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberSeen]) -> Option<Problem> {
     let rows = members.iter().filter(|seen| seen.host.is_none());
-    let unknown: Vec<&Member> = rows.filter_map(|seen| seen.member.as_ref()).filter(|member| member.started()).collect();
+    let unknown: Vec<&Member> =
+        rows.filter_map(|seen| seen.member.as_ref()).filter(|member| member.started()).collect();
     if unknown.is_empty() || cluster.hosts.is_empty() {
         return None;
     }

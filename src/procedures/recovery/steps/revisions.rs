@@ -32,7 +32,8 @@ impl Revisions {
         // A salvage has replayed the logs of its hosts, and a corrupt copy has not grown since.
         let salvaged = backup.salvaged.as_ref().map_or(&[][..], |salvaged| salvaged.from.as_slice());
         let is_replayed = |name: &str, copy: &CopySeen| !copy.intact() && salvaged.iter().any(|from| from == name);
-        let copies = remains.hosts.iter().filter_map(|host| host.copy.ok().filter(|copy| !is_replayed(host.name, copy)));
+        let copies =
+            remains.hosts.iter().filter_map(|host| host.copy.ok().filter(|copy| !is_replayed(host.name, copy)));
         let copies = copies.filter(|copy| cluster.is_none() || copy.cluster == cluster);
         // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
         let reached = copies.map(CopySeen::reaches).fold(lost.highest, u64::max);

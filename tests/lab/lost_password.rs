@@ -1,0 +1,81 @@
+//! The root password is lost, while a client with its own user keeps writing.
+
+use std::collections::BTreeSet;
+
+use crate::support::lab::{Finished, Lab};
+use crate::support::runs::answering;
+use crate::support::terminal::{PROCEED, TYPE_NAME};
+use crate::support::wait_until;
+
+const COMMAND: &str = "etcdops recover --from-copy --disable-auth";
+const ETCDCTL: &str = "etcdctl --endpoints http://etcd-1:2379,http://etcd-2:2379,http://etcd-3:2379";
+
+/// All output, without line breaks.
+fn output(ended: &Finished) -> String {
+    format!("{} {}", ended.stdout, ended.stderr).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn acknowledged(lab: &Lab) -> BTreeSet<String> {
+    lab.exec("etcd-1", "cat /root/acknowledged").lines().map(str::to_owned).collect()
+}
+
+fn start_writer(lab: &Lab) {
+    for command in [
+        "role add app",
+        "role grant-permission app readwrite app/ --prefix",
+        "user add app:secret",
+        "user grant-role app app",
+    ] {
+        lab.etcdctl(&command.split(' ').collect::<Vec<_>>());
+    }
+    let put = format!("{ETCDCTL} --user app:secret put app/$i x && echo app/$i >>/root/acknowledged");
+    let script = format!("echo 'i=0; while i=$((i + 1)); do {put}; sleep 0.2; done' >/root/writer");
+    lab.exec("etcd-1", &format!("{script}; touch /root/acknowledged; systemd-run --unit writer sh /root/writer"));
+    wait_until("the client writes", || !acknowledged(lab).is_empty());
+}
+
+#[test]
+fn access_is_regained_without_losing_an_acknowledged_write() {
+    let Some(lab) = Lab::up(&["--members", "3", "--auth", "--v2"]) else { return };
+    let password = std::fs::read_to_string(lab.folder().join("password")).unwrap();
+    let password = password.trim();
+    lab.etcdctl(&["lease", "grant", "3600"]);
+    start_writer(&lab);
+    let set_password = |flags: &str, new: &str| {
+        lab.exec("etcd-1", &format!("echo '{new}' | {ETCDCTL} {flags} user passwd root --interactive=false"));
+    };
+    set_password(&format!("--user 'root:{password}'"), "lost");
+
+    for command in ["health", "recover"] {
+        let ended = lab.etcdops(&[command, "--timeout", "30s"]);
+        assert!(ended.code != Some(0) && output(&ended).contains(COMMAND), "{ended:#?}");
+    }
+
+    // The restore would drop a v2 key, which is found out before anything stops.
+    let v2 = |method: &str| {
+        let request = format!("-fsS -X {method} http://etcd-1:2379/v2/keys/old?value=x");
+        assert!(lab.bastion().command("curl", &request.split(' ').collect::<Vec<_>>()).status().unwrap().success());
+    };
+    v2("PUT");
+    let refused = lab.etcdops(&["recover", "--from-copy", "--disable-auth", "--yes"]);
+    assert!(refused.code == Some(3) && output(&refused).contains("--accept v2_data"), "{refused:#?}");
+    v2("DELETE");
+    let before = acknowledged(&lab).len();
+    wait_until("the client still writes", || acknowledged(&lab).len() > before + 2);
+
+    let answers = [(TYPE_NAME, "lab"), (PROCEED, "y")];
+    answering(lab.bastion(), "recover --from-copy --disable-auth --password-file /nonexistent", &answers, 0);
+
+    set_password("", password);
+    lab.exec("etcd-1", &format!("{ETCDCTL} auth enable"));
+    assert_ne!(lab.try_exec("etcd-1", &format!("{ETCDCTL} get app/1")).code, Some(0));
+    let before = acknowledged(&lab).len();
+    wait_until("the client writes with its old password", || acknowledged(&lab).len() > before + 1);
+    lab.exec("etcd-1", "systemctl stop writer");
+    let stored = lab.etcdctl(&["get", "--prefix", "--keys-only", "app/"]);
+    let stored: BTreeSet<String> = stored.lines().map(str::to_owned).collect();
+    assert_eq!(acknowledged(&lab).difference(&stored).next(), None, "an acknowledged write is lost");
+    assert!(lab.etcdctl(&["lease", "list"]).contains("found 1 lease"));
+    lab.etcdctl(&["get", "app/1", "--rev=1"]);
+    lab.etcdops(&["health", "--timeout", "30s"]).good();
+}
