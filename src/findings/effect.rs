@@ -27,7 +27,8 @@ pub enum Effect {
     PreventsStart(Override),
     /// The members on the finding's hosts would lose their data when they stop.
     StopLosesData,
-    /// It is not known which data is correct. These changes are forbidden, and all others get a warning.
+    /// It is not known which data is correct. These changes are forbidden, all others get a warning, and snapshots
+    /// are marked as suspect.
     DisputesData(&'static [Change]),
 }
 
@@ -76,16 +77,16 @@ impl Code {
             Self::MemberIsolated => Effect::PreventsStart(Override::Peers),
             Self::CertificateExpired | Self::CertificateNotYetValid => Effect::PreventsStart(Override::Certificates),
 
-            // `step::majority` guards membership changes and marks backups, because it knows which member has which data.
-            Self::DataDiffers | Self::RevisionDecreased | Self::ClusterIdChanged | Self::SplitBrain => {
-                Effect::DisputesData(&[])
-            }
+            // `step::majority` guards membership changes, because it knows which member has which data.
+            Self::DataDiffers | Self::RevisionDecreased | Self::SplitBrain => Effect::DisputesData(&[]),
             // The key history is the only copy of the deleted keys.
             Self::KeysLost => Effect::DisputesData(&[Compact]),
 
             // `Links` decides whether the quorum depends on the connection.
             Self::PeerLinkDown => Effect::Warns(&[Stop, Remove, Join, Promote, Defragment]),
             Self::RevisionRecovered | Self::MembersLost => Effect::Warns(&[Stop, Remove, Backup]),
+            // The new cluster's data is sound in itself, and its backups carry its own ID.
+            Self::ClusterIdChanged => Effect::Warns(&[Stop, Remove, Join, Promote, Backup, Compact]),
             Self::ForeignCluster => Effect::Warns(&[Backup]),
             Self::DiskNearlyFull | Self::MemberBehind => Effect::Warns(&[Stop]),
 

@@ -4,6 +4,8 @@ use futures_util::future::{LocalBoxFuture, join_all};
 
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
+use crate::observe::losses::{LookResult, Lost};
+use crate::observe::record::LastKnown;
 use crate::observe::{self, Depth};
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{Look, Observation};
@@ -46,7 +48,19 @@ fn health<'a>(
     Box::pin(async move {
         let names = cluster.hosts.iter().map(|host| &host.name);
         let skipped: Vec<String> = names.filter(|name| !hosts.contains(name)).cloned().collect();
-        let request = Request { dead: &skipped, ..Request::new(limit.max(HOST_LOOK_BOUND), Depth::Brief) };
+        let before = LastKnown::load(cluster, transport);
+        let request = Request {
+            dead: &skipped,
+            before: before.as_ref(),
+            is_explained: &may_be_intended,
+            ..Request::new(limit.max(HOST_LOOK_BOUND), Depth::Brief)
+        };
         Observation::Health(examine(cluster, transport, request).await.health.report)
     })
+}
+
+/// Operators delete keys in order to compact them away, and runs remove members. Both count only after `health` has
+/// reported them.
+fn may_be_intended(_seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+    matches!(lost, Lost::Keys | Lost::Members { .. }) && before.finding(lost).is_none()
 }

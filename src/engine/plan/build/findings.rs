@@ -9,17 +9,23 @@ use crate::cluster::model::Model;
 use crate::engine::plan::guarded::{Concern, Guarded};
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::Checked;
-use crate::findings::{Change, Override, Report};
+use crate::findings::{Change, Effect, Override, Report};
 use crate::op::Look;
 use crate::step::Named;
 
-impl Builder<'_> {
+impl<'a> Builder<'a> {
     pub(super) fn check_findings(&mut self) {
         // No `--accept` would lead to this plan, and its model may be wrong.
         if self.impossible || self.refusals.iter().any(|refusal| refusal.accept.is_none()) {
             return;
         }
-        let mut concerns = self.concerns();
+        let Some((report, mut concerns)) = self.concerns() else { return };
+        if report.problems().any(|problem| matches!(problem.code.effect(), Effect::DisputesData(_))) {
+            let calls = self.steps.iter_mut().flat_map(|step| &mut step.calls);
+            for call in calls.filter(|call| call.action.name == "backup.take") {
+                call.action.with["suspect"] = true.into();
+            }
+        }
         // The checks of a start have reported the same cause already.
         let is_reported = |name: Override| {
             let refused = self.refusals.iter().any(|refusal| refusal.accept.as_deref() == Some(name.name()));
@@ -37,27 +43,26 @@ impl Builder<'_> {
         }
     }
 
-    /// The concerns of all guarded calls, each with the path of its step. Empty until the cluster was examined.
-    fn concerns(&self) -> Vec<(String, Concern)> {
+    /// The report, and the concerns of all guarded calls with the paths of their steps. `None`: no call is guarded, or
+    /// the cluster has not been examined yet.
+    fn concerns(&self) -> Option<(&'a Report, Vec<(String, Concern)>)> {
         let guarded = Guarded::all(&self.steps).filter_map(|guarded| {
             let model = guarded.step.model_before.as_ref().filter(|model| self.has_target(&guarded, model))?;
             Some((guarded, model, guarded.hosts(model)?))
         });
         let guarded: Vec<_> = guarded.collect();
         if guarded.is_empty() {
-            return Vec::new();
+            return None;
         }
         let hosts: BTreeSet<&String> = guarded.iter().flat_map(|(_, _, hosts)| hosts).collect();
         let hosts = hosts.into_iter().filter(|host| !self.request.is_dead(host)).cloned().collect();
-        let Ok(report) = self.known.read::<Report>(&Look::Health { hosts }) else {
-            return Vec::new();
-        };
+        let report: &'a Report = self.known.read(&Look::Health { hosts }).ok()?;
         let now = self.observed.model();
         let concerns = guarded.iter().flat_map(|(guarded, model, _)| {
             let concerns = guarded.concerns(report, &guarded.expected_links(report, &now, model), model);
             concerns.into_iter().map(move |concern| (guarded.step.path.clone(), concern))
         });
-        concerns.collect()
+        Some((report, concerns.collect()))
     }
 
     /// Whether anything runs that the change could harm. A cluster that is down is slow to examine.

@@ -23,6 +23,9 @@ pub struct BackupTake {
     /// The end of the backup's name, after the run ID (default: `snapshot`). A number is appended if the run uses it twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<String>,
+    /// Mark the backup as suspect. A plan sets this itself if `health` reports lost data or a split cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suspect: bool,
 }
 
 pub const KIND: ActionKind =
@@ -104,13 +107,9 @@ impl Action for BackupTake {
         }
         // Each attempt uses another member.
         let member = candidates.get(site.attempts as usize % candidates.len().max(1))?;
-        Some(take(
-            site,
-            name(site, self.purpose.as_deref()),
-            &member.endpoint,
-            member.host.as_deref(),
-            majority.as_ref().zip(member.member.as_ref()).map(|(majority, member)| majority.mark(member.id)),
-        ))
+        let compared = majority.as_ref().zip(member.member.as_ref()).map(|(majority, member)| majority.mark(member.id));
+        let mark = compared.or(self.suspect.then_some(Agreement::Disputed));
+        Some(take(site, name(site, self.purpose.as_deref()), &member.endpoint, member.host.as_deref(), mark))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
