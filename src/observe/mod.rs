@@ -26,6 +26,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::findings::Links;
 use crate::host::service::ServiceSeen;
 use crate::op::host::{HostOp, RecentLog};
 use crate::op::look::HOST_LOOK_BOUND;
@@ -60,6 +61,8 @@ pub struct Evidence {
     pub services: BTreeMap<String, Result<ServiceSeen, CallError>>,
     /// The recent logs by host. They are searched only if a member runs and is not healthy.
     pub logs: BTreeMap<String, RecentLog>,
+    /// The tested connections between members. Only an examination tests them.
+    pub links: Links,
     /// `/v2/keys` is not empty: a v3 snapshot holds none of it. `None`: not asked or no answer.
     pub v2_data: Option<bool>,
     /// Endpoints whose port accepts connections and says nothing while the member's peer port is alive.

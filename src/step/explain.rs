@@ -38,17 +38,12 @@ const GENERIC_LINES: &[&str] = &[
     "Start request repeated too quickly",
 ];
 
-/// The log that tells how etcd ended. In a crash loop, the current start has not failed yet.
-fn last_finished_log(service: &ServiceSeen) -> &[String] {
-    if service.has_just_crashed() { &service.previous_log } else { &service.last_log }
-}
-
 /// The newest log line with a known sign that still applies, and the sign.
 fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
     let is_starting = service.active == "activating";
     let is_alive = service.is_active() && service.main_pid.is_some() && !service.has_just_crashed();
     let (mut got_ready, mut was_stopped) = (false, false);
-    last_finished_log(service).iter().rev().find_map(|line| {
+    service.last_finished_log().iter().rev().find_map(|line| {
         got_ready |= line.contains(READY);
         was_stopped |= STOPPING.iter().any(|words| line.contains(words));
         let applies = |sign: &&Sign| match sign.when {
@@ -111,7 +106,7 @@ pub fn how_it_ended(service: &ServiceSeen, host: &str) -> String {
 /// [`how_it_ended`], with `{host}` as a placeholder.
 fn ending(service: &ServiceSeen) -> String {
     let status = service.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
-    let newest_first = || last_finished_log(service).iter().rev().map(|line| line.trim());
+    let newest_first = || service.last_finished_log().iter().rev().map(|line| line.trim());
     let is_specific = |line: &&str| !line.is_empty() && !GENERIC_LINES.iter().any(|words| line.contains(words));
     // The lines after a panic are only its stack trace.
     let fatal = newest_first().find(|line| is_fatal(line));
@@ -125,11 +120,6 @@ fn ending(service: &ServiceSeen) -> String {
         (None, Some(line)) => format!("{status}. Last log line: {}", plain(line)),
         (None, None) => status,
     }
-}
-
-/// The data is intact, but an obstacle on the host prevents a start, such as a full disk or a missing file.
-pub fn is_hindered(service: &ServiceSeen) -> bool {
-    known_sign(service).is_some_and(|(sign, _)| !sign.reason.is_lost())
 }
 
 /// etcd has ended because of damaged pages in its database.

@@ -3,6 +3,7 @@
 mod accidents;
 mod backup;
 mod care;
+mod causes;
 mod certs;
 mod configure;
 mod containers;

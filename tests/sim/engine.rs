@@ -1,6 +1,7 @@
 //! The engine on the simulated world: what its proofs share; the sweep over every runbook is `tests/sim/safety.rs`.
 
 mod authoring;
+mod causes;
 mod cold;
 mod converge;
 mod corrupt;

@@ -24,6 +24,11 @@ impl World {
         });
     }
 
+    /// Makes etcd on the host log this line several times a second.
+    pub fn keep_logging(&self, host: &str, line: &str) {
+        self.touch(host, |state, place| state.hosts[place].repeats.push(line.to_owned()));
+    }
+
     /// Drops the packets between two hosts.
     pub fn sever(&self, one: &str, other: &str) {
         self.touch(one, |state, place| {

@@ -263,6 +263,7 @@ impl Builder {
             old_list: None,
             overrides: BTreeMap::new(),
             log: Shared::default(),
+            repeats: Vec::new(),
         }
     }
 

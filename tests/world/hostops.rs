@@ -143,7 +143,7 @@ impl State {
                 let since = since.map(|span| super::milliseconds(span.0));
                 HostAnswer::Log(self.read_log(host, since, *lines, contains.as_deref()))
             }
-            HostOp::SearchLog(_) => self.recent_log(host).into(),
+            HostOp::SearchLog(search) => self.recent_log(host, search.within).into(),
             HostOp::Detached(op::Detached { tag }) => HostAnswer::Detached(self.detached(host, tag)),
             HostOp::PeerListen(_) => HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, ..PeerSeen::default() }),
             HostOp::PeerReach(op::PeerReach { address, port, patient, .. }) => {

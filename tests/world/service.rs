@@ -16,7 +16,7 @@ use etcdops::host::settings::overriding::{OverridePath, draft};
 use etcdops::host::settings::reader::{self, Sources};
 use etcdops::host::settings::{self, ConfigKind, ConfigSeen, ConfigText, Setting};
 use etcdops::op::host::LogSeen;
-use etcdops::op::host::search_log::{RECENT, RecentLine, RecentLog};
+use etcdops::op::host::search_log::{RecentLine, RecentLog};
 
 /// Debug logging fills in so many milliseconds all that is searched of a log.
 const FLOOD: u64 = 1_000_000;
@@ -312,12 +312,12 @@ impl State {
         target.log[from..].iter().map(|(_, line)| line.clone()).collect()
     }
 
-    pub(super) fn recent_log(&self, host: usize) -> RecentLog {
-        let lines = self.hosts[host]
-            .log
-            .iter()
-            .map(|(at, text)| RecentLine { age: (self.now - at) / 1000, text: text.clone() });
-        RecentLog { lines: lines.filter(|line| line.age <= RECENT).collect() }
+    pub(super) fn recent_log(&self, host: usize, within: u64) -> RecentLog {
+        let target = &self.hosts[host];
+        let logged = target.log.iter().map(|(at, text)| ((self.now - at) / 1000, text));
+        let repeated = target.repeats.iter().flat_map(|text| [(0, text); 5]);
+        let lines = logged.chain(repeated).filter(|(age, _)| *age <= within);
+        RecentLog { lines: lines.map(|(age, text)| RecentLine { age, text: text.clone() }).collect() }
     }
 
     /// Lines of the unit's log; a process that logs at debug level has always just said something at it, and pushes what is older out.

@@ -166,6 +166,8 @@ pub(super) struct SimHost {
     pub(super) leases: BTreeMap<String, u64>,
     pub(super) overrides: BTreeMap<String, BTreeMap<String, String>>,
     pub(super) log: Shared<Vec<(u64, String)>>,
+    /// Messages that etcd logs several times a second.
+    pub(super) repeats: Vec<String>,
     /// The time at which the host automatically starts etcd again.
     pub(super) start_again: Option<u64>,
     /// The time until which its member reports this list, regardless of later changes.

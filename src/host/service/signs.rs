@@ -3,6 +3,7 @@
 mod links;
 mod own;
 
+use super::ServiceSeen;
 use crate::base::hint::{Command, Hint, etcdops};
 
 pub use self::links::{CLIENT, LINK_SIGNS, LinkSign, SERVER, Side};
@@ -25,7 +26,10 @@ pub enum Reason {
     CrashLoop,
     /// etcd runs, but lacks a resource.
     Impaired,
+    /// etcd has exited because it reached no peer.
     PeersUnreachable,
+    /// etcd runs, but its connections to a peer fail.
+    LinkFails,
     /// etcd does not serve its peers at the URL that they use.
     PeerUrlWrong,
     /// The endpoint that etcdops uses has another scheme than etcd's listener.
@@ -55,11 +59,26 @@ pub const HAS_LEADER: [&str; 2] = ["elected leader", "changed leader from"];
 /// The connection to the peer in this line works again.
 pub const PEER_ACTIVE: &str = "became active";
 
+/// A new member got the member list from none of its peers.
+pub const NO_PEER_RESPONDS: &str = "cannot fetch cluster info from peer urls";
+
 /// systemd has given up waiting for etcd to start.
 pub const START_TIMED_OUT: &str = "start operation timed out";
 
 /// systemd has given up waiting for etcd to stop.
 pub const STOP_TIMED_OUT: &str = "State 'stop-sigterm' timed out. Killing.";
+
+impl ServiceSeen {
+    /// Whether the last finished start ended because no peer responded.
+    pub fn could_not_join(&self) -> bool {
+        self.last_finished_log().iter().any(|line| line.contains(NO_PEER_RESPONDS))
+    }
+
+    /// The log that tells how etcd ended. In a crash loop, the current start has not failed yet.
+    pub fn last_finished_log(&self) -> &[String] {
+        if self.has_just_crashed() { &self.previous_log } else { &self.last_log }
+    }
+}
 
 /// Whether the line has all these words.
 pub fn has_words(line: &str, words: &[&str]) -> bool {

@@ -29,7 +29,7 @@ impl<'a> Survey<'a> {
                 Some(To::Http(HttpRequest { method: "HEAD".to_owned(), ..request }))
             }
             EndpointQuestion::Log => {
-                Some(To::Host { host: self.host(endpoint)?.name.clone(), op: op::SearchLog.into(), tag: None })
+                Some(To::Host { host: self.host(endpoint)?.name.clone(), op: self.log_search()?.into(), tag: None })
             }
             EndpointQuestion::Service => {
                 Some(To::Host { host: self.host(endpoint)?.name.clone(), op: op::InspectService.into(), tag: None })

@@ -1,25 +1,31 @@
-//! Searches the recent logs if a member runs but does not work. The cause may show only in the logs of its peers.
+//! Searches the recent logs if a member runs but does not work, or could not join. The cause may show only in the logs of its peers.
 
 use super::Survey;
+use crate::host::service::ServiceSeen;
 use crate::observe::answers::EndpointQuestion;
-use crate::op::{CallError, Reply, answer_in};
+use crate::op::{CallError, Reply, SearchLog, answer_in};
 
 impl Survey<'_> {
     /// Asks each host that runs etcd, once.
     pub(super) fn search_logs(&mut self) {
-        let endpoints = 0..self.answers.endpoints.len();
-        let has_leader = |endpoint: usize| {
-            self.answers.endpoints[endpoint].status_ok().is_some_and(|status| status.leader.is_some())
-        };
-        if !endpoints.clone().any(|endpoint| self.is_running(endpoint) && !has_leader(endpoint)) {
+        if self.log_search().is_none() {
             return;
         }
-        for endpoint in endpoints {
-            let runs = self.is_running(endpoint) || self.answers.endpoints[endpoint].status_ok().is_some();
+        for endpoint in 0..self.answers.endpoints.len() {
+            let is_active = self.service(endpoint).is_some_and(ServiceSeen::is_active);
+            let runs = is_active || self.answers.endpoints[endpoint].status_ok().is_some();
             if runs && self.host(endpoint).is_some_and(|host| self.logs_asked.insert(host.name.clone())) {
                 self.ask(endpoint, EndpointQuestion::Log, self.short_timeout());
             }
         }
+    }
+
+    /// The longest search that a member without a leader needs.
+    pub(super) fn log_search(&self) -> Option<SearchLog> {
+        let endpoints = self.answers.endpoints.iter().enumerate();
+        let leaderless = endpoints.filter(|(_, place)| place.status_ok().is_none_or(|status| status.leader.is_none()));
+        let searches = leaderless.filter_map(|(endpoint, _)| SearchLog::about(self.service(endpoint)?));
+        searches.max_by_key(|search| search.within)
     }
 
     /// A log that cannot be searched is left out. The diagnosis names those that were searched.
@@ -29,9 +35,7 @@ impl Survey<'_> {
         }
     }
 
-    /// Whether the host of this endpoint was inspected, and its service is active.
-    fn is_running(&self, endpoint: usize) -> bool {
-        let service = self.host(endpoint).and_then(|host| self.answers.services.get(&host.name));
-        matches!(service, Some(Ok(service)) if service.is_active())
+    fn service(&self, endpoint: usize) -> Option<&ServiceSeen> {
+        self.answers.services.get(&self.host(endpoint)?.name)?.as_ref().ok()
     }
 }

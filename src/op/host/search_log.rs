@@ -6,7 +6,7 @@ use super::script::Script;
 use super::{HostPrompt, Op, Query, log};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-use crate::host::service::{Intent, manager, signs};
+use crate::host::service::{Intent, ServiceSeen, manager, signs};
 
 /// The functions that select lines of a log.
 const FUNCTIONS: &str = include_str!("log_search.sh");
@@ -14,10 +14,26 @@ const FUNCTIONS: &str = include_str!("log_search.sh");
 /// The age in seconds of the oldest line that counts. etcd repeats the message about a lasting fault at least every 30 seconds.
 pub const RECENT: u64 = 40;
 
-#[derive(Clone, Debug, PartialEq)]
-pub struct SearchLog;
+/// The same for a member that has exited because it could not join. Its peers logged their side only once.
+const SINCE_FAILED_JOIN: u64 = 3600;
 
-/// The known messages in the last [`RECENT`] seconds of a log, and its last lines. The newest is last.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SearchLog {
+    /// The age in seconds of the oldest line to search.
+    pub within: u64,
+}
+
+impl SearchLog {
+    /// The search that can explain an unhealthy member with this service. `None`: the inspection has all that the logs tell.
+    pub fn about(service: &ServiceSeen) -> Option<Self> {
+        if service.could_not_join() {
+            return Some(Self { within: SINCE_FAILED_JOIN });
+        }
+        service.is_active().then_some(Self { within: RECENT })
+    }
+}
+
+/// The known messages in the recent part of a log, and its last lines. The newest is last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecentLog {
     pub lines: Vec<RecentLine>,
@@ -38,7 +54,7 @@ impl Op for SearchLog {
     fn script(&self, host: &Host) -> Result<Script, String> {
         let functions = [manager(host).script(), FUNCTIONS, include_str!("search_log.sh")];
         Ok(Script::new(&functions, "op_search_log")
-            .with("since", RECENT)
+            .with("since", self.within)
             .with("sign_words", signs::words_while_running()))
     }
 
@@ -56,7 +72,7 @@ impl Query for SearchLog {
             let (time, text) = line.split_once(' ')?;
             let logged = time.parse::<Timestamp>().ok()?.as_second();
             // A line from the future was logged before the clock was set back.
-            let age = u64::try_from(now.saturating_sub(logged)).ok().filter(|age| *age <= RECENT)?;
+            let age = u64::try_from(now.saturating_sub(logged)).ok()?;
             Some(RecentLine { age, text: without_process(text).to_owned() })
         };
         Ok(RecentLog { lines: log::seen(records).lines.iter().filter_map(recent).collect() })
@@ -73,10 +89,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_recent_lines_are_kept_with_their_age() {
+    fn lines_get_their_age_by_the_clock_of_the_host() {
         let log = "1763639000.000000 etcd[7]: old\n1763639997.000000 etcd[7]: new\n1763650000.000000 etcd[7]: future\nwhole\n";
         let output = format!("searched:{}\n{log}\nnow:10\n1763640000\nend n 0\n", log.len());
         let found = SearchLog::read(&Frame::parse(output.as_bytes(), "n").unwrap()).unwrap();
-        assert_eq!(found.lines, [RecentLine { age: 3, text: "new".to_owned() }]);
+        assert_eq!(
+            found.lines,
+            [(1000, "old"), (3, "new")].map(|(age, text)| RecentLine { age, text: text.to_owned() })
+        );
     }
 }

@@ -169,12 +169,12 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> 
     let hosts: Vec<(String, ServiceSeen)> = answered.collect();
     let gaps = answers.iter().filter_map(|(host, answer)| Some((host.as_str(), answer.as_ref().err()?)));
     let gaps: Vec<(&str, &Gap)> = gaps.collect();
-    let evidence = with_services(state.evidence.clone(), &hosts);
+    let (links, results) = peer_links::check(cluster, &state.evidence.observed, &hosts);
+    let evidence = Evidence { links: links.clone(), ..with_services(state.evidence.clone(), &hosts) };
     let observed = &evidence.observed;
     let mut health = verdict(&evidence, cluster, state.around);
     health.report.add(next_start::check(cluster, observed, &hosts));
     health.report.add(data_disks::check(cluster, observed, &hosts));
-    let (links, results) = peer_links::check(cluster, observed, &hosts);
     health.report.links = links;
     health.report.add(results);
     health.report.add(package_defaults::check(&evidence, &hosts));

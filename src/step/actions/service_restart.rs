@@ -49,7 +49,7 @@ impl Action for ServiceRestart {
             return Ok(json!({ "invocation": service.invocation }));
         }
         if !is_between_processes(service) {
-            service_start::check_not_ended(service, before, site.host_name())?;
+            service_start::check_not_ended(site, seen, service, before)?;
         }
         not_yet(format!("unit is {} ({})", service.active, service.sub))
     }

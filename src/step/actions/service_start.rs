@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::cluster::model::Model;
 use crate::host::service::ServiceSeen;
 use crate::op::{self, Call, Observations};
-use crate::step::explain::how_it_ended;
+use crate::step::condition::progress::Watch;
+use crate::step::explain::for_member;
 use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 
 /// Starts etcd without waiting for quorum. Use `expect` to wait for a healthy member.
@@ -66,7 +67,7 @@ impl Action for ServiceStart {
         if service.is_active() && service.main_pid.is_some() {
             return Ok(json!({ "invocation": service.invocation }));
         }
-        check_not_ended(service, before, site.host_name())?;
+        check_not_ended(site, seen, service, before)?;
         not_yet(format!("unit is {}", service.active))
     }
 
@@ -85,11 +86,19 @@ impl Action for ServiceStart {
 }
 
 /// Refuses to continue if this step has started etcd, so that its invocation has changed, but etcd has ended again.
-pub(crate) fn check_not_ended(service: &ServiceSeen, before: Option<&Value>, host: &str) -> Result<(), Undone> {
+pub(crate) fn check_not_ended(
+    site: &Site<'_>,
+    seen: &Observations,
+    service: &ServiceSeen,
+    before: Option<&Value>,
+) -> Result<(), Undone> {
     let before = before.and_then(|before| before.get("invocation"));
     let is_new = |before: &Value| service.invocation.is_some() && before.as_str() != service.invocation.as_deref();
     if service.is_active() || !before.is_some_and(is_new) {
         return Ok(());
     }
-    Err(Undone::Conflict(format!("etcd exited after it started{}", how_it_ended(service, host))))
+    let host = site.host_name();
+    let (ending, cause) = Watch { site, seen, watched: seen }.exit(host, service);
+    let cure = cause.map(|cause| format!("\nTo fix it: {}", for_member(&cause.hint, host, host))).unwrap_or_default();
+    Err(Undone::Conflict(format!("etcd exited after it started{ending}{cure}")))
 }

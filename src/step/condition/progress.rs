@@ -7,9 +7,9 @@ use crate::base::size::bytes;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::host::service::{self, ServiceSeen};
-use crate::op::{Look, Observations, SearchLog};
+use crate::op::{Look, Observations};
 use crate::step::Site;
-use crate::step::explain::{self, Case, Explanation, HOST, Party, how_it_ended};
+use crate::step::explain::{self, Case, Explanation, HOST, how_it_ended};
 
 /// The longest time without growth.
 const SILENCE: Span = Span::seconds(120);
@@ -127,43 +127,59 @@ impl WaitProgress {
 impl Watch<'_> {
     /// Why etcd on this host does not work.
     fn obstacle(&self, host: &str, unit: &ServiceSeen) -> Option<Obstacle> {
-        let observed = self.seen.peek::<Observed>(&Look::Cluster).or_else(|| self.watched.cluster().ok());
         if !unit.is_active() || unit.is_restarting() || unit.has_just_crashed() {
-            return Some(self.exited(host, unit, observed));
+            return Some(self.exited(host, unit));
         }
-        let observed = observed?;
-        let log = |host: &str| self.watched.ask(host, SearchLog).ok();
-        let subject = Party { service: Some(unit), log: log(host), ..Party::on(host, observed) };
-        let others = self.site.cluster.hosts.iter().filter(|other| other.name != host);
-        let others = others.map(|other| Party::on(&other.name, observed));
-        let others =
-            others.map(|other| Party { log: other.is_witness(observed).then(|| log(other.host)).flatten(), ..other });
-        let case = Case { cluster: self.site.cluster, observed, subject, others: others.collect() };
+        let case = Case::ask(self.site.cluster, self.observed()?, (host, unit), self.watched);
         let Some(found) = case.cause() else {
             let text = format!("The cause on {host} is unknown. {}", case.evidence()?);
             return Some(Obstacle { text, hint: etcdops("logs").arg(host).to_string(), outlook: Outlook::Unknown });
         };
-        let evidence = found.evidence.as_ref().map(|evidence| format!(". {evidence}")).unwrap_or_default();
         Some(Obstacle {
-            text: format!("{host} is blocked: {}{evidence}", found.text.replace(HOST, &quote(host))),
+            text: format!("{host} is blocked: {}", with_evidence(&found, host)),
             hint: hint(&found, host),
             outlook: if found.is_permanent { Outlook::Stuck } else { Outlook::MayPass },
         })
     }
 
-    fn exited(&self, host: &str, unit: &ServiceSeen, observed: Option<&Observed>) -> Obstacle {
+    fn observed(&self) -> Option<&Observed> {
+        self.seen.peek::<Observed>(&Look::Cluster).or_else(|| self.watched.cluster().ok())
+    }
+
+    /// How etcd on this host has exited, as the end of a sentence, and the cause if it is known.
+    pub(crate) fn exit(&self, host: &str, unit: &ServiceSeen) -> (String, Option<Explanation>) {
+        let (ending, logged) = (how_it_ended(unit, host), explain::logged_cause(unit, false));
+        let Some(observed) = logged.as_ref().and_then(|_| self.observed()) else {
+            return (ending, logged);
+        };
+        let logged = explain::logged_cause(unit, observed.is_new_on(host));
+        let in_cluster = || Case::ask(self.site.cluster, observed, (host, unit), self.watched).cause();
+        match unit.could_not_join().then(in_cluster).flatten() {
+            Some(found) if logged.as_ref() != Some(&found) => {
+                (format!(": {}", with_evidence(&found, host)), Some(found))
+            }
+            _ => (ending, logged),
+        }
+    }
+
+    fn exited(&self, host: &str, unit: &ServiceSeen) -> Obstacle {
         let state = if unit.is_active() { "crash-looping" } else { unit.active.as_str() };
-        let cause = explain::logged_cause(unit, observed.is_some_and(|observed| observed.is_new_on(host)));
+        let (ending, cause) = self.exit(host, unit);
         let by_hand = || match self.site.cluster.host(host) {
             Some(host) => service::of_kind(unit.kind).how_to_start(host),
             None => etcdops("logs").arg(host).to_string(),
         };
         Obstacle {
-            text: format!("etcd on {host} is {state}{}", how_it_ended(unit, host)),
+            text: format!("etcd on {host} is {state}{ending}"),
             hint: cause.as_ref().map_or_else(by_hand, |cause| hint(cause, host)),
             outlook: if cause.is_some_and(|cause| cause.is_permanent) { Outlook::CannotRun } else { Outlook::Exited },
         }
     }
+}
+
+fn with_evidence(cause: &Explanation, host: &str) -> String {
+    let evidence = cause.evidence.as_ref().map(|evidence| format!(". {evidence}")).unwrap_or_default();
+    format!("{}{evidence}", cause.text.replace(HOST, &quote(host)))
 }
 
 fn hint(cause: &Explanation, host: &str) -> String {

@@ -8,7 +8,8 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::host::service::ServiceSeen;
 use crate::host::service::signs::{HAS_LEADER, HOST, READY, When, start};
-use crate::op::host::search_log::{RecentLine, RecentLog};
+use crate::op::host::search_log::{RECENT, RecentLine, RecentLog};
+use crate::op::{Observations, SearchLog};
 
 /// A fault counts as permanent only while its message is at most this many seconds old. An older one may have been repaired.
 pub(super) const FRESH: u64 = 12;
@@ -62,15 +63,36 @@ pub struct Case<'a> {
 }
 
 impl<'a> Case<'a> {
+    /// The case of the member on `host`, with the logs that it needs from `seen`.
+    pub fn ask(
+        cluster: &'a ClusterConfig,
+        observed: &'a Observed,
+        (host, service): (&'a str, &'a ServiceSeen),
+        seen: &'a Observations,
+    ) -> Self {
+        let with_log = |party: Party<'a>| Party {
+            log: SearchLog::about(service).and_then(|search| seen.ask(party.host, search).ok()),
+            ..party
+        };
+        let others = cluster.hosts.iter().filter(|other| other.name != host);
+        let others = others.map(|other| Party::on(&other.name, observed));
+        Self {
+            cluster,
+            observed,
+            subject: with_log(Party { service: Some(service), ..Party::on(host, observed) }),
+            others: others.map(|other| if other.is_witness(observed) { with_log(other) } else { other }).collect(),
+        }
+    }
+
     /// The cause, if it is known.
     pub fn cause(&self) -> Option<Explanation> {
         let service = self.subject.service?;
         let on_host = explain(service, self.observed.is_new_on(self.subject.host));
         let sign = known_sign(service).map(|(sign, _)| sign);
-        let blames_peers = match sign {
-            Some(sign) => sign.when == When::Starting || sign.reason == Reason::PeersUnreachable,
-            None => service.start_timed_out(),
-        };
+        if !service.fenced && sign.is_some_and(|sign| sign.reason == Reason::PeersUnreachable) {
+            return peers::rejected_join(self).or(on_host);
+        }
+        let blames_peers = sign.map_or_else(|| service.start_timed_out(), |sign| sign.when == When::Starting);
         if service.fenced || on_host.is_some() && !blames_peers {
             return on_host;
         }
@@ -96,12 +118,12 @@ impl<'a> Case<'a> {
         Some(format!("The service is {}. {logs}{warning}", service.active))
     }
 
-    /// The lines of a log that are not older than the subject's process.
+    /// The recent lines of a log that are not older than the subject's process.
     pub(super) fn since_start(
         &self,
         log: Option<&'a RecentLog>,
     ) -> impl DoubleEndedIterator<Item = &'a RecentLine> + use<'a> {
-        let age = self.subject.service.and_then(|service| service.age).unwrap_or(u64::MAX);
+        let age = self.subject.service.and_then(|service| service.age).unwrap_or(RECENT).min(RECENT);
         log.into_iter().flat_map(|log| &log.lines).filter(move |line| line.age <= age)
     }
 

@@ -3,7 +3,8 @@
 use super::case::FRESH;
 use super::line::{is_about_request, plain};
 use super::{Case, Explanation, HOST, Party, Reason};
-use crate::host::service::signs::{CLIENT, LINK_SIGNS, PEER_ACTIVE, SERVER, Side, has_words};
+use crate::base::hint::{Command, Hint, etcdops};
+use crate::host::service::signs::{CLIENT, LINK_SIGNS, PEER_ACTIVE, SERVER, Side, has_words, start};
 use crate::op::host::search_log::RecentLine;
 
 /// A member retries many times a second. Fewer rejected connections than this may be those of a health check or a port scan.
@@ -25,7 +26,7 @@ pub(super) fn failed_link(case: &Case<'_>) -> Option<Explanation> {
     let mut failures = Vec::new();
     let own: Vec<&RecentLine> = case.unresolved().collect();
     for peer in witnesses() {
-        failures.extend(about(case, &own, peer).map(|(sign, line)| Failure {
+        failures.extend(about(case, &own, peer, REJECTIONS).map(|(sign, line)| Failure {
             sign,
             line,
             is_from_peer: false,
@@ -34,7 +35,7 @@ pub(super) fn failed_link(case: &Case<'_>) -> Option<Explanation> {
     }
     for peer in witnesses() {
         let lines: Vec<&RecentLine> = case.since_start(peer.log).rev().collect();
-        let found = about(case, &lines, &case.subject);
+        let found = about(case, &lines, &case.subject, REJECTIONS);
         failures.extend(found.map(|(sign, line)| Failure { sign, line, is_from_peer: true, peer: peer.host }));
     }
     // A member that has just started does not listen yet, and one that is still loading its database does not accept connections.
@@ -42,6 +43,26 @@ pub(super) fn failed_link(case: &Case<'_>) -> Option<Explanation> {
     let counts =
         |failure: &&Failure<'_>| LINK_SIGNS[failure.sign].is_permanent || !(failure.is_from_peer && is_loading);
     failures.iter().filter(counts).min_by_key(|failure| failure.sign).map(explanation)
+}
+
+/// Why the peers rejected a new member, which has tried each of them once and exited.
+pub(super) fn rejected_join(case: &Case<'_>) -> Option<Explanation> {
+    let witnesses = case.others.iter().filter(|other| other.is_witness(case.observed));
+    let failures = witnesses.filter_map(|peer| {
+        let mut lines = peer.log?.lines.iter().rev().filter(|line| Side::of(&line.text) == Some(Side::Server));
+        // Older rejections belong to earlier starts.
+        let newest = lines.find_map(|line| about(case, &[line], &case.subject, 1));
+        newest.map(|(sign, line)| Failure { sign, line, is_from_peer: true, peer: peer.host })
+    });
+    let found = explanation(&failures.min_by_key(|failure| failure.line.age)?);
+    let (health, restart) = (etcdops("health"), etcdops("restart").arg(HOST));
+    let is_last_step = |command: &Command| *command == health || *command == restart;
+    let hint = if found.hint.commands().any(is_last_step) {
+        found.hint.map(str::to_owned, |command| if is_last_step(command) { start() } else { command.clone() })
+    } else {
+        found.hint.clone().line(Hint::when("Then run", start()))
+    };
+    Some(Explanation { hint, reason: Reason::PeersUnreachable, is_permanent: true, ..found })
 }
 
 fn explanation(failure: &Failure<'_>) -> Explanation {
@@ -53,14 +74,20 @@ fn explanation(failure: &Failure<'_>) -> Explanation {
     Explanation {
         text: sign.text.replace(own, HOST).replace(other, failure.peer),
         hint: hint.fill_text(own, HOST).fill(own, &[HOST]),
-        reason: Reason::PeersUnreachable,
+        reason: Reason::LinkFails,
         is_permanent: sign.is_permanent && failure.line.age <= FRESH,
         evidence: Some(format!("Log{source}: {}", plain(&failure.line.text))),
     }
 }
 
-/// The most specific sign about `other` in these lines (newest first), since the connection to it last worked.
-fn about<'l>(case: &Case<'_>, lines: &[&'l RecentLine], other: &Party<'_>) -> Option<(usize, &'l RecentLine)> {
+/// The most specific sign about `other` in these lines (newest first), since the connection to it last worked. A rejected connection
+/// counts only if there are `rejections` of its kind.
+fn about<'l>(
+    case: &Case<'_>,
+    lines: &[&'l RecentLine],
+    other: &Party<'_>,
+    rejections: usize,
+) -> Option<(usize, &'l RecentLine)> {
     let names = names(case, other);
     let id = other.member.map(|member| member.id.to_string());
     let has_id = |line: &RecentLine| id.as_ref().is_some_and(|id| has_name(&line.text, id));
@@ -73,7 +100,7 @@ fn about<'l>(case: &Case<'_>, lines: &[&'l RecentLine], other: &Party<'_>) -> Op
         let sign = LINK_SIGNS.iter().position(|sign| Some(sign.side) == side && has_words(&line.text, sign.words));
         found.extend(sign.map(|sign| (sign, line)));
     }
-    let is_repeated = |sign: usize| found.iter().filter(|(other, _)| *other == sign).count() >= REJECTIONS;
+    let is_repeated = |sign: usize| found.iter().filter(|(other, _)| *other == sign).count() >= rejections;
     let is_from_member = |(sign, line): &(usize, &RecentLine)| {
         LINK_SIGNS[*sign].side == Side::Client || is_repeated(*sign) && !line.text.contains("on client endpoint")
     };

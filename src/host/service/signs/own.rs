@@ -1,6 +1,6 @@
 //! Log messages of etcd and systemd about the member that logs them. The first matching sign counts.
 
-use super::{HOST, Reason, SINGLE_HOST, logs, replace, start, then_restart, then_start};
+use super::{HOST, NO_PEER_RESPONDS, Reason, SINGLE_HOST, logs, replace, start, then_restart, then_start};
 use crate::base::hint::{Hint, etcdops};
 
 /// The words that identify a log line, and its meaning. The texts may contain `{host}` and `{member}`.
@@ -279,13 +279,9 @@ pub const SIGNS: &[Sign] = &[
     }),
     Sign {
         reason: Reason::PeersUnreachable,
-        ..transient(
-            &["cannot fetch cluster info from peer urls"],
-            "etcd got the member list from no other member",
-            || {
-                Hint::when("Find the error of each peer", logs().args(["--grep", "cluster response"]))
-                    .line(then_restart("Fix the connection from {host} to the other members"))
-            },
-        )
+        ..transient(&[NO_PEER_RESPONDS], "etcd got the member list from no other member", || {
+            Hint::when("Find the error of each peer", logs().args(["--grep", "cluster response"]))
+                .line(then_restart("Fix the connection from {host} to the other members"))
+        })
     },
 ];

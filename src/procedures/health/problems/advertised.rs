@@ -37,6 +37,7 @@ pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<T
         all => all.join(","),
     };
     Some(Trouble {
+        reason: None,
         severity: Severity::Warning,
         code: Code::ClientUrlWrong,
         state: "misconfigured",

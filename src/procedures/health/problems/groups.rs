@@ -10,7 +10,7 @@ use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
 use crate::op::comparison::place_of;
-use crate::step::explain::{HOST, MEMBER, SINGLE_HOST, for_member};
+use crate::step::explain::{HOST, MEMBER, Reason, SINGLE_HOST, for_member};
 
 /// The template variable for the endpoint of a member, in prose.
 pub(super) const ENDPOINT: &str = "{endpoint}";
@@ -20,6 +20,8 @@ pub(super) const ENDPOINT: &str = "{endpoint}";
 pub(super) struct Trouble {
     pub(super) severity: Severity,
     pub(super) code: Code,
+    /// The cause, if one was found.
+    pub(super) reason: Option<Reason>,
     /// What the member is, such as `down` or `unreachable`.
     pub(super) state: &'static str,
     /// The cause, as a clause without a full stop.
@@ -83,8 +85,8 @@ impl TroubledMembers {
         CheckResult::failed(self.names.iter().map(|names| names.place.clone()).collect(), self.problem())
     }
 
-    pub(super) fn code(&self) -> Code {
-        self.trouble.code
+    pub(super) fn reason(&self) -> Option<Reason> {
+        self.trouble.reason
     }
 
     pub(super) fn problem(&self) -> Problem {

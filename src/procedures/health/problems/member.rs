@@ -1,6 +1,6 @@
 //! Why one member is unhealthy, and its remedy.
 
-use super::cause::case;
+use super::cause::{case, cut_link};
 use super::groups::{Trouble, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
@@ -30,6 +30,7 @@ pub(super) fn stray(evidence: &Evidence, seen: &MemberSeen) -> Option<Trouble> {
     Some(Trouble {
         severity: Severity::Warning,
         code: Code::StrayEndpoint,
+        reason: None,
         state: "not the client URL of a member",
         text: cause.message.clone(),
         detail: None,
@@ -55,7 +56,7 @@ pub(super) fn member(
         // A certificate or a name that fails from here is a more direct cause than its effects on other members.
         let on_host = || explain(case.subject.service?, evidence.observed.is_new_on(case.subject.host));
         if shows_no_cause(seen) {
-            case.cause()
+            case.cause().or_else(|| cut_link(evidence, case))
         } else {
             case.cause().filter(|why| why.reason == Reason::EndpointWrong).or_else(on_host)
         }
@@ -83,10 +84,12 @@ pub(super) fn member(
         (None, _) => (cause.message.clone(), None),
     };
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
-    let code = code(seen, why.as_ref().map(|why| why.reason));
+    let reason = why.as_ref().map(|why| why.reason);
+    let code = code(seen, reason);
     Some(Trouble {
         severity,
         code,
+        reason,
         state: state(code, seen),
         text,
         detail,
@@ -113,20 +116,17 @@ fn state(code: Code, seen: &MemberSeen) -> &'static str {
 
 /// The code of an unhealthy member. `reason`: what its host shows, which is more specific than a failed request.
 fn code(seen: &MemberSeen, reason: Option<Reason>) -> Code {
-    if let Some(reason) = reason {
-        return match reason {
-            Reason::Stopped => Code::MemberStopped,
-            Reason::Fenced => Code::MemberFenced,
-            Reason::CannotStart => Code::MemberCannotStart,
-            Reason::CrashLoop => Code::MemberCrashLoop,
-            Reason::Impaired => Code::MemberUnhealthy,
-            Reason::PeersUnreachable => Code::PeerLinkDown,
-            Reason::PeerUrlWrong => Code::PeerUrlWrong,
-            Reason::EndpointWrong => Code::TlsFailed,
-            Reason::DatabaseCorrupt => Code::MemberDatabaseCorrupt,
-            Reason::DataLost => Code::MemberDataLost,
-            Reason::Removed => Code::MemberRemoved,
-        };
+    match reason {
+        Some(Reason::Stopped) => return Code::MemberStopped,
+        Some(Reason::Fenced) => return Code::MemberFenced,
+        Some(Reason::CannotStart) => return Code::MemberCannotStart,
+        Some(Reason::CrashLoop) => return Code::MemberCrashLoop,
+        Some(Reason::PeersUnreachable) => return Code::PeerLinkDown,
+        Some(Reason::DatabaseCorrupt) => return Code::MemberDatabaseCorrupt,
+        Some(Reason::DataLost) => return Code::MemberDataLost,
+        Some(Reason::Removed) => return Code::MemberRemoved,
+        // The code of a running member does not depend on whether its logs could be searched.
+        Some(Reason::Impaired | Reason::LinkFails | Reason::PeerUrlWrong | Reason::EndpointWrong) | None => {}
     }
     match (seen.symptom(), seen.cause.as_ref().map(|cause| cause.kind)) {
         (Some(Symptom::CertificateExpired | Symptom::ClientCertificateExpired), _) => Code::CertificateExpired,

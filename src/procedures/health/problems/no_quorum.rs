@@ -10,7 +10,7 @@ use crate::findings::problem::{Code, Problem, critical};
 use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::procedures::health::verdict::{Quorum, voters};
-use crate::step::explain::{explain, is_hindered};
+use crate::step::explain::{Reason, explain};
 
 const QUORUM_LOST: &str = "Quorum is lost, so writes and linearizable reads fail.";
 
@@ -48,8 +48,7 @@ pub(super) fn no_quorum(
     }
     let startable: Vec<&String> = startable(evidence).collect();
     let expired: Vec<String> = voters(evidence).filter(|seen| has_expired(seen)).map(host_or_name).collect();
-    let mut services = evidence.services.values().filter_map(|service| service.as_ref().ok());
-    let hindered = services.any(|service| !service.is_active() && is_hindered(service));
+    let hindered = down(evidence).any(|(_, reason)| matches!(reason, Reason::CannotStart | Reason::PeersUnreachable));
     let only = if ill.len() == 1 { ill.pop() } else { None };
     let text = only.as_ref().map_or_else(|| text.to_owned(), |group| format!("{text} {}", group.text()));
     let mut first = Vec::new();
@@ -73,7 +72,7 @@ pub(super) fn no_quorum(
 }
 
 fn is_about_connections(group: &TroubledMembers) -> bool {
-    matches!(group.code(), Code::PeerLinkDown | Code::PeerUrlWrong | Code::TlsFailed)
+    matches!(group.reason(), Some(Reason::LinkFails | Reason::PeerUrlWrong | Reason::EndpointWrong))
 }
 
 /// The problem if enough voters run, and it is known why connections to them fail. That cause is moved out of `ill`.
@@ -83,8 +82,10 @@ fn failed_connections(evidence: &Evidence, quorum: Quorum, ill: &mut Vec<Trouble
         return None;
     }
     // Members that cannot be queried from here may have quorum.
-    let unseen = ill.iter().position(|group| group.code() == Code::TlsFailed);
+    let unseen = ill.iter().position(|group| group.reason() == Some(Reason::EndpointWrong));
     let group = ill.remove(unseen.or_else(|| ill.iter().position(is_about_connections))?);
+    // Both ends report the same link.
+    ill.retain(|other| other.reason() != Some(Reason::LinkFails));
     Some(if unseen.is_some() {
         critical(Code::MajorityUnreachable, format!("Quorum cannot be verified. {}", group.text()), group.hint())
     } else {
@@ -96,13 +97,17 @@ fn if_not_fixable() -> Hint {
     Hint::when("If the cause cannot be fixed", etcdops("recover"))
 }
 
+/// The hosts whose unit is not active, each with the reason that its member's own problem gives.
+fn down(evidence: &Evidence) -> impl Iterator<Item = (&String, Reason)> {
+    evidence.services.iter().filter_map(|(host, service)| {
+        let service = service.as_ref().ok().filter(|service| service.exists && !service.is_active())?;
+        Some((host, explain(service, evidence.observed.is_new_on(host))?.reason))
+    })
+}
+
 /// Hosts whose etcd is stopped and still has its data.
 fn startable(evidence: &Evidence) -> impl Iterator<Item = &String> {
-    evidence.services.iter().filter_map(|(host, service)| {
-        let service = service.as_ref().ok()?;
-        let lost = explain(service, evidence.observed.is_new_on(host)).is_some_and(|why| why.reason.is_lost());
-        (service.exists && !service.is_active() && !service.fenced && !lost).then_some(host)
-    })
+    down(evidence).filter(|(_, reason)| !reason.is_lost() && *reason != Reason::Fenced).map(|(host, _)| host)
 }
 
 /// Whether enough members wait for a leader or can be started, so that the quorum comes back without the others.

@@ -9,6 +9,7 @@ use crate::op::{CallError, Fault};
 
 mod causes;
 mod codes;
+mod running;
 mod separate;
 mod writes;
 

@@ -143,7 +143,7 @@ impl Action for EtcdForce {
         if service.is_active() && service.main_pid.is_some() && !is_forced(service) {
             return not_yet(format!("etcd runs without {SETTING}"));
         }
-        check_not_ended(service, before, site.host_name())?;
+        check_not_ended(site, seen, service, before)?;
         not_yet(format!("unit is {}; its member is not alone in the cluster", service.active))
     }
 

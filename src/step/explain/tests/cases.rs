@@ -145,3 +145,14 @@ fn an_unknown_cause_comes_with_the_evidence() {
         "The service is active. The logs of etcd-3, etcd-1 have no known error. Last warning: something new"
     );
 }
+
+#[test]
+fn a_join_that_failed_is_explained_by_the_one_rejection_that_a_peer_logged() {
+    let mut scene = Scene::new().logs("etcd-1", 300, &[WRONG_ADDRESS]);
+    scene.service = with_log(&["cannot fetch cluster info from peer urls: could not retrieve cluster information"]);
+    let found = scene.cause().unwrap();
+    assert_contains(&found.text, "etcd-1 rejects etcd-3");
+    assert!(found.hint.to_string().ends_with("then run: etcdops start etcd-3"), "{}", found.hint);
+    scene.logs.clear();
+    assert_contains(&scene.cause().unwrap().text, "member list from no other member");
+}
