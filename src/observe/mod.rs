@@ -79,6 +79,8 @@ pub struct Evidence {
     pub counts: BTreeMap<String, Counted>,
     /// Members that serve a cluster of their own.
     pub separate: Vec<SeparateCluster>,
+    /// The hosts without a member that responded, and on which a new member can be added.
+    pub spares: Vec<String>,
     /// The members at an earlier look, if none reports them now.
     pub remembered: Vec<Member>,
     /// The state before an unexplained loss.

@@ -13,6 +13,7 @@ use futures_util::future::LocalBoxFuture;
 use self::hosts::Inspection;
 pub use self::hosts::{HostAnswer, host_gap};
 use self::member_list::MemberListTap;
+use super::problems::lost_host::spares;
 use super::verdict::{Circumstances, Health, verdict};
 use super::{data_disks, next_start, package_defaults, peer_links};
 use crate::base::duration::Span;
@@ -170,7 +171,8 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> 
     let gaps = answers.iter().filter_map(|(host, answer)| Some((host.as_str(), answer.as_ref().err()?)));
     let gaps: Vec<(&str, &Gap)> = gaps.collect();
     let (links, results) = peer_links::check(cluster, &state.evidence.observed, &hosts);
-    let evidence = Evidence { links: links.clone(), ..with_services(state.evidence.clone(), &hosts) };
+    let spares = spares(cluster, &state.evidence.observed, &hosts);
+    let evidence = Evidence { links: links.clone(), spares, ..with_services(state.evidence.clone(), &hosts) };
     let observed = &evidence.observed;
     let mut health = verdict(&evidence, cluster, state.around);
     health.report.add(next_start::check(cluster, observed, &hosts));

@@ -10,6 +10,7 @@ pub(super) mod groups;
 pub(super) mod library;
 pub mod limits;
 pub(super) mod losses;
+pub(super) mod lost_host;
 mod member;
 mod membership;
 mod moved;

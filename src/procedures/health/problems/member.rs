@@ -5,7 +5,7 @@ use super::groups::{Trouble, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
 use super::whole::has_no_names;
-use super::{GIVE_CREDENTIALS, is_ssh_down, lag, losses, moved, no_quorum, separate};
+use super::{GIVE_CREDENTIALS, is_ssh_down, lag, losses, lost_host, moved, no_quorum, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
@@ -202,7 +202,7 @@ fn remedy(
             _ => "Check the power and network of {host}.",
         };
         let last = match verdict {
-            ClusterVerdict::Healthy | ClusterVerdict::Degraded => if_host_is_lost(replace),
+            ClusterVerdict::Healthy | ClusterVerdict::Degraded => if_host_is_lost(lost_host::command(evidence, seen)),
             ClusterVerdict::NoQuorum | ClusterVerdict::Unknown => {
                 Hint::when("If {host} cannot be brought back", etcdops("recover"))
             }
