@@ -50,6 +50,8 @@ pub enum Symptom {
     UnknownCa,
     /// The server requires a client certificate, or rejects the one that was sent.
     ClientCertificateRejected,
+    /// etcd rejects the user name or the password.
+    LoginRejected,
     /// sshd rejects the login, as opposed to etcd.
     SshDenied,
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Standing};
-use crate::findings::problem::Problem;
+use crate::findings::problem::{Code, Problem};
 use crate::observe::alarms::Alarm;
 use crate::observe::compare::compare;
 use crate::observe::record::LastKnown;
@@ -15,7 +15,7 @@ use crate::procedures::health::problems::{name, of_alarms};
 use crate::session::act::{act, given};
 use crate::session::act_options::ActOptions;
 use crate::session::{Context, Exit, Failure};
-use crate::ui::health_view::alarms_text;
+use crate::ui::health_view::{alarms_text, not_checked_lines};
 
 const SCHEMA: &str = "etcdops/alarms/v1";
 
@@ -86,5 +86,10 @@ fn show(context: &Context, evidence: &Evidence, known: bool, problems: &[Problem
     let text = alarms_text(ui, known && evidence.alarms.is_empty(), problems);
     if !text.is_empty() {
         ui.data(&text);
+    }
+    if !known && problems.iter().all(|problem| problem.code != Code::AlarmsUnknown) {
+        let cause = evidence.observed.members.iter().find_map(|seen| seen.cause.as_ref());
+        let reason = cause.map_or("no member reports them", |cause| &cause.message);
+        ui.data(&not_checked_lines(ui, &[format!("alarms ({reason})")]).unwrap_or_default());
     }
 }

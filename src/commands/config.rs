@@ -3,6 +3,7 @@
 mod backups;
 mod check;
 mod findings;
+mod hidden;
 mod lines;
 mod peers;
 mod show;

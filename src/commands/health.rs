@@ -2,6 +2,7 @@
 
 mod backups;
 mod fleet;
+mod preview;
 mod round;
 mod watch;
 
@@ -10,12 +11,13 @@ use std::time::Duration;
 use self::round::{Rounds, examine};
 use crate::base::counted::counted;
 use crate::base::duration::Span;
-use crate::findings::problem::{Problem, Severity};
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::problems::and_list;
+use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, unfenced};
@@ -42,6 +44,10 @@ pub struct HealthArgs {
     #[arg(long, conflicts_with_all = ["watch", "accept_state"])]
     pub deep: bool,
 
+    /// Also test a write that changes no data
+    #[arg(long)]
+    pub try_write: bool,
+
     /// Accept the current state as correct and clear earlier findings
     #[arg(long, conflicts_with = "watch")]
     pub accept_state: bool,
@@ -56,11 +62,11 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
         return Err(Failure::usage(format!("invalid --watch interval: the minimum is {SHORTEST_WATCH}")));
     }
     if args.all {
-        return fleet::run(context).await;
+        return fleet::run(context, args.try_write).await;
     }
     let (settings, transport, left) = context.connected_to_look().await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, left);
-    let mut rounds = Rounds::default();
+    let mut rounds = Rounds::new(args.try_write);
     let Some(interval) = args.watch else {
         let mode = match (args.accept_state, args.deep) {
             (true, _) => Mode::Accepting,
@@ -69,7 +75,7 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
         };
         return Ok(once(context, &settings, &transport, bound, &mut rounds, mode).await);
     };
-    Ok(watch::run(context, &settings, &transport, interval).await)
+    Ok(watch::run(context, &settings, &transport, interval, rounds).await)
 }
 
 /// The time for the cluster to answer. `given`: by the operator, who knows how long the check may take.
@@ -96,7 +102,7 @@ enum Mode {
 pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<Problem>), Failure> {
     let (settings, transport) = context.connected().await?;
     let bound = settings.look_timeout();
-    let mut rounds = Rounds::default();
+    let mut rounds = Rounds::new(false);
     let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::Once).await;
     show(context, &settings, &evidence, &health, &advice(&settings, &evidence, &health, &rounds), false);
     Ok((exit(context.ui.manner.format, &health), with_flags(&health, context.ui.cluster_flags()).problems()))
@@ -135,7 +141,7 @@ fn advice(settings: &Settings, evidence: &Evidence, health: &Health, rounds: &Ro
 /// `None`: they differ, or not all could be compared.
 fn same_data(found: &Comparison) -> Option<String> {
     let [group] = found.groups.as_slice() else { return None };
-    found.unknown.is_empty().then(|| {
+    (found.unknown.is_empty() && found.by_count.is_empty()).then(|| {
         format!(
             "The data is identical on {} at revision {}: {}, hash {:08x}.",
             and_list(&group.places),
@@ -194,9 +200,12 @@ fn exit(format: Format, health: &Health) -> Exit {
 fn nagios(health: &Health) -> u8 {
     let severities = || health.report.problems().map(|problem| problem.severity);
     match health.verdict {
+        // The members are up, and clients are not served.
+        ClusterVerdict::Unknown if health.has(Code::QuorumReadFailed) => 2,
         ClusterVerdict::Unknown => 3,
         ClusterVerdict::NoQuorum => 2,
         _ if severities().any(|severity| severity == Severity::Critical) => 2,
+        ClusterVerdict::Healthy if !unchecked::failed_to_run(health).is_empty() => 1,
         ClusterVerdict::Healthy if severities().all(|severity| severity == Severity::Notice) => 0,
         ClusterVerdict::Healthy | ClusterVerdict::Degraded => 1,
     }

@@ -88,6 +88,7 @@ impl Check {
             | Code::UnconfiguredEtcd
             | Code::DeadHostServing => Self::Membership,
             Code::AlarmCorrupt | Code::AlarmStale | Code::AlarmOther | Code::AlarmsUnknown => Self::Alarms,
+            Code::WriteFailed => Self::Writes,
             Code::DatabaseFull | Code::DatabaseNearlyFull => Self::DatabaseSize,
             Code::DataDiffers => Self::Consistency,
             Code::RevisionDecreased
@@ -104,8 +105,9 @@ impl Check {
             Code::PeerLinkDown | Code::MemberIsolated => Self::PeerLinks,
             Code::PeerUrlWrong | Code::NextStartUnsafe | Code::InventoryMismatch => Self::Configuration,
             Code::CertificateExpiring | Code::CertificateExpired | Code::CertificateNotYetValid => Self::Certificates,
-            Code::DiskNearlyFull | Code::DefragLeftover | Code::OldData => Self::DiskSpace,
+            Code::DiskNearlyFull | Code::DefragLeftover => Self::DiskSpace,
             Code::HostUnreachable
+            | Code::OldData
             | Code::RunUnfinished
             | Code::RunMarkerStale
             | Code::HostFenced

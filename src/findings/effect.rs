@@ -137,6 +137,7 @@ impl Code {
             | Self::AlarmStale
             | Self::AlarmOther
             | Self::AlarmsUnknown
+            | Self::WriteFailed
             | Self::MembersRemoved
             | Self::DefragLeftover
             | Self::OldData

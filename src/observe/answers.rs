@@ -59,6 +59,8 @@ pub struct EndpointAnswers {
     pub metrics: Option<Result<HttpAnswer, CallError>>,
     /// In bytes, from the metrics.
     pub quota: Option<u64>,
+    /// Its metrics count writes that were refused for lack of space.
+    pub refused_writes: bool,
     /// The start of its process, in seconds since the epoch, from the metrics.
     pub started: Option<f64>,
     pub old_keys: Option<Result<HttpAnswer, CallError>>,

@@ -71,6 +71,12 @@ pub struct Evidence {
     pub not_ready: Vec<String>,
     /// etcd denied a read, which neither proves nor disproves the quorum.
     pub read_denied: bool,
+    /// Why etcd rejected the login, if no member accepted it.
+    pub login_failure: Option<String>,
+    /// Endpoints that have refused a write for lack of space since their start, according to their metrics.
+    pub refused_writes: Vec<String>,
+    /// The result of `health --try-write`.
+    pub tried_write: Option<Result<(), CallError>>,
     /// Member lists that differ from the one that was chosen: each with its endpoint.
     pub other_views: Vec<String>,
     /// All alarms of the cluster, of any member.

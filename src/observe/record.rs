@@ -189,6 +189,11 @@ impl LastKnown {
         Self::read(transport.records()?, &cluster.name)
     }
 
+    /// Whether the file exists, readable or not.
+    pub fn is_stored(folder: &Path, cluster: &str) -> bool {
+        folder.join(file_name(cluster)).exists()
+    }
+
     /// Removes the file. An error is ignored: a file that stays is only compared with the next cluster of this name.
     pub fn remove(folder: &Path, cluster: &str) {
         let _ = ownership::delete(&folder.join(file_name(cluster)), Kind::ClusterRecord);

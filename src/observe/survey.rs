@@ -296,6 +296,7 @@ impl<'a> Survey<'a> {
             EndpointQuestion::Quota => {
                 if let Ok(answer) = answer {
                     place.quota = follow::quota(&answer.body);
+                    place.refused_writes = follow::refused_writes(&answer.body);
                     place.started = follow::metric(&answer.body, "process_start_time_seconds");
                 }
             }

@@ -61,6 +61,8 @@ pub enum EtcdOp {
     MoveLeader {
         to: Id,
     },
+    /// Lists the alarms. This is a Raft proposal, so it writes to the WAL, but it changes no data.
+    AlarmList,
     /// `member: None`: the alarms of all members, including removed ones.
     AlarmDisarm {
         member: Option<Id>,
@@ -110,6 +112,7 @@ impl EtcdOp {
             Self::MemberUpdate { .. } => "change a member's peer URLs",
             Self::MemberPromote { .. } => "promote a learner",
             Self::MoveLeader { .. } => "move the leadership",
+            Self::AlarmList => "list the alarms",
             Self::AlarmDisarm { .. } => "disarm an alarm",
             Self::Defragment => "defragment the database",
             Self::Compact { .. } => "compact the history",
@@ -141,6 +144,7 @@ impl EtcdOp {
             Self::MemberUpdate { id, peer_urls } => words(&["member", "update", &id.to_string(), &peers(peer_urls)]),
             Self::MemberPromote { id } => words(&["member", "promote", &id.to_string()]),
             Self::MoveLeader { to } => words(&["move-leader", &to.to_string()]),
+            Self::AlarmList => words(&["alarm", "list"]),
             Self::AlarmDisarm { .. } => words(&["alarm", "disarm"]),
             Self::Defragment => words(&["defrag", "--command-timeout=1h"]),
             Self::Compact { revision } => words(&["compact", "--physical", &revision.to_string()]),
@@ -227,6 +231,8 @@ pub enum EtcdAnswer {
         /// The member's present revision.
         revision: u64,
     },
+    /// The member that raised each alarm, and its kind.
+    Alarms(Vec<(Id, String)>),
     /// Whether the transaction was carried out.
     Written(bool),
     Added {

@@ -141,7 +141,7 @@ pub fn failure(ending: Ending, cluster: Option<(&str, &Observed)>) -> Failure {
 /// Whether clients are still served.
 fn service(cluster: &str, observed: &Observed) -> String {
     let model = observed.model();
-    match model.tolerates().filter(|_| observed.member_list_known) {
+    match model.tolerates().filter(|_| observed.member_list_known && !summary::is_unverified(observed)) {
         Some(spare) => {
             let (up, voters) = (model.healthy_voters(), model.voter_count());
             format!("{cluster} is still serving: {up} of {voters} voters up, can lose {spare}.")

@@ -4,14 +4,29 @@
 use super::Context;
 use super::marked_runs::MarkedRun;
 use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::engine::run::store::Store;
 use crate::findings::problem::{Code, Problem, notice};
+use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 
-/// The newest such run of the cluster. `marked`: runs that are reported because of their markers.
-pub(crate) fn problem(context: &Context, cluster: &str, marked: &[MarkedRun]) -> Option<Problem> {
+/// The newest such run of the cluster, and records that cannot be read. `marked`: runs that are reported because of their markers.
+pub(crate) fn check(context: &Context, cluster: &str, marked: &[MarkedRun]) -> Vec<CheckResult> {
     let store = context.runs();
-    let rows = runs_view::rows(&store).ok()?;
-    let stored = stopped(&rows, cluster).into_iter().filter_map(|row| store.load(&row.id.parse().ok()?).ok());
+    let not_checked = |gap| CheckResult::of_cluster(Check::Runs, Outcome::NotChecked(gap));
+    let rows = match runs_view::rows(&store) {
+        Ok(rows) => rows,
+        Err(error) => return vec![not_checked(Gap::Failed(error.to_string()))],
+    };
+    // The cluster of an unreadable record is unknown, so it raises no alert.
+    let unreadable = rows.iter().find(|row| row.problem.is_some());
+    let gap =
+        unreadable.map(|row| not_checked(Gap::Unavailable(format!("the record of run {} is unreadable", row.id))));
+    let found = problem(&store, &rows, cluster, marked).map(|problem| CheckResult::failed(Vec::new(), problem));
+    found.into_iter().chain(gap).collect()
+}
+
+fn problem(store: &Store, rows: &[RunRow], cluster: &str, marked: &[MarkedRun]) -> Option<Problem> {
+    let stored = stopped(rows, cluster).into_iter().filter_map(|row| store.load(&row.id.parse().ok()?).ok());
     let mut found = stored.map(|stored| (OtherRun::recorded(&stored), stored.plan.title));
     let (other, title) =
         found.find(|(other, _)| matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_)))?;

@@ -6,13 +6,14 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::Ui;
-use super::health_view::health_document;
+use super::health_view::{health_document, not_checked_lines};
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::text::{self, one_line};
 use crate::base::hint::etcdops;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::findings::problem::Severity;
+use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 
 /// A cluster and its state.
@@ -33,6 +34,7 @@ impl ClusterRow {
             _ if self.health.alert.is_some() || severities.clone().any(is_critical) => 1,
             ClusterVerdict::Degraded => 3,
             ClusterVerdict::Healthy if severities.any(|severity| severity != Severity::Notice) => 4,
+            ClusterVerdict::Healthy if !unchecked::failed_to_run(&self.health).is_empty() => 4,
             ClusterVerdict::Healthy => 5,
         }
     }
@@ -63,9 +65,10 @@ pub fn text(ui: &Ui, rows: &[ClusterRow]) -> String {
     };
     let mut lines = vec![text::wrap("", &headline(rows), ui.screen.headline_width()), String::new()];
     lines.extend(table.lines().map(fit));
+    lines.push(String::new());
+    lines.extend(not_checked_lines(ui, &["hosts and peer connections (--all)".to_owned()]));
     if let Some(worst) = rows.first().filter(|row| row.rank() < 5) {
         let command = ui.cluster_flags().of_cluster(&worst.cluster).add_to(&etcdops("health").into());
-        lines.push(String::new());
         lines.push(text::wrap("", &format!("For details: {command}"), ui.screen.prose_width()));
     }
     lines.join("\n")
@@ -86,21 +89,27 @@ fn cells(row: &ClusterRow) -> Vec<Cell> {
         Cell::toned(status(health), tone),
         format!("{}/{}", quorum.healthy, quorum.voters).into(),
         version.into(),
-        first_problem(health).into(),
+        first_problem(row).into(),
     ]
 }
 
 fn status(health: &Health) -> &'static str {
-    if health.alert.is_some() { "critical" } else { word(health.verdict) }
+    match health.verdict {
+        _ if health.alert.is_some() => "critical",
+        ClusterVerdict::Healthy if !unchecked::failed_to_run(health).is_empty() => "unverified",
+        verdict => word(verdict),
+    }
 }
 
 fn word(verdict: ClusterVerdict) -> &'static str {
     if verdict == ClusterVerdict::NoQuorum { "no quorum" } else { verdict.word() }
 }
 
-fn first_problem(health: &Health) -> String {
+fn first_problem(row: &ClusterRow) -> String {
+    let health = &row.health;
     let Some(first) = health.report.problems().next() else {
-        return String::new();
+        let gaps = unchecked::failure_phrases(health, &row.observed);
+        return gaps.first().map(|gap| format!("not checked: {gap}")).unwrap_or_default();
     };
     // The end of the line may be cut.
     match health.problems().len() {
@@ -133,7 +142,7 @@ pub fn nagios_line(rows: &[ClusterRow], codes: &[u8]) -> (String, u8) {
     let code = [2, 3, 1].into_iter().find(|code| codes.contains(code)).unwrap_or(0);
     let unhealthy = rows.iter().zip(codes).filter(|(_, code)| **code != 0);
     let states = unhealthy.map(|(row, _)| {
-        let (health, problem) = (&row.health, first_problem(&row.health));
+        let (health, problem) = (&row.health, first_problem(row));
         // Something else than the members needs attention.
         let is_other = health.verdict == ClusterVerdict::Healthy && health.alert.is_none() && !problem.is_empty();
         format!("{}: {}", row.cluster, if is_other { problem } else { health.state() })
@@ -212,7 +221,7 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
         }),
         by_cluster(
             "etcdops_cluster_accepts_writes",
-            "1 if a write would be accepted; absent if that is not known.",
+            "1 if --try-write succeeded, 0 if writes fail; absent if that is not known.",
             |health| health.writes.accepted.map(usize::from),
         ),
         by_cluster("etcdops_cluster_voters", "Voting members.", |health| Some(health.quorum.voters)),
@@ -221,6 +230,9 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
             Some(health.quorum.tolerates)
         }),
         by_cluster("etcdops_cluster_problems", "Problems that `health` shows.", |health| Some(health.problems().len())),
+        by_cluster("etcdops_cluster_checks_incomplete", "Checks that were attempted and gave no result.", |health| {
+            Some(unchecked::failed_to_run(health).len())
+        }),
         by_member("etcdops_member_healthy", "1 if the member is healthy.", |seen| {
             Some(u64::from(seen.standing == Standing::Healthy))
         }),

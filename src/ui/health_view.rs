@@ -1,5 +1,6 @@
 //! The output of health and the member list: for people, as JSON, as a monitoring plugin's line.
 
+mod checks;
 mod document;
 pub mod log_levels;
 pub mod watch;
@@ -17,9 +18,9 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::findings::problem::{Problem, Severity};
 use crate::procedures::health::notes::Note;
-use crate::procedures::health::problems::name;
-use crate::procedures::health::summary;
-use crate::procedures::health::verdict::{Alert, ClusterVerdict, Health};
+use crate::procedures::health::problems::{and_list, name};
+use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::{risk, summary, unchecked};
 
 /// From this width on, the table shows all columns.
 const WIDE: usize = 140;
@@ -104,18 +105,25 @@ fn health_table(observed: &Observed, ui: &Ui) -> String {
 }
 
 fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint: Paint) -> String {
-    let state = health.alert.as_ref().map_or_else(|| summary::predicate(health.verdict).to_owned(), Alert::predicate);
+    let (state, counts) = summary::headline(health, observed);
     let tone = match health.verdict {
-        ClusterVerdict::Healthy if health.alert.is_none() => Tone::Good,
-        ClusterVerdict::Degraded if health.alert.is_none() => Tone::Warning,
-        _ => Tone::Bad,
-    };
-    // An alert matters more than the number of failures that the cluster tolerates.
-    let counts = match health.alert {
-        Some(_) => summary::members_up(observed, health.quorum),
-        None => summary::counts(observed, health.verdict, health.quorum),
+        _ if health.alert.is_some() => Tone::Bad,
+        ClusterVerdict::Healthy if !risk::is_at_risk(health) && unchecked::failed_to_run(health).is_empty() => {
+            Tone::Good
+        }
+        ClusterVerdict::Healthy | ClusterVerdict::Degraded => Tone::Warning,
+        ClusterVerdict::NoQuorum | ClusterVerdict::Unknown => Tone::Bad,
     };
     format!("{} {}: {counts}", cluster.name, paint.tone(tone, &state))
+}
+
+/// One line for each phrase about checks that did not run. `None`: there are no phrases.
+pub fn not_checked_lines(ui: &Ui, phrases: &[String]) -> Option<String> {
+    let line = |phrase: &String| {
+        let text = format!("{} {}", ui.paint().yellow("not checked:"), text::harmless(phrase).replace('\n', " "));
+        text::fill(&text, ui.screen.prose_width().saturating_sub(2)).join("\n  ")
+    };
+    (!phrases.is_empty()).then(|| phrases.iter().map(line).collect::<Vec<_>>().join("\n"))
 }
 
 /// The first sentence behind `label`. Further sentences and the advice are indented below it.
@@ -159,10 +167,31 @@ pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health
     let prose = ui.screen.prose_width();
     let mut parts = vec![overview(ui, cluster, observed, health)];
     parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
+    if ui.manner.verbose > 0 {
+        parts.insert(1, checks::table(ui, &health.report));
+    }
+    parts.extend(not_checked_lines(ui, &unchecked::phrases(health, observed)));
     let now = clock::now();
     if let Some(rehearsed) = health.rehearsed.as_ref().filter(|last| last.problems(now).is_empty()) {
         parts.push(text::wrap("", &rehearsed.words(now), prose));
     }
+    parts.join("\n\n")
+}
+
+/// What is known while `awaited` hosts have not responded yet.
+pub fn preview_text(
+    ui: &Ui,
+    cluster: &ClusterConfig,
+    observed: &Observed,
+    health: &Health,
+    awaited: &[String],
+) -> String {
+    let prose = ui.screen.prose_width();
+    let mut parts = vec![overview(ui, cluster, observed, health)];
+    parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
+    let waiting =
+        if awaited.is_empty() { "Checking...".to_owned() } else { format!("Checking {}...", and_list(awaited)) };
+    parts.push(ui.paint().dim(&text::cut(&text::one_line(&waiting), prose)));
     parts.join("\n\n")
 }
 
@@ -230,6 +259,8 @@ pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health
         };
         format!("; {}{more}", problem.text)
     });
+    let gaps = unchecked::failure_phrases(health, observed);
+    let first = if gaps.is_empty() { first } else { format!("{first}; not checked: {}", gaps.join(", ")) };
     let quorum = health.quorum;
     // A bar or a line feed would end the text part.
     let text =

@@ -21,6 +21,7 @@ pub mod live;
 mod page;
 pub mod paint;
 pub mod plan_view;
+mod preview;
 pub mod progress;
 pub mod prompt;
 pub mod recover_view;
@@ -93,6 +94,8 @@ struct Results {
     data_lost: bool,
     /// The terminal shows a page of `refresh`.
     paged: bool,
+    /// The number of rows that `preview` has drawn.
+    preview_rows: usize,
 }
 
 impl Ui {
@@ -126,7 +129,7 @@ impl Ui {
             flags: ClusterFlags::default(),
             bars: Bars::new(screen, &talk),
             talk,
-            results: Mutex::new(Results { data, data_closed: false, data_lost: false, paged: false }),
+            results: Mutex::new(Results { data, data_closed: false, data_lost: false, paged: false, preview_rows: 0 }),
         }
     }
 

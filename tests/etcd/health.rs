@@ -11,6 +11,7 @@ mod fleet;
 mod hashes;
 mod listed;
 mod mute;
+mod not_checked;
 mod quiet;
 mod shelf;
 mod widths;

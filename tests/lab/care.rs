@@ -29,7 +29,7 @@ fn a_full_database_gets_room_as_hinted_without_ssh() {
 
     let done = through_etcd_alone(&lab, &["defrag", "--compact", "--yes"]);
     assert_eq!(done.code, Some(0), "{done:#?}");
-    let seen = through_etcd_alone(&lab, &["health", "-o", "json"]).good();
+    let seen = through_etcd_alone(&lab, &["health", "--try-write", "-o", "json"]).good();
     let seen: serde_json::Value = serde_json::from_str(&seen).unwrap();
     assert_eq!(seen["writes"]["accepted"], true, "{seen:#}");
     for member in seen["members"].as_array().unwrap() {

@@ -6,10 +6,11 @@ use std::time::Duration;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::etcd_files::Shelf;
-use etcdops::observe::{Depth, Evidence, observe_with_evidence};
+use etcdops::observe::{Depth, Evidence};
 use etcdops::procedures::health::events::Events;
+use etcdops::procedures::health::examine::{Examined, Request, examine};
 use etcdops::procedures::health::problems::of_alarms;
-use etcdops::procedures::health::verdict::{Circumstances, Health, verdict};
+use etcdops::procedures::health::verdict::Health;
 use etcdops::procedures::health::{log_levels, notes};
 use etcdops::transport::Transport;
 use etcdops::ui::health_view::watch::{Check, Frame, Overdue, render};
@@ -42,13 +43,11 @@ impl Prod {
 
     /// Latencies are measured in real time, so they are replaced.
     fn examine(&self) -> (Evidence, Health) {
-        let look = observe_with_evidence(&self.cluster, &self.world, TIMEOUT, Depth::Thorough);
-        let mut evidence = self.world.drive(look).unwrap();
+        let examination = examine(&self.cluster, &self.world, Request::new(TIMEOUT, Depth::Thorough));
+        let Examined { mut evidence, health, .. } = self.world.drive(examination).unwrap();
         for seen in &mut evidence.observed.members {
             seen.latency_ms = seen.latency_ms.map(|_| 2.4);
         }
-        let around = Circumstances { now: self.world.now(), inventory: true, voters: None };
-        let health = verdict(&evidence, &self.cluster, around);
         (evidence, health)
     }
 
@@ -83,6 +82,15 @@ fn healthy() {
     let prod = Prod::of(3);
     screen("healthy", &prod.health());
     screen("members", &health_view::members_text(&prod.ui, &prod.examine().0.observed));
+}
+
+#[test]
+fn not_checked() {
+    let mut prod = Prod::of(3);
+    prod.world.allow_sudo("etcd-3", false);
+    screen("not_checked", &prod.health());
+    prod.ui = Ui::captured(OutputOptions { verbose: 1, ..OutputOptions::default() }, Screen::plain(80)).0;
+    screen("every_check", &prod.health());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests that run in the simulated world.
 
 mod engine;
+mod health_report;
 mod hints;
 mod recovery_plans;
 pub mod safety;

@@ -35,6 +35,7 @@ impl State {
             op,
             EtcdOp::MemberRemove { .. }
                 | EtcdOp::MemberUpdate { .. }
+                | EtcdOp::AlarmList
                 | EtcdOp::AlarmDisarm { .. }
                 | EtcdOp::Compact { .. }
         );
@@ -98,6 +99,9 @@ impl State {
             EtcdOp::MemberUpdate { id, peer_urls } => self.member_update(host, id.0, peer_urls),
             EtcdOp::MemberPromote { id } => self.member_promote(host, id.0),
             EtcdOp::MoveLeader { to } => self.move_leader(host, to.0),
+            EtcdOp::AlarmList => {
+                Ok(EtcdAnswer::Alarms(self.alarms.iter().map(|(id, kind)| (Id(*id), kind.clone())).collect()))
+            }
             EtcdOp::AlarmDisarm { member, alarm } => {
                 self.alarms.retain(|(id, raised)| raised != alarm || member.is_some_and(|member| member.0 != *id));
                 Ok(EtcdAnswer::Done)

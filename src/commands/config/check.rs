@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::findings::{CheckVerdict, Finding, finding, print};
 use super::lines::WrittenHosts;
-use super::{backups, peers};
+use super::{backups, hidden, peers};
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::files::read_private_secret;
@@ -20,6 +20,7 @@ use crate::host::misplaced::{self, Homes, Misplaced};
 use crate::host::service::ServiceSeen;
 use crate::observe::{self, Depth};
 use crate::op::{CallError, Look};
+use crate::procedures::health::examine::{Request, examine};
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure, find_unit};
 use crate::step::checks::next_start::around;
@@ -115,7 +116,8 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
         let seen = observe::see(&Look::service(&host.name), cluster, transport, bound).await;
         seen.read::<ServiceSeen>().cloned().map(Box::new).map_err(|error| no_shell(host, error))
     }));
-    let (hosts, observed) = tokio::join!(hosts, observe::observe(cluster, transport, bound, Depth::Brief));
+    let (hosts, examined) = tokio::join!(hosts, examine(cluster, transport, Request::new(bound, Depth::Brief)));
+    let observed = examined.evidence.observed.clone();
     let (mut found, mut services) = (Vec::new(), Vec::new());
     for (host, seen) in cluster.hosts.iter().zip(hosts) {
         match &seen {
@@ -143,6 +145,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
             (Standing::Unreachable, None) => finding(place, "etcd", CheckVerdict::Wrong, "unreachable"),
         });
     }
+    found.extend(hidden::findings(&examined));
     found.sort_by_key(|one| {
         let host = cluster.hosts.iter().position(|host| host.name == one.place);
         host.unwrap_or(usize::MAX)

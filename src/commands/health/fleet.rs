@@ -10,6 +10,7 @@ use super::{Mode, Rounds, examine, exit, nagios, time_limit};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
 use crate::findings::problem::{Code, critical};
+use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::verdict::{ClusterVerdict, Health, Quorum};
 use crate::procedures::health::writes::Writes;
@@ -24,7 +25,7 @@ const AT_ONCE: usize = 24;
 /// A cluster that takes longer than this lets the next one begin.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
+pub(super) async fn run(context: &Context, try_write: bool) -> Result<Exit, Failure> {
     let global = &context.global;
     if global.cluster.is_some() || !global.endpoints.is_empty() || global.discovery_srv.is_some() {
         return Err(Failure::usage("cannot combine --all with a flag that selects one cluster")
@@ -38,7 +39,7 @@ pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     let turns = Semaphore::new(AT_ONCE);
     let asked = names.iter().map(async |name| {
         let turn = turns.acquire().await;
-        let mut look = pin!(one(context, &surroundings, &loaded, name));
+        let mut look = pin!(one(context, &surroundings, &loaded, name, try_write));
         if let Ok(row) = tokio::time::timeout(PATIENCE, &mut look).await {
             return row;
         }
@@ -76,9 +77,15 @@ fn names(loaded: &Loaded) -> Result<Vec<&str>, Failure> {
 }
 
 /// The row of a cluster. A failure is shown in it, and does not keep the other clusters from being shown.
-async fn one(context: &Context, surroundings: &Surroundings, loaded: &Loaded, name: &str) -> ClusterRow {
+async fn one(
+    context: &Context,
+    surroundings: &Surroundings,
+    loaded: &Loaded,
+    name: &str,
+    try_write: bool,
+) -> ClusterRow {
     let global = GlobalOptions { cluster: Some(name.to_owned()), ..context.global.clone() };
-    let (observed, health) = match look(context, &global, surroundings, loaded).await {
+    let (observed, health) = match look(context, &global, surroundings, loaded, try_write).await {
         Ok(found) => found,
         Err(failure) => (Observed::default(), unknown(context, &failure, name)),
     };
@@ -90,11 +97,12 @@ async fn look(
     global: &GlobalOptions,
     surroundings: &Surroundings,
     loaded: &Loaded,
+    try_write: bool,
 ) -> Result<(Observed, Health), Failure> {
     let settings = resolve_in(global, surroundings, loaded).await?;
     let transport = context.connect_unasked(&settings).await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, settings.look_timeout());
-    let mut rounds = Rounds::default();
+    let mut rounds = Rounds::new(try_write);
     let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::InFleet).await;
     let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&settings.cluster.name));
     Ok((evidence.named(&settings.cluster), health))
@@ -104,12 +112,15 @@ async fn look(
 fn unknown(context: &Context, failure: &Failure, name: &str) -> Health {
     let hint = failure.hint.as_ref().map_or_else(|| etcdops("health").into(), Hint::text);
     let hint = context.ui.cluster_flags().of_cluster(name).add_to(&hint);
+    let mut report: Report = std::iter::once(critical(Code::ClusterUnreachable, failure.one_line(), hint)).collect();
+    let gap = Outcome::NotChecked(Gap::Failed("cannot connect to the cluster".to_owned()));
+    report.add(Check::ALL.iter().map(|check| CheckResult::of_cluster(*check, gap.clone())));
     Health {
         verdict: ClusterVerdict::Unknown,
         quorum: Quorum::default(),
         writes: Writes { accepted: None, reason: Some("the cluster could not be asked".to_owned()) },
         alert: None,
-        report: std::iter::once(critical(Code::ClusterUnreachable, failure.one_line(), hint)).collect(),
+        report,
         rehearsed: None,
     }
 }

@@ -5,14 +5,16 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 use super::backups::LibraryReading;
+use super::preview::Preview;
 use super::{LATE, Mode};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
+use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::observe::losses::{LookResult, Lost};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence};
-use crate::procedures::health::examine::{self, Examined, HostAnswer, Request};
+use crate::procedures::health::examine::{self, Examined, HostAnswer, Request, host_gap};
 use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::maintenance::old_copies;
@@ -26,11 +28,17 @@ use crate::transport::Transport;
 const INSPECT_EVERY: Duration = Duration::from_secs(10);
 
 /// What one round of `--watch` passes on to the next.
-#[derive(Default)]
 pub(super) struct Rounds {
+    try_write: bool,
     pub(super) library: LibraryReading,
     /// The last inspection, with the hosts that responded. It is kept only while the cluster is healthy.
     inspected: Option<(Instant, Vec<HostAnswer>)>,
+}
+
+impl Rounds {
+    pub(super) fn new(try_write: bool) -> Self {
+        Self { try_write, library: LibraryReading::default(), inspected: None }
+    }
 }
 
 /// Runs every check once.
@@ -49,11 +57,14 @@ pub(super) async fn examine(
     let (asked, verbose) = (mode != Mode::InFleet, context.ui.manner.verbose > 0);
     let (suspects, others) = hosts_by_suspicion(settings, asked, verbose);
     let before = last_record(&cluster.name);
+    let no_record = why_no_record(&cluster.name);
     let is_explained = |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| {
         remembered::is_explained(context, settings, (seen, before), lost)
     };
+    let preview = Preview::new(context, settings, matches!(mode, Mode::Once | Mode::Deep));
     let (healthy, is_healthy) = watch::channel(None);
-    let progress = |_: &Evidence, health: &Health, _: &[String]| {
+    let progress = |evidence: &Evidence, health: &Health, awaited: &[String]| {
+        preview.show(evidence, health, awaited);
         healthy.send_replace(Some(health.verdict == ClusterVerdict::Healthy));
     };
     let recent = rounds.inspected.take().filter(|(at, _)| at.elapsed() < INSPECT_EVERY);
@@ -62,6 +73,7 @@ pub(super) async fn examine(
         no_hosts: (!asked).then_some("--all"),
         inspected: recent.as_ref().map_or(&[][..], |(_, hosts)| hosts),
         deep: mode == Mode::Deep,
+        try_write: rounds.try_write,
         accept: mode == Mode::Accepting,
         before: before.as_ref(),
         is_explained: &is_explained,
@@ -69,10 +81,15 @@ pub(super) async fn examine(
         ..Request::new(bound, Depth::Thorough)
     };
     let (Examined { evidence, mut health, mut hosts, record }, mut left, early, old_copies) = tokio::join!(
-        examine::examine(cluster, transport, request),
+        preview.during(examine::examine(cluster, transport, request), transport),
         leftovers::ask(&suspects, transport, bound),
         leftovers_unless_healthy(&others, transport, bound, is_healthy),
-        old_copies::ask(if verbose { &suspects[..] } else { &[] }, transport, bound, false)
+        old_copies::ask(
+            if verbose && transport.reaches_hosts() { &suspects[..] } else { &[] },
+            transport,
+            bound,
+            false
+        )
     );
     if mode == Mode::Accepting {
         report_acceptance(context, settings, &evidence);
@@ -90,9 +107,35 @@ pub(super) async fn examine(
         rounds.inspected = Some((recent.map_or(started, |(at, _)| at), hosts));
     }
     health.add(old_copies::problems(&old_copies));
+    if before.is_none() && mode != Mode::Accepting {
+        health.report.add([CheckResult::of_cluster(Check::DataLoss, Outcome::NotChecked(no_record))]);
+    }
     add_backups(context, settings, &evidence, &mut health, &mut rounds.library, remaining()).await;
     add_runs(context, settings, transport, (&evidence, &mut health), &left, asked).await;
+    let errors = left.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));
+    let errors = errors.chain(old_copies.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?))));
+    health.report.add(errors.map(|(host, error)| search_gap(&evidence, host, host_gap(error, bound))));
+    let skipped = others.iter().chain(&suspects).filter(|host| left.iter().all(|(name, _)| *name != host.name));
+    let needs = || Gap::NotRequested(if transport.reaches_hosts() { "needs -v" } else { "--no-ssh" }.to_owned());
+    health.report.add(skipped.map(|host| search_gap(&evidence, &host.name, needs())));
+    preview.end();
     (evidence, health)
+}
+
+/// Why there is no last known state to compare with. The next record replaces one that cannot be read.
+fn why_no_record(cluster: &str) -> Gap {
+    if LastKnown::is_stored(&folders::records(), cluster) {
+        Gap::Failed("the last known state is unreadable".to_owned())
+    } else {
+        Gap::NotRequested("no earlier state is known".to_owned())
+    }
+}
+
+/// A host that was not searched for leftovers of runs. Nothing depends on a spare host.
+fn search_gap(evidence: &Evidence, host: &str, gap: Gap) -> CheckResult {
+    let is_spare = evidence.observed.member_list_known && evidence.observed.on_host(host).is_none();
+    let gap = if is_spare { Gap::NotRequested(gap.reason().to_owned()) } else { gap };
+    CheckResult::of_host(Check::Runs, host, Outcome::NotChecked(gap))
 }
 
 fn has_findings(health: &Health, host: &str) -> bool {
@@ -155,6 +198,14 @@ async fn add_backups(
         let problems = rehearsed.problems(context.now());
         health.add(problems);
     }
+    let gap = if health.rehearsed.is_none() && Rehearsal::is_stored(&folders::rehearsals(), &settings.cluster.name) {
+        Some(Gap::Failed("the record of the last rehearsal is unreadable".to_owned()))
+    } else {
+        let is_empty = library.found.as_ref().is_some_and(|found| found.backups.is_empty());
+        (is_empty && !health.has(Code::BackupMissing))
+            .then(|| Gap::NotRequested("no backup store is in use".to_owned()))
+    };
+    health.report.add(gap.map(|gap| CheckResult::of_cluster(Check::Backups, Outcome::NotChecked(gap))));
     health.defer_backups();
 }
 
@@ -178,7 +229,7 @@ async fn add_runs(
     failed_starts::replace_advice(context, name, health);
     marked_runs::put_first(health, &marked);
     if asked {
-        health.add(stopped_run::problem(context, name, &marked).into_iter().collect());
+        health.report.add(stopped_run::check(context, name, &marked));
     }
 }
 

@@ -22,10 +22,16 @@ use crate::ui::{Format, keys};
 const RECENT_RUNS: usize = 5;
 
 /// Checks until the operator quits or stdout is closed. Returns the exit code of the last complete check.
-pub(super) async fn run(context: &Context, settings: &Settings, transport: &dyn Transport, interval: Span) -> Exit {
+pub(super) async fn run(
+    context: &Context,
+    settings: &Settings,
+    transport: &dyn Transport,
+    interval: Span,
+    mut rounds: Rounds,
+) -> Exit {
     let is_live = context.ui.manner.format == Format::Table && context.ui.can_refresh();
     let mut screen = Screen { context, settings, transport, check: None, events: Events::default() };
-    let (mut seen, mut rounds) = (Exit::Unknown, Rounds::default());
+    let mut seen = Exit::Unknown;
     let watch = async {
         while !context.ui.data_closed() {
             let begun = Instant::now();

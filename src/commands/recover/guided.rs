@@ -140,7 +140,7 @@ fn rejects_login(found: &Findings) -> bool {
 
 /// No read went through a quorum, and no leader is known.
 fn needs_recovery(health: &Health) -> bool {
-    matches!(health.verdict, ClusterVerdict::NoQuorum | ClusterVerdict::Unknown)
+    health.may_need_recovery()
 }
 
 fn report_no_recovery(context: &Context, cluster: &str, health: &Health) -> Exit {
@@ -149,7 +149,7 @@ fn report_no_recovery(context: &Context, cluster: &str, health: &Health) -> Exit
     if let Some(problem) = grave.next() {
         ui.warn(&problem.text);
         ui.hint(&problem.hint);
-        return Exit::Degraded;
+        return if health.verdict == ClusterVerdict::Unknown { Exit::Unknown } else { Exit::Degraded };
     }
     ui.say(&recover_view::nothing_to_recover(cluster, health.verdict));
     if health.verdict == ClusterVerdict::Healthy {

@@ -66,6 +66,7 @@ codes! {
     AlarmStale,
     AlarmOther,
     AlarmsUnknown,
+    WriteFailed,
     DataDiffers,
     RevisionDecreased,
     RevisionRecovered,

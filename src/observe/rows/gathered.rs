@@ -3,7 +3,7 @@
 use super::{Reports, belongs, is_mute, is_not_ready, leader};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::Observed;
+use crate::cluster::observed::{Observed, Symptom};
 use crate::cluster::proxy::Proxy;
 use crate::observe::answers::{Answers, EndpointAnswers};
 use crate::observe::views::{MemberListVersion, label, views};
@@ -55,6 +55,8 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
             proxies: proxies.collect(),
             ..Observed::default()
         },
+        login_failure: login_failure(&endpoints),
+        refused_writes: urls(|endpoint| endpoint.refused_writes),
         mute: urls(is_mute),
         not_ready: urls(is_not_ready),
         read_denied: endpoints
@@ -69,6 +71,15 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
         other_views,
         ..Evidence::default()
     }
+}
+
+fn login_failure(endpoints: &[EndpointAnswers]) -> Option<String> {
+    if endpoints.iter().any(|endpoint| matches!(endpoint.read, Some(Ok(_)))) {
+        return None;
+    }
+    let reads = endpoints.iter().filter_map(|endpoint| endpoint.read.as_ref()?.as_ref().err());
+    let mut errors = endpoints.iter().filter_map(EndpointAnswers::status_error).chain(reads);
+    errors.find(|error| error.symptom == Some(Symptom::LoginRejected)).map(|error| error.message.clone())
 }
 
 /// The other member lists that members of our cluster report.

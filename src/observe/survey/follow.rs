@@ -74,8 +74,12 @@ impl Survey<'_> {
         let mut outstanding = self.outstanding.iter();
         let is_first = outstanding.all(|(_, question)| *question != EndpointQuestion::Quota)
             && places.iter().all(|place| place.quota.is_none());
+        // etcd 3.3 reports no alarms, so only its metrics show a full database.
         let asks_quota = status.db_quota.is_none()
-            && (unhealthy || status.db_size > ASK_EACH_QUOTA_ABOVE || is_first && status.db_size > ASK_QUOTA_ABOVE);
+            && (unhealthy
+                || status.errors.is_none()
+                || status.db_size > ASK_EACH_QUOTA_ABOVE
+                || is_first && status.db_size > ASK_QUOTA_ABOVE);
         let is_small = status.db_size_in_use.unwrap_or(status.db_size) <= COUNTED_EVERYWHERE;
         let answering = places.iter().filter(|place| place.status_ok().is_some());
         if is_small || answering.count() == 1 {
@@ -283,6 +287,13 @@ pub(super) fn metric(metrics: &str, name: &str) -> Option<f64> {
     let mut lines = metrics.lines();
     let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
     value.trim().parse().ok()
+}
+
+/// Whether the member has refused a write with the status that etcd uses for a full database.
+pub(super) fn refused_writes(metrics: &str) -> bool {
+    let exhausted = "grpc_server_handled_total{grpc_code=\"ResourceExhausted\",grpc_method=\"";
+    let mut counters = metrics.lines().filter_map(|line| line.strip_prefix(exhausted)?.split_once('"'));
+    counters.any(|(method, rest)| matches!(method, "Put" | "Txn" | "LeaseGrant") && !rest.ends_with(" 0"))
 }
 
 /// The quota in bytes from the metrics. A negative one means none.

@@ -5,6 +5,7 @@
 mod coverage;
 mod hosts;
 mod member_list;
+mod trial_write;
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use self::hosts::Inspection;
 pub use self::hosts::{HostAnswer, host_gap};
 use self::member_list::MemberListTap;
 use super::problems::lost_host::spares;
+use super::risk;
 use super::verdict::{Circumstances, Health, verdict};
 use super::{data_disks, next_start, package_defaults, peer_links};
 use crate::base::duration::Span;
@@ -22,6 +24,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::Standing;
 use crate::findings::Gap;
 use crate::host::service::ServiceSeen;
+use crate::host::settings::quota;
 use crate::observe::compare::compare;
 use crate::observe::losses::LookResult;
 use crate::observe::record::{Explains, LastKnown};
@@ -54,6 +57,8 @@ pub struct Request<'a> {
     pub deep: bool,
     /// The operator accepts the current state as correct.
     pub accept: bool,
+    /// Send one Raft proposal that changes no data.
+    pub try_write: bool,
     /// The last known state of the cluster.
     pub before: Option<&'a LastKnown>,
     /// Whether a run explains a loss since that state.
@@ -73,6 +78,7 @@ impl Request<'_> {
             dead: &[],
             inspected: &[],
             deep: false,
+            try_write: false,
             accept: false,
             before: None,
             is_explained: &|_, _, _| false,
@@ -151,7 +157,12 @@ pub fn examine<'a>(
 async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request: Request<'_>) -> EtcdState {
     let started = transport.now();
     let remaining = || Span(request.limit.0.saturating_sub(transport.now().duration_since(started).unsigned_abs()));
-    let mut evidence = observe_with_evidence(cluster, transport, request.limit, request.depth).await;
+    // A silent member uses up the time of the queries, and the write must not time out because of that.
+    let limit = if request.try_write { Span(request.limit.0 / 2) } else { request.limit };
+    let mut evidence = observe_with_evidence(cluster, transport, limit, request.depth).await;
+    if request.try_write {
+        trial_write::run(&mut evidence, transport, remaining()).await;
+    }
     let voters = evidence.recall(cluster, request.before.map_or(&[][..], |record| &record.members));
     let seen = LookResult { cluster, observed: &evidence.observed, keys: evidence.keys(), now: transport.now() };
     let mut record = if request.accept && seen.observed.is_identified() {
@@ -182,14 +193,19 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> 
     health.report.add(package_defaults::check(&evidence, &hosts));
     peer_links::drop_symptoms(observed, &mut health.report);
     coverage::complete(&mut health, &evidence, &hosts, &gaps);
+    risk::apply(&mut health, observed);
     (evidence, health)
 }
 
-/// Adds the services of unhealthy members, which explain their state. A brief query does not collect them.
+/// Adds what only the hosts know: the services that explain unhealthy members, and quotas that etcd did not report.
 fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceSeen)]) -> Evidence {
     // The remedy for a split cluster needs the settings of the member that is kept.
     let is_split = evidence.separate.iter().any(|separate| separate.twin);
     for (host, service) in hosts {
+        let configured = service.setting(quota::SETTING).map(|value| quota::in_force(Some(value)));
+        for seen in evidence.observed.members.iter_mut().filter(|seen| seen.host.as_ref() == Some(host)) {
+            seen.db_quota = seen.db_quota.or(configured);
+        }
         let is_unhealthy = evidence.observed.on_host(host).is_some_and(|seen| seen.standing != Standing::Healthy);
         if (is_unhealthy || is_split) && !matches!(evidence.services.get(host), Some(Ok(_))) {
             evidence.services.insert(host.clone(), Ok(service.clone()));

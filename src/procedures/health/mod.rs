@@ -15,6 +15,8 @@ pub mod notes;
 mod package_defaults;
 pub mod peer_links;
 pub mod problems;
+pub mod risk;
 pub mod summary;
+pub mod unchecked;
 pub mod verdict;
 pub mod writes;

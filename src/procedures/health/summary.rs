@@ -1,8 +1,12 @@
 //! The state of a cluster in one sentence: the headline of `health`, and the last line of a run.
 
-use super::verdict::{ClusterVerdict, Quorum};
+use super::verdict::{ClusterVerdict, Health, Quorum};
+use super::{risk, unchecked};
 use crate::cluster::model::needed;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{CauseKind, Observed, Standing};
+use crate::findings::problem::Code;
+
+const DENIED: &str = "etcd denied access";
 
 /// The state after a run, from a brief query: `prod is healthy: 3 of 3 members up.`
 pub fn sentence(cluster: &str, observed: &Observed) -> String {
@@ -15,14 +19,69 @@ pub fn sentence(cluster: &str, observed: &Observed) -> String {
     if is_healthy(observed) {
         return format!("{cluster} is healthy: {}.", members_up(observed, quorum));
     }
-    let verdict = if model.has_quorum() { ClusterVerdict::Degraded } else { ClusterVerdict::NoQuorum };
+    if let Some(alarm) = alarm(observed).filter(|_| model.has_quorum()) {
+        return format!("{cluster} refuses all writes (alarm {alarm}): {}.", members_up(observed, quorum));
+    }
+    let verdict = match (is_unverified(observed), model.has_quorum()) {
+        (true, _) => ClusterVerdict::Unknown,
+        (false, true) => ClusterVerdict::Degraded,
+        (false, false) => ClusterVerdict::NoQuorum,
+    };
     format!("{cluster} {}: {}.", predicate(verdict), counts(observed, verdict, quorum))
 }
 
-/// Whether the member list is known and every voter is healthy.
+fn alarm(observed: &Observed) -> Option<&String> {
+    observed.members.iter().find_map(|seen| seen.alarms.as_ref()?.first())
+}
+
+/// Whether no read has verified the quorum, although a majority responds and nothing says that it is lost.
+pub fn is_unverified(observed: &Observed) -> bool {
+    let has_majority = running(observed) >= needed(observed.model().voter_count());
+    !observed.quorum_proved && has_majority && (observed.leader.is_some() || denies_access(observed))
+}
+
+fn denies_access(observed: &Observed) -> bool {
+    observed.members.iter().any(|seen| seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth))
+}
+
+/// The number of voters that respond, healthy or not.
+fn running(observed: &Observed) -> usize {
+    let running = observed.members.iter().filter(|seen| {
+        let votes = seen.member.as_ref().is_none_or(|member| member.started() && !member.learner);
+        votes && seen.standing != Standing::Unreachable
+    });
+    running.count()
+}
+
+/// The headline of `health`: the words that follow the cluster's name, and the numbers.
+pub fn headline(health: &Health, observed: &Observed) -> (String, String) {
+    // An alert matters more than the number of failures that the cluster tolerates.
+    if let Some(alert) = &health.alert {
+        return (alert.predicate(), members_up(observed, health.quorum));
+    }
+    let state = match health.verdict {
+        ClusterVerdict::Healthy if risk::is_at_risk(health) => "is healthy but at risk",
+        ClusterVerdict::Healthy if !unchecked::failed_to_run(health).is_empty() => "is healthy but not fully checked",
+        verdict => predicate(verdict),
+    };
+    let counts = counts(observed, health.verdict, health.quorum);
+    let counts = match health.verdict {
+        ClusterVerdict::Unknown if health.has(Code::AuthenticationFailed) => DENIED.to_owned(),
+        ClusterVerdict::Healthy | ClusterVerdict::Degraded if !risk::is_tolerance_verified(health, observed) => {
+            format!("{counts} (unverified)")
+        }
+        _ => counts,
+    };
+    (state.to_owned(), counts)
+}
+
+/// Whether every voter is healthy, a read has succeeded, and no alarm is active.
 pub fn is_healthy(observed: &Observed) -> bool {
     let model = observed.model();
-    observed.member_list_known && model.healthy_voters() == model.voter_count()
+    observed.member_list_known
+        && model.healthy_voters() == model.voter_count()
+        && !is_unverified(observed)
+        && alarm(observed).is_none()
 }
 
 /// The words that follow the cluster's name.
@@ -42,16 +101,17 @@ pub fn counts(observed: &Observed, verdict: ClusterVerdict, quorum: Quorum) -> S
         ClusterVerdict::Healthy | ClusterVerdict::Degraded => format!("{up}, can lose {}", quorum.tolerates),
         ClusterVerdict::NoQuorum => {
             // Without a leader no member is healthy, but those that run still count towards a new quorum.
-            let running = observed.members.iter().filter(|seen| {
-                let votes = seen.member.as_ref().is_none_or(|member| member.started() && !member.learner);
-                votes && seen.standing != Standing::Unreachable
-            });
-            let running = running.count().min(quorum.voters);
+            let running = running(observed).min(quorum.voters);
             let up = members_up(observed, Quorum { healthy: running, ..quorum });
             if running < quorum.needed { format!("{up}, {} needed", quorum.needed) } else { format!("{up}, no leader") }
         }
         ClusterVerdict::Unknown if observed.members.iter().all(|seen| seen.standing == Standing::Unreachable) => {
             "no member responds".to_owned()
+        }
+        ClusterVerdict::Unknown if denies_access(observed) => DENIED.to_owned(),
+        ClusterVerdict::Unknown if observed.leader.is_some() => {
+            let up = members_up(observed, Quorum { healthy: running(observed).min(quorum.voters), ..quorum });
+            format!("{up}, but no read succeeds")
         }
         ClusterVerdict::Unknown => "no member reports its status".to_owned(),
     }

@@ -5,13 +5,13 @@ use serde::Serialize;
 
 pub use super::alert::Alert;
 use super::problems;
-use super::writes::{Writes, writes};
-use crate::base::hint::Hint;
+use super::writes::{self, Writes, writes};
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
 use crate::etcd_files::Shelf;
-use crate::findings::problem::{Code, Problem};
+use crate::findings::problem::{Code, Problem, critical};
 use crate::findings::{CheckResult, Outcome, Report};
 use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
@@ -28,7 +28,7 @@ pub enum ClusterVerdict {
     Degraded,
     /// No linearizable read was answered, and the members that answer have no quorum. Others that are out of reach may have one.
     NoQuorum,
-    /// Nothing could be asked.
+    /// No member could be queried, the login failed, or there is a leader but no read succeeds.
     Unknown,
 }
 
@@ -71,6 +71,18 @@ impl Health {
     /// The state as monitoring output has it.
     pub fn state(&self) -> String {
         self.alert.as_ref().map_or_else(|| self.verdict.word().to_owned(), Alert::for_monitoring)
+    }
+
+    /// Whether the report has a problem with this code.
+    pub fn has(&self, code: Code) -> bool {
+        self.report.problems().any(|problem| problem.code == code)
+    }
+
+    /// A cluster that has a leader, or that only denies access, needs no recovery.
+    pub fn may_need_recovery(&self) -> bool {
+        let has_quorum = self.quorum.voters > 0 && self.quorum.healthy >= self.quorum.needed;
+        self.verdict == ClusterVerdict::NoQuorum
+            || self.verdict == ClusterVerdict::Unknown && !has_quorum && !self.has(Code::QuorumReadFailed)
     }
 
     /// Replaces the advice to take a snapshot if the cluster cannot provide one.
@@ -124,8 +136,29 @@ pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstanc
     let verdict = decide(evidence, quorum);
     let mut report = Report::default();
     report.add(problems::all(evidence, cluster, (verdict, quorum), around));
+    if let Some(why) = &evidence.login_failure {
+        report_failed_login(&mut report, why);
+    }
+    // The problems are those of a cluster with a leader, so none of their hints leads to a recovery.
+    let serves_nothing =
+        verdict == ClusterVerdict::Degraded && !evidence.observed.quorum_proved && !evidence.read_denied;
+    let is_unknown = serves_nothing || evidence.login_failure.is_some() && verdict != ClusterVerdict::NoQuorum;
+    let verdict = if is_unknown { ClusterVerdict::Unknown } else { verdict };
+    let quorum = Quorum { tolerates: if is_unknown { 0 } else { quorum.tolerates }, ..quorum };
     let writes = writes(evidence, verdict);
     Health { verdict, quorum, alert: alert(evidence, verdict, &writes), writes, report, rehearsed: None }
+}
+
+/// Replaces what the members report about denied access with its one cause.
+fn report_failed_login(report: &mut Report, why: &str) {
+    let is_result = |code| matches!(code, Code::AuthenticationFailed | Code::QuorumUnverified);
+    report.results.retain(|result| !matches!(&result.outcome, Outcome::Failed(problem) if is_result(problem.code)));
+    let problem = critical(
+        Code::AuthenticationFailed,
+        format!("etcd rejected the login, so the state of the cluster is unknown. The error was: {why}."),
+        Hint::when("Check --user and --password-file. To see where they are set", etcdops("config show")),
+    );
+    report.results.insert(0, CheckResult::failed(Vec::new(), problem));
 }
 
 fn alert(evidence: &Evidence, verdict: ClusterVerdict, writes: &Writes) -> Option<Alert> {
@@ -214,7 +247,7 @@ pub(super) fn proved_stopped(evidence: &Evidence) -> usize {
 
 fn impaired(evidence: &Evidence, quorum: Quorum) -> bool {
     let observed = &evidence.observed;
-    let refuses = !evidence.alarms.is_empty() || problems::space::is_full(evidence);
+    let refuses = !evidence.alarms.is_empty() || problems::space::is_full(evidence) || writes::has_failed(evidence);
     let behind = voters(evidence).any(|seen| problems::lag(evidence, seen).is_some());
     // Without a member list, endpoints that only demand a login do not count as unhealthy members.
     let unhealthy = voters(evidence).any(|seen| {

@@ -1,12 +1,16 @@
-//! Whether the cluster accepts writes, concluded from what members report, without trying a write.
+//! Whether the cluster accepts writes. Only a write that was tried counts as accepted.
 
 use serde::Serialize;
 
 use super::problems::space;
 use super::verdict::ClusterVerdict;
+use crate::base::hint::{Hint, etcdops};
+use crate::findings::problem::{Code, critical};
+use crate::findings::{Gap, Outcome};
 use crate::observe::Evidence;
+use crate::op::{CallError, Fault};
 
-/// Whether the cluster would accept a write now.
+/// Whether the cluster accepts writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Writes {
     /// `None`: not known.
@@ -32,10 +36,8 @@ impl Writes {
 
 /// Concludes whether a write would be accepted.
 pub(super) fn writes(evidence: &Evidence, verdict: ClusterVerdict) -> Writes {
-    match verdict {
-        ClusterVerdict::NoQuorum => return Writes::refused("no quorum"),
-        ClusterVerdict::Unknown => return Writes::unknown("no member says"),
-        ClusterVerdict::Healthy | ClusterVerdict::Degraded => {}
+    if verdict == ClusterVerdict::NoQuorum {
+        return Writes::refused("no quorum");
     }
     let raised = |kind: &str| evidence.alarms.iter().any(|alarm| alarm.kind == kind);
     if raised("CORRUPT") {
@@ -47,11 +49,34 @@ pub(super) fn writes(evidence: &Evidence, verdict: ClusterVerdict) -> Writes {
     if let Some(alarm) = evidence.alarms.first() {
         return Writes::refused(format!("alarm {}", alarm.kind));
     }
-    if !evidence.observed.quorum_proved {
-        return Writes::unknown("no read through the quorum was answered");
+    match &evidence.tried_write {
+        None => Writes::unknown("not tried"),
+        Some(Ok(())) => Writes { accepted: Some(true), reason: None },
+        Some(Err(error)) if is_conclusive(error) => Writes::refused("the test write failed"),
+        Some(Err(error)) => Writes::unknown(&error.message),
     }
-    if evidence.observed.members.iter().all(|seen| seen.alarms.is_none()) {
-        return Writes::unknown("no member reports its alarms");
+}
+
+/// Whether the error is about the cluster, and not about these credentials or this connection.
+fn is_conclusive(error: &CallError) -> bool {
+    matches!(error.fault, Fault::Timeout | Fault::Silent | Fault::Refused)
+}
+
+pub(super) fn has_failed(evidence: &Evidence) -> bool {
+    matches!(&evidence.tried_write, Some(Err(error)) if is_conclusive(error))
+}
+
+/// The result of `Check::Writes`. An alarm that blocks writes is the result of another check.
+pub(super) fn outcome(evidence: &Evidence, writes: &Writes) -> Outcome {
+    match (&evidence.tried_write, writes.refusal()) {
+        (Some(Err(error)), _) if is_conclusive(error) => Outcome::Failed(critical(
+            Code::WriteFailed,
+            format!("A test write through {} failed: {}. The cause is unknown.", error.place, error.message),
+            Hint::when("Look for slow disk writes or lost peers", etcdops("logs").args(["--since", "10m"])),
+        )),
+        (Some(Err(error)), _) => Outcome::NotChecked(Gap::Failed(error.message.clone())),
+        (_, Some(reason)) => Outcome::NotChecked(Gap::NotRequested(reason.to_owned())),
+        (Some(Ok(())), None) => Outcome::Passed,
+        (None, None) => Outcome::NotChecked(Gap::NotRequested("needs --try-write".to_owned())),
     }
-    Writes { accepted: Some(true), reason: None }
 }

@@ -86,6 +86,11 @@ impl Rehearsal {
         (found.schema == SCHEMA).then_some(found)
     }
 
+    /// Whether the file exists, readable or not.
+    pub fn is_stored(folder: &Path, cluster: &str) -> bool {
+        folder.join(file_name(cluster)).exists()
+    }
+
     /// Writes the file, and replaces an earlier one.
     pub fn write(&self, folder: &Path) -> Result<(), FileError> {
         create_private_dir(folder)?;

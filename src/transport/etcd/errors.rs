@@ -124,7 +124,8 @@ pub(super) fn login_failure(error: &Error, what: &str, link: &Link) -> CallError
         format!("login failed: {}", error.message)
     };
     // The login failed, so the call itself was never sent.
-    CallError { message, maybe_done: false, ..error }
+    let symptom = (error.fault == Fault::Auth).then_some(Symptom::LoginRejected);
+    CallError { message, maybe_done: false, ..error }.with_symptom(symptom)
 }
 
 fn classify_error(error: &Error, notes: &SharedNotes) -> DialError {

@@ -64,6 +64,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
         EtcdOp::MemberUpdate { id, peer_urls } => done(client.member_update(id.0, peer_urls.as_slice()).await?),
         EtcdOp::MemberPromote { id } => done(client.member_promote(id.0).await?),
         EtcdOp::MoveLeader { to } => done(client.move_leader(to.0).await?),
+        EtcdOp::AlarmList => Box::pin(alarms(client)).await?,
         EtcdOp::AlarmDisarm { member, alarm } => {
             let alarm = alarm_type(alarm).ok_or_else(|| {
                 let why = format!("`{alarm}` is not an alarm of etcd (NOSPACE, CORRUPT)");
@@ -96,6 +97,12 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
 /// For a call whose response says nothing but that it succeeded.
 fn done<T>(_response: T) -> EtcdAnswer {
     EtcdAnswer::Done
+}
+
+async fn alarms(client: &mut Client) -> Result<EtcdAnswer, Error> {
+    let raised = client.alarm(AlarmAction::Get, AlarmType::None, None).await?;
+    let alarms = raised.alarms().iter().map(|one| (Id(one.member_id()), one.alarm().as_str_name().to_owned()));
+    Ok(EtcdAnswer::Alarms(alarms.collect()))
 }
 
 async fn disarm(client: &mut Client, alarm: AlarmType, member: Option<Id>) -> Result<EtcdAnswer, Error> {

@@ -2,8 +2,10 @@
 
 use serde_json::{Value, json};
 
+use super::checks;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Observed};
+use crate::procedures::health::risk::is_tolerance_verified;
 use crate::procedures::health::verdict::Health;
 use crate::ui::Ui;
 
@@ -62,6 +64,8 @@ pub(in crate::ui) fn health_document(cluster: &str, observed: &Observed, health:
         "members": observed.members.iter().map(member).collect::<Vec<_>>(),
         "problems": health.problems(),
         "rehearsed": health.rehearsed,
+        "tolerance_verified": is_tolerance_verified(health, observed),
+        "checks": checks::documents(&health.report),
     })
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{overview, problem_lines};
+use super::{not_checked_lines, overview, problem_lines};
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
@@ -12,6 +12,7 @@ use crate::cluster::observed::Observed;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::procedures::health::events::Event;
 use crate::procedures::health::problems::and_list;
+use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::Health;
 use crate::ui::{Ui, text};
 
@@ -58,6 +59,7 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         overview(ui, frame.cluster, &check.observed, &check.health)
     )];
     parts.extend(check.run.iter().map(|title| text::wrap("Run in progress: ", &text::one_line(title), columns)));
+    parts.extend(not_checked_lines(ui, &unchecked::phrases(&check.health, &check.observed)));
     // Each part is followed by an empty row. That of the last part holds the cursor.
     let free =
         |parts: &[String]| ui.screen.data_rows.saturating_sub(parts.iter().map(|part| part.lines().count() + 1).sum());

@@ -110,7 +110,19 @@ async fn what_could_not_be_learned_is_null() {
     let fields: Vec<&String> = whole.as_object().unwrap().keys().collect();
     assert_eq!(
         fields,
-        ["schema", "cluster", "verdict", "quorum", "leader", "writes", "members", "problems", "rehearsed"]
+        [
+            "schema",
+            "cluster",
+            "verdict",
+            "quorum",
+            "leader",
+            "writes",
+            "members",
+            "problems",
+            "rehearsed",
+            "tolerance_verified",
+            "checks"
+        ]
     );
     assert_eq!(whole["quorum"].to_string(), r#"{"voters":3,"healthy":2,"needed":2,"tolerates":0}"#);
     for problem in whole["problems"].as_array().unwrap() {

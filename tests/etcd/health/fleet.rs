@@ -35,11 +35,12 @@ fn every_cluster_has_its_line_and_the_worst_comes_first() {
 
     let line = cli.run(["health", "--all", "-o", "nagios"]).code(3).stdout;
     assert!(line.starts_with("ETCD UNKNOWN - 3 clusters: b: unknown; c: unknown | clusters=3"), "{line}");
-    let metrics = cli.run(["health", "--all", "-o", "prometheus"]).code(12).stdout;
+    let metrics = cli.run(["health", "--all", "--try-write", "-o", "prometheus"]).code(12).stdout;
     for metric in [
         "# TYPE etcdops_cluster_state gauge\n",
         "etcdops_cluster_state{cluster=\"a\"} 0\n",
         "etcdops_cluster_state{cluster=\"b\"} 3\n",
+        "etcdops_cluster_checks_incomplete{cluster=\"a\"} 0\n",
         "etcdops_cluster_accepts_writes{cluster=\"a\"} 1\n",
     ] {
         assert!(metrics.contains(metric), "{metric}: {metrics}");

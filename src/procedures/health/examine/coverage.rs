@@ -6,6 +6,10 @@ use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::op::comparison::{place_of, votes};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::writes;
+
+/// A smaller database is far below any quota in practical use, and etcd is not asked for the quota.
+const NEGLIGIBLE_SIZE: u64 = 1 << 20;
 
 /// Completes the report, so that every check has at least one result.
 pub(super) fn complete(
@@ -20,12 +24,13 @@ pub(super) fn complete(
         let results = match check {
             Check::Quorum if health.verdict == ClusterVerdict::NoQuorum => Vec::new(),
             Check::Quorum => whole(passed_if(evidence.observed.quorum_proved, || no_read(evidence))),
-            Check::Members | Check::Certificates | Check::DatabaseSize | Check::Consistency | Check::Versions => {
+            Check::Members | Check::Certificates | Check::Consistency | Check::Versions => {
                 members(&|_| Outcome::Passed)
             }
+            Check::DatabaseSize => members(&|seen| database_size(evidence, seen)),
             Check::Membership => whole(passed_if(evidence.observed.member_list_known, || no_status(evidence))),
             Check::Alarms => whole(alarms(evidence)),
-            Check::Writes => whole(Outcome::NotChecked(Gap::NotRequested("needs --try-write".to_owned()))),
+            Check::Writes => whole(writes::outcome(evidence, &health.writes)),
             Check::Hashes => hashes(evidence),
             Check::DataLoss => whole(passed_if(evidence.observed.read_revision.is_some(), || no_read(evidence))),
             Check::PeerLinks | Check::Configuration | Check::DataFiles | Check::DiskSpace => {
@@ -75,6 +80,8 @@ fn no_status(evidence: &Evidence) -> Gap {
 fn no_read(evidence: &Evidence) -> Gap {
     if evidence.read_denied {
         denied()
+    } else if evidence.observed.quorum_proved {
+        Gap::Unavailable("the etcd user has no read permission".to_owned())
     } else if members(evidence).any(has_status) {
         Gap::Failed("no linearizable read succeeded".to_owned())
     } else {
@@ -98,6 +105,11 @@ fn on_members(check: Check, evidence: &Evidence, outcome: &dyn Fn(&MemberSeen) -
         Some(CheckResult::of_host(check, &place_of(seen), outcome))
     };
     members(evidence).filter_map(result).collect()
+}
+
+fn database_size(evidence: &Evidence, seen: &MemberSeen) -> Outcome {
+    let is_known = seen.db_size <= Some(NEGLIGIBLE_SIZE) || members(evidence).any(|other| other.db_quota.is_some());
+    passed_if(is_known, || Gap::Unavailable("etcd did not report its quota".to_owned()))
 }
 
 /// Every member reports all alarms of the cluster.

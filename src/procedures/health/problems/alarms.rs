@@ -1,7 +1,7 @@
 //! Alarms of etcd: one line for each kind, regardless of the member that raised it.
 
 use super::{Evidence, and_list, difference, etcdctl, name, space};
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::findings::problem::{Code, Problem, critical, notice};
 use crate::observe::alarms::Alarm;
@@ -58,6 +58,10 @@ pub(super) fn unreported(evidence: &Evidence, cluster: &ClusterConfig) -> Option
     Some(notice(
         Code::AlarmsUnknown,
         "Alarms were not checked, so the cluster may be refusing writes. This etcd version cannot list alarms without writing to its WAL.",
-        etcdctl::command(evidence, cluster, "alarm list"),
+        Hint::when("To list them anyway", etcdops("health").arg("--try-write")).line(etcdctl::command(
+            evidence,
+            cluster,
+            "alarm list",
+        )),
     ))
 }

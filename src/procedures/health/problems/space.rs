@@ -11,6 +11,9 @@ use crate::observe::Evidence;
 /// From this part of the quota on, in percent, a database is nearly full.
 const NEARLY: u64 = 80;
 
+/// The default size limit of a request. etcd refuses a write that would exceed the quota, so a full database can be this much smaller.
+const LARGEST_REQUEST: u64 = 1536 << 10;
+
 /// Compacts, defragments, and disarms the alarm.
 fn make_room() -> Hint {
     etcdops("defrag").arg("--compact").into()
@@ -73,7 +76,12 @@ fn rooms(evidence: &Evidence) -> impl Iterator<Item = QuotaUse<'_>> {
 
 /// Whether the next write is refused, even if no alarm is raised yet.
 pub(crate) fn is_full(evidence: &Evidence) -> bool {
-    rooms(evidence).any(|room| !room.assumed && room.size >= room.quota)
+    // Only for members that do not report their alarms.
+    let has_refused = |room: &QuotaUse<'_>| {
+        let is_close = room.size.saturating_add(LARGEST_REQUEST.min(room.quota / 2)) >= room.quota;
+        room.seen.alarms.is_none() && is_close && evidence.refused_writes.contains(&room.seen.endpoint)
+    };
+    rooms(evidence).any(|room| !room.assumed && (room.size >= room.quota || has_refused(&room)))
 }
 
 pub(super) fn is_nearly_full(evidence: &Evidence, seen: &MemberSeen) -> bool {

@@ -72,7 +72,7 @@ fn a_database_that_is_nearly_full_is_one_warning_with_numbers() {
     }
     let roomy = judge(&sized(QUOTA / 2, QUOTA / 2));
     assert_eq!(roomy.problems(), []);
-    assert_eq!(roomy.writes.accepted, Some(true));
+    assert_eq!(roomy.writes.accepted, None, "no write was tried");
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_version_that_reports_no_alarms_leaves_it_open() {
     assert_eq!(health.writes.accepted, None);
     assert_eq!(health.problems()[0].severity, Severity::Notice, "{}", hints(&health));
     let hint = &health.problems()[0].hint.to_string();
-    assert!(hint.starts_with("ETCDCTL_API=3 etcdctl ") && hint.ends_with(" alarm list"), "{hint}");
+    assert!(hint.contains("--try-write\nETCDCTL_API=3 etcdctl ") && hint.ends_with(" alarm list"), "{hint}");
 }
 
 #[test]

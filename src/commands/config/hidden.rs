@@ -1,0 +1,32 @@
+//! The results of `health` that `config check` also shows: damage that the next restart would expose.
+
+use super::findings::{CheckVerdict, Finding, finding};
+use crate::cluster::observed::Standing;
+use crate::findings::{Check, Gap, Outcome};
+use crate::procedures::health::examine::Examined;
+
+pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
+    let (evidence, report) = (&examined.evidence, &examined.health.report);
+    // A host that does not respond has an error of its own.
+    let responded = |name: &&String| examined.hosts.iter().any(|(host, answer)| host == *name && answer.is_ok());
+    let mut found = Vec::new();
+    for result in report.of(Check::PeerLinks).chain(report.of(Check::DataFiles)) {
+        let text = match &result.outcome {
+            Outcome::Failed(problem) => problem.text.clone(),
+            Outcome::NotChecked(Gap::Failed(reason)) => format!("not checked: {reason}"),
+            Outcome::Passed | Outcome::NotChecked(_) => continue,
+        };
+        let hosts = result.hosts.iter().filter(responded);
+        found.extend(hosts.map(|host| finding(host, result.check.subject(), CheckVerdict::Warning, &text)));
+    }
+    // Up to etcd 3.4 a member reports its status without a login, so it looks healthy.
+    let looks_healthy = evidence.observed.members.iter().any(|seen| seen.standing == Standing::Healthy);
+    match &evidence.login_failure {
+        Some(why) if looks_healthy => found.push(finding("here", "login", CheckVerdict::Wrong, why)),
+        None if looks_healthy && !evidence.observed.quorum_proved => {
+            found.push(finding("here", "quorum", CheckVerdict::Warning, "not checked: no linearizable read succeeded"));
+        }
+        _ => {}
+    }
+    found
+}

@@ -1,0 +1,39 @@
+//! `health --try-write`: one Raft proposal that changes no data.
+
+use crate::base::duration::Span;
+use crate::cluster::member::Id;
+use crate::cluster::observed::{Role, Standing};
+use crate::observe::Evidence;
+use crate::observe::alarms::Alarm;
+use crate::op::comparison::votes;
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, To, Unwatched};
+use crate::transport::Transport;
+
+/// Lists the alarms through Raft, which takes a WAL sync on a quorum. It also reveals the alarms of etcd 3.3.
+pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, timeout: Span) {
+    let members = evidence.observed.members.iter();
+    let candidates =
+        members.filter(|seen| votes(seen) && (seen.standing == Standing::Healthy || seen.leader.is_some()));
+    let best = candidates.max_by_key(|seen| (seen.standing == Standing::Healthy, seen.role == Some(Role::Leader)));
+    let Some(endpoint) = best.map(|seen| seen.endpoint.clone()) else { return };
+    let call = Call { to: To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::AlarmList }, timeout };
+    evidence.tried_write = Some(match transport.perform(&call, &Unwatched).await {
+        Ok(Reply::Etcd(EtcdAnswer::Alarms(alarms))) => {
+            replace_alarms(evidence, alarms);
+            Ok(())
+        }
+        Ok(_) => Err(CallError::new(Fault::Garbage, EtcdOp::AlarmList.what(), endpoint, "unexpected response")),
+        Err(error) => Err(error),
+    });
+}
+
+fn replace_alarms(evidence: &mut Evidence, alarms: Vec<(Id, String)>) {
+    let alarms = alarms.into_iter().map(|(by, kind)| Alarm { kind, by: (by != Id(0)).then_some(by) });
+    evidence.alarms = alarms.collect();
+    evidence.alarms.sort();
+    for seen in evidence.observed.members.iter_mut().filter(|seen| seen.raft_term.is_some()) {
+        let id = seen.member.as_ref().map(|member| member.id);
+        let own = evidence.alarms.iter().filter(|alarm| alarm.by.is_none() || alarm.by == id);
+        seen.alarms = Some(own.map(|alarm| alarm.kind.clone()).collect());
+    }
+}

@@ -1,0 +1,60 @@
+//! How many voters the cluster can really lose. Open connections and open files hide damage until a member restarts.
+
+use super::verdict::{ClusterVerdict, Health};
+use crate::cluster::observed::{Observed, Standing};
+
+use crate::findings::{Check, CheckResult, Effect, Gap, Outcome};
+use crate::op::comparison::{place_of, votes};
+
+fn healthy_voters(observed: &Observed) -> Vec<String> {
+    let members = observed.members.iter();
+    members.filter(|seen| votes(seen) && seen.standing == Standing::Healthy).map(place_of).collect()
+}
+
+fn effect(result: &CheckResult) -> Effect {
+    match &result.outcome {
+        Outcome::Failed(problem) => problem.code.effect(),
+        Outcome::Passed | Outcome::NotChecked(_) => Effect::None,
+    }
+}
+
+fn makes_restart_unsafe(result: &CheckResult) -> bool {
+    matches!(effect(result), Effect::PreventsStart(_) | Effect::StopLosesData)
+}
+
+/// Lowers the tolerance and the verdict according to the findings on hosts.
+pub(super) fn apply(health: &mut Health, observed: &Observed) {
+    let (up, needed) = (healthy_voters(observed), health.quorum.needed);
+    let results = &health.report.results;
+    let can_restart =
+        |host: &&String| !results.iter().any(|result| makes_restart_unsafe(result) && result.concerns(host));
+    if observed.member_list_known {
+        let by_restart = up.iter().filter(can_restart).count().saturating_sub(needed);
+        let by_links = health.report.links.tolerance(&up, needed).at_most;
+        health.quorum.tolerates = health.quorum.tolerates.min(by_restart).min(by_links);
+    }
+    let loses_data = results.iter().any(|result| effect(result) == Effect::StopLosesData);
+    if loses_data && health.verdict == ClusterVerdict::Healthy {
+        health.verdict = ClusterVerdict::Degraded;
+    }
+}
+
+/// Whether a finding lowers the tolerance, or makes a restart unsafe.
+pub fn is_at_risk(health: &Health) -> bool {
+    let quorum = health.quorum;
+    quorum.tolerates < quorum.healthy.saturating_sub(quorum.needed)
+        || health.report.results.iter().any(makes_restart_unsafe)
+}
+
+/// Whether every check that could lower the tolerance has run.
+pub fn is_tolerance_verified(health: &Health, observed: &Observed) -> bool {
+    let (up, quorum) = (healthy_voters(observed), health.quorum);
+    let leaves_doubt = |result: &CheckResult| {
+        matches!(result.check, Check::Configuration | Check::DataFiles)
+            && matches!(result.outcome, Outcome::NotChecked(Gap::Failed(_) | Gap::Unavailable(_)))
+            && up.iter().any(|host| result.concerns(host))
+    };
+    quorum.tolerates == 0
+        || health.report.links.tolerance(&up, quorum.needed).verified >= quorum.tolerates
+            && !health.report.results.iter().any(leaves_doubt)
+}

@@ -1,0 +1,56 @@
+//! States that etcd does not report in its status: a full database of etcd 3.3, and a rejected login.
+
+use serde_json::Value;
+
+use super::{all_healthy, cluster_of, until};
+use crate::support::cli::Cli;
+use crate::support::etcd::Etcds;
+
+fn document(cli: &Cli, etcds: &Etcds, arguments: &[&str], code: i32) -> Value {
+    let url = etcds.url(0);
+    let ran = cli.run(["health", "-o", "json", "--endpoints", &url].iter().chain(arguments)).code(code);
+    serde_json::from_str(&ran.stdout).unwrap()
+}
+
+#[tokio::test]
+async fn a_full_database_of_etcd_3_3_is_not_healthy() {
+    let etcds = Etcds::start("3.3.25", 1, false, &["--quota-backend-bytes=500000"]);
+    until(&cluster_of(&etcds), "healthy", all_healthy).await;
+    let cli = Cli::new();
+    assert_eq!(document(&cli, &etcds, &[], 0)["writes"]["accepted"], Value::Null);
+    assert_eq!(document(&cli, &etcds, &["--try-write"], 0)["writes"]["accepted"], true);
+
+    let value = "x".repeat(100_000);
+    assert!((0..200).any(|_| !etcds.etcdctl(0, &["put", "big", &value]).status.success()));
+    for arguments in [&[][..], &["--try-write"]] {
+        let full = document(&cli, &etcds, arguments, 10);
+        assert_eq!(full["writes"]["accepted"], false, "{full:#}");
+        assert_eq!(full["problems"][0]["severity"], "critical", "{full:#}");
+    }
+}
+
+#[tokio::test]
+async fn a_rejected_login_leaves_the_state_unknown() {
+    for version in ["3.4.23", "3.5.35"] {
+        let etcds = Etcds::start(version, 1, false, &[]);
+        until(&cluster_of(&etcds), "healthy", all_healthy).await;
+        etcds.control(0, &["user", "add", "root:secret"]);
+        etcds.control(0, &["user", "grant-role", "root", "root"]);
+        etcds.control(0, &["auth", "enable"]);
+        let with_password = |password| {
+            let mut cli = Cli::new();
+            cli.set("ETCDOPS_PASSWORD", password);
+            cli
+        };
+        assert_eq!(document(&with_password("secret"), &etcds, &["--user", "root"], 0)["verdict"], "healthy");
+
+        let denied = document(&with_password("outdated"), &etcds, &["--user", "root"], 12);
+        assert_eq!(denied["verdict"], "unknown", "{denied:#}");
+        assert_eq!(denied["problems"][0]["code"], "authentication-failed", "{denied:#}");
+
+        // Without any credentials, etcd still proves its quorum.
+        let (cli, url) = (Cli::new(), etcds.url(0));
+        let _ = cli.run(["health", "--endpoints", &url]).code(0).shows(&["not fully checked", "etcd denied access"]);
+        let _ = cli.run(["health", "--endpoints", &url, "-o", "nagios"]).code(1).shows(&["not checked: "]);
+    }
+}
