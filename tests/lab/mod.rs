@@ -23,6 +23,7 @@ mod lost_password;
 mod membership;
 mod newcomer;
 mod next_start;
+mod not_checked;
 mod old_data;
 mod packages;
 mod peer_links;
