@@ -12,6 +12,7 @@ mod hashes;
 mod listed;
 mod mute;
 mod not_checked;
+mod proxy;
 mod quiet;
 mod shelf;
 mod widths;

@@ -1,6 +1,7 @@
 //! The playground with real etcd processes on loopback.
 
 mod corrupt;
+mod lost;
 mod recovery;
 
 use std::fs;

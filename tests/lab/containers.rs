@@ -50,7 +50,7 @@ fn recoveries(lab: &Lab) {
     ends(lab, &["backup", "--yes"], 0);
     lab.etcdctl(&["put", "later", "yes"]);
     let backup = lab.newest_backup();
-    ends(lab, &["recover", "--from-backup", &backup, "--accept", "backup", "--yes"], 0);
+    ends(lab, &["recover", "--from-backup", &backup, "--yes"], 0);
     healthy_with(lab, &HOSTS);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "kept"]), "yes\n");
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "later"]), "");

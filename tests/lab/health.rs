@@ -31,7 +31,7 @@ fn a_cluster_that_began_again_without_its_data_is_missed_until_it_is_back() {
         for part in [
             "lab has lost data: 2 of 3",
             "was at revision 101",
-            "etcd-1 was unreachable at that time and may still have the old data",
+            "etcd-1 was unreachable when the loss was found, and may still have the old data",
             "Keep etcd-1 powered off",
             "etcdops stop etcd-2 etcd-3 --accept quorum",
         ] {
@@ -44,6 +44,7 @@ fn a_cluster_that_began_again_without_its_data_is_missed_until_it_is_back() {
         let ran = lab.etcdops(arguments);
         assert_eq!(ran.code, Some(0), "{arguments:?}: {}{}", ran.stdout, ran.stderr);
     };
+    good(&["backup", "--yes"]);
     good(&["stop", "etcd-2", "etcd-3", "--accept", "quorum", "--yes"]);
     lab.start("etcd-1");
     good(&["backup", "--offline", "etcd-1", "--yes"]);

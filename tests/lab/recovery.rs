@@ -141,18 +141,15 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
     nothing_is_touched(&lab);
     tools::come_back_through_another_host(&lab);
 
-    // The new cluster has an ID of its own: the backup is now one of another cluster, and that must be said.
+    // The restored cluster has a new ID, and the backup is still its own.
     lab.etcdctl(&["put", "after", "the backup"]);
     let backup = name_of(&file);
-    let foreign = ["recover", "--from-backup", &backup, "--yes"];
-    untouched(&lab, &lab.etcdops(&foreign), "is of cluster");
-    // Accepted beforehand, the cluster's name must still be typed.
-    let asked = format!("recover --from-backup {backup} --accept backup");
+    let asked = format!("recover --from-backup {backup}");
     answering(lab.bastion(), &asked, &[(TYPE_NAME, "")], 4);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
 
     // Killed on the way, with its data intact: it continues, and the old data is kept.
-    let again = [&foreign[..], &["--accept", "backup"]].concat();
+    let again = ["recover", "--from-backup", &backup, "--yes"];
     let points: &[usize] = if soak() { &[5, 14, 23, 31, 38, 45, 52, 60] } else { &[31] };
     for at in points {
         let before = run_id(lab.bastion());
@@ -202,7 +199,7 @@ fn versions_sizes_and_layouts_come_back_from_total_loss() {
             lab.exec("etcd-1", &moved);
         }
         let backup = name_of(&backup_file(&lab));
-        let done = lab.etcdops(&["recover", "--from-backup", &backup, "--accept", "backup", "--yes"]);
+        let done = lab.etcdops(&["recover", "--from-backup", &backup, "--yes"]);
         assert_eq!(done.code, Some(0), "{options:?}\n{}{}", done.stdout, done.stderr);
         let run = run_id(lab.bastion());
         let old = [DATA, "/srv/etcd", &format!("{DATA}/*")].map(|folder| format!("{folder}.etcdops-{run}.old/member"));
@@ -222,7 +219,7 @@ fn a_full_disk_a_power_cut_and_an_agent_that_starts_etcd_lose_nothing() {
     };
     backed_up(&lab);
     let backup = name_of(&backup_file(&lab));
-    let again = ["recover", "--from-backup", &backup, "--accept", "backup", "--yes"];
+    let again = ["recover", "--from-backup", &backup, "--yes"];
     let kept = |run: &str| {
         for host in HOSTS {
             lab.exec(host, &format!("test -s {DATA}.etcdops-{run}.old/member/snap/db"));
@@ -288,7 +285,7 @@ fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
     };
     backed_up(&lab);
     let backup = name_of(&backup_file(&lab));
-    let from = ["recover", "--from-backup", &backup, "--accept", "backup", "--yes"];
+    let from = ["recover", "--from-backup", &backup, "--yes"];
     let healthy = |members: usize| {
         let health = lab.etcdops(&["health", "-o", "json"]);
         let health: Value = serde_json::from_str(&health.stdout).unwrap();

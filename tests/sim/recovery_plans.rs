@@ -187,14 +187,16 @@ fn whose_a_backup_is_is_not_guessed_when_no_member_answers() {
     let (mut id, mut member) = (None, Id(0));
     world.change_backups(|all| {
         id = all[0].manifest.source.cluster_id;
-        member = all[0].manifest.content.members[0].id;
+        member = Id(all[0].manifest.content.members[0].id.0 ^ 0xf00d);
         let mut other = all[0].clone();
         other.manifest.name = "other".to_owned();
         other.manifest.source.cluster_id = Some(Id(0xf00d));
+        other.manifest.cluster = "staging".to_owned();
         let mut strange = all[0].clone();
         strange.manifest.name = "strange".to_owned();
         strange.manifest.source.cluster_id = None;
         for member in &mut strange.manifest.content.members {
+            member.id.0 ^= 0xf00d;
             member.name = format!("elsewhere-{}", member.name);
             member.peer_urls = vec![format!("http://{}:2380", member.name)];
         }
@@ -237,8 +239,8 @@ fn whose_a_backup_is_is_not_guessed_when_no_member_answers() {
     };
     let plan = moved(member).planned(&world, &cluster);
     assert!(!plan.requires.iter().any(|checked| checked.accepted));
-    // The same hosts have other members since: it is from before a restore.
-    let refusal = moved(Id(1)).refused(&world, &cluster, "none of its members is one now");
+    // The same hosts have other members, and nothing links them to those of the backup.
+    let refusal = moved(Id(1)).refused(&world, &cluster, "none of its member IDs is known");
     assert_eq!(refusal.accept.as_deref(), Some("backup"));
 }
 

@@ -90,42 +90,51 @@ fn a_second_loss_finds_the_backup_from_before_the_first_one() {
     play.control(&["put", "kept", "1"]);
     let _ = play.run(&["backup", "--yes"]).code(0);
     let backup = play.backups().remove(0);
-    for time in 0..2 {
+    for time in 0..3 {
+        if time == 2 {
+            // Another machine has the backup store, but no record of the earlier cluster IDs.
+            fs::rename(play.0.folder("state").join("etcdops/clusters"), play.0.work().join("records")).unwrap();
+            assert!(!play.json(&["health"]).to_string().contains("backup-missing"));
+        }
         play.crash();
         wiped(&play, &MEMBERS);
-        let command = format!("etcdops recover --from-backup {backup}{}", ["", " --accept backup"][time]);
-        let told = play.run(&["recover"]).code(3);
-        assert!(told.stdout.contains(&command), "{time}: {}", told.stdout);
-        if time > 0 {
-            assert!(told.stdout.contains("from before it was restored"), "{}", told.stdout);
-            let refused = play.run(&["recover", "--from-backup", "--yes"]).code(2);
-            let flat = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-            assert!(flat.contains(&command), "{flat}");
-        }
-        let words: Vec<&str> = command.split(' ').skip(1).chain(["--yes"]).collect();
-        let _ = play.run(&words).code(0);
+        let told = play.run(&["recover"]).code(3).stdout;
+        assert!(told.contains(&format!("etcdops recover --from-backup {backup}")), "{time}: {told}");
+        assert!(!told.contains("--accept backup") && !told.contains("another cluster"), "{time}: {told}");
+        let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0);
         assert_eq!((keys(&play).as_str(), play.run(&["health"]).code), ("kept", 0));
     }
 }
 
-/// The second time it would take back what was written since the first.
 #[test]
-fn the_same_file_is_not_restored_twice_without_a_word() {
+fn the_newest_backup_is_restored_after_the_cluster_was_rebuilt_under_its_name() {
+    let play = Play::up();
+    play.control(&["put", "old", "1"]);
+    let _ = play.run(&["backup", "--yes"]).code(0);
+    // The record stays that of a cluster with another ID.
+    let path = play.0.folder("state").join("etcdops/clusters/playground.json");
+    let mut record: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    record["cluster_id"] = "f00d".into();
+    etcdops::base::files::replace(&path, record.to_string().as_bytes()).unwrap();
+    play.control(&["put", "new", "1"]);
+    let _ = play.run(&["backup", "--yes"]).code(0);
+    play.crash();
+    wiped(&play, &MEMBERS);
+    let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0);
+    assert_eq!((keys(&play).as_str(), play.run(&["health"]).code), ("new old", 0));
+}
+
+/// The file has no cluster ID, and its member IDs are those from before the first restore.
+#[test]
+fn a_second_restore_of_a_file_shows_what_was_written_since_the_first() {
     let play = Play::up();
     play.control(&["put", "kept", "1"]);
     let file = play.0.work().join("by-hand.db").to_string_lossy().into_owned();
     play.control(&["snapshot", "save", &file]);
-    let recover = ["recover", "--from-backup", &file, "--yes"];
-    let _ = play.run(&recover).code(0);
+    let _ = play.run(&["recover", "--from-backup", &file, "--yes"]).code(0);
     play.control(&["put", "since", "2"]);
-    let _ = play.run(&["health"]).code(0);
     let runs = play.runs();
-    let refused = play.run(&recover).code(3);
-    let flat = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(
-        flat.contains("none of its members is one now, as before a restore") && flat.contains("--accept backup"),
-        "{flat}"
-    );
+    let _ = play.run(&["recover", "--from-backup", &file]).code(3).says(&["1 revision", "not a terminal"]);
     assert_eq!((play.runs(), keys(&play).as_str()), (runs, "kept since"));
 }
 

@@ -119,9 +119,8 @@ fn if_no_host_has_data_the_disks_are_mentioned_before_a_backup_is_used() {
     assert!(loses.ends_with("No data was found on etcd-1, etcd-2 and etcd-3. Check for unmounted disks."), "{loses}");
 }
 
-/// Those from before a restore have another cluster's ID: they are shown, with what takes them.
 #[test]
-fn backups_from_before_a_restore_are_offered_if_there_are_no_others() {
+fn a_backup_under_another_id_needs_acceptance_unless_it_is_in_the_lineage() {
     let mut kept = crate::etcd_files::manifest::tests::sample("old", Timestamp::UNIX_EPOCH);
     kept.manifest.cluster = cluster().name;
     let shelf = Shelf { backups: vec![kept], broken: Vec::new() };
@@ -130,8 +129,13 @@ fn backups_from_before_a_restore_are_offered_if_there_are_no_others() {
     let empty = found(&[Some(CopySeen::default()), Some(CopySeen::default()), Some(CopySeen::default())]);
     let choice = from_backup(&empty, &backups).remove(0);
     let refused = choice.refusal().unwrap();
-    assert!(refused.contains("from before it was restored"), "{refused}");
+    assert!(refused.contains("is of cluster 1a"), "{refused}");
     assert_eq!(choice.anyway.as_deref(), Some("etcdops recover --from-backup old --accept backup"));
+
+    let mut restored = known;
+    restored.earlier.add(Some(Id(0x1a)), &[]);
+    let backups = BackupFound::of(&shelf, &cluster(), &restored, Timestamp::UNIX_EPOCH);
+    assert_eq!(from_backup(&empty, &backups).remove(0).refusal(), None);
 }
 
 /// Its members started with empty disks, and a timer continued to take backups.

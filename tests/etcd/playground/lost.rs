@@ -1,0 +1,166 @@
+//! Lost and diverged data on real etcd, without a CORRUPT alarm.
+
+use std::fs;
+
+use etcdops::base::files::replace;
+use serde_json::Value;
+
+use super::Play;
+use crate::support::etcd::{etcdctl, programs};
+use crate::support::wait_until;
+
+const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
+
+struct Cluster {
+    play: Play,
+    version: &'static str,
+    endpoints: Vec<String>,
+}
+
+impl Cluster {
+    /// A playground with the keys `old0` to `old11`, which `health` has seen.
+    fn up(version: &'static str) -> Self {
+        let mut cluster = Self { play: Play::new(), version, endpoints: Vec::new() };
+        let path = format!("{}:{}", programs(version).display(), std::env::var("PATH").unwrap_or_default());
+        cluster.play.cli.set("PATH", &path);
+        let _ = cluster.play.up(version).code(0);
+        let health = cluster.json(&["health"]);
+        let members = health["members"].as_array().unwrap().iter();
+        cluster.endpoints = members.map(|member| member["endpoint"].as_str().unwrap().to_owned()).collect();
+        cluster.put("old");
+        cluster.good(&["health"]);
+        cluster
+    }
+
+    #[track_caller]
+    fn good(&self, words: &[&str]) {
+        let _ = self.play.run(words).code(0);
+    }
+
+    fn json(&self, words: &[&str]) -> Value {
+        serde_json::from_str(&self.play.run(&[words, &["-o", "json"]].concat()).stdout).unwrap()
+    }
+
+    fn put(&self, prefix: &str) {
+        for number in 0..12 {
+            etcdctl(&programs(self.version), &self.endpoints[1], &["put", &format!("{prefix}{number}"), "AAAA-good"]);
+        }
+    }
+
+    /// Whether each member's own store has this key.
+    fn has(&self, key: &str) -> Vec<bool> {
+        let get = |endpoint: &String| etcdctl(&programs(self.version), endpoint, &["get", key, "--consistency=s"]);
+        self.endpoints.iter().map(|endpoint| get(endpoint).contains(key)).collect()
+    }
+
+    /// The problem with this code, from a `health` that is not green.
+    #[track_caller]
+    fn problem(&self, code: &str) -> Value {
+        let health = self.json(&["health"]);
+        assert_eq!(health["verdict"], "degraded", "{health:#}");
+        let found = health["problems"].as_array().unwrap().iter().find(|problem| problem["code"] == code);
+        found.unwrap_or_else(|| panic!("no {code}: {health:#}")).clone()
+    }
+
+    fn stop(&self, hosts: &[&str]) {
+        self.good(&[&["stop", "--accept", "quorum", "--yes"], hosts].concat());
+    }
+
+    /// Moves the data of these members to `data.NAME`, and bootstraps them again as a unit that ignores an empty disk would.
+    fn start_empty(&self, hosts: &[&str], name: &str) {
+        for host in hosts {
+            let folder = self.play.folder().join("hosts").join(host);
+            fs::rename(folder.join("data"), folder.join(format!("data.{name}"))).unwrap();
+        }
+        self.good(&[&["start", "--accept", "bootstrap", "--yes"], hosts].concat());
+    }
+
+    /// etcd-2 and etcd-3 lose their data while etcd-1 is down, and reach its revision and number of keys with other keys.
+    fn diverge_after_a_loss(&self) {
+        self.stop(&HOSTS);
+        self.start_empty(&HOSTS[1..], "lost");
+        self.problem("revision-decreased");
+        self.put("new");
+        // A leader with a higher term replaces the log of etcd-1, but not the entries that etcd-1 has applied.
+        let _ = self.play.run(&["start", "etcd-1", "--yes"]);
+        wait_until("the difference is seen", || self.json(&["health"]).to_string().contains("have different data"));
+    }
+}
+
+fn commands(problem: &Value) -> Vec<String> {
+    let line = |command: &Value| {
+        let words = command["argv"].as_array().unwrap().iter().filter_map(Value::as_str);
+        words.skip(1).collect::<Vec<_>>().join(" ")
+    };
+    problem["commands"].as_array().unwrap().iter().map(line).collect()
+}
+
+#[test]
+fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
+    let cluster = Cluster::up("3.7.3");
+    cluster.diverge_after_a_loss();
+    let steps = commands(&cluster.problem("revision-decreased"));
+    assert!(!steps.concat().contains("replace-member"), "{steps:?}");
+    let _ = cluster.play.run(&["replace-member", "etcd-1", "--yes"]).code(3).says(&["has no backup"]);
+
+    for step in steps.iter().filter(|step| step.starts_with("backup")) {
+        cluster.good(&step.split(' ').chain(["--yes"]).collect::<Vec<_>>());
+    }
+    let listed = cluster.json(&["backups", "list"]);
+    let marks: Vec<&Value> = listed["backups"].as_array().unwrap().iter().map(|kept| &kept["agreement"]).collect();
+    assert_eq!(marks, ["disputed", "disputed"]);
+
+    let restore = commands(&cluster.problem("revision-decreased")).remove(0);
+    assert!(restore.starts_with("recover --from-backup"), "{restore}");
+    cluster.good(&restore.split(' ').chain(["--yes"]).collect::<Vec<_>>());
+    assert_eq!((cluster.has("old5"), cluster.has("new5")), (vec![true; 3], vec![false; 3]));
+    cluster.good(&["health"]);
+
+    // The restore does not explain a later loss.
+    etcdctl(&programs(cluster.version), &cluster.endpoints[0], &["del", "--prefix", ""]);
+    cluster.problem("keys-lost");
+}
+
+#[test]
+fn a_difference_is_remembered_and_protects_the_majority_on_3_3() {
+    let cluster = Cluster::up("3.3.25");
+    cluster.stop(&["etcd-1"]);
+    let path = cluster.play.host(1).join("data/member/snap/db");
+    let mut bytes = fs::read(&path).unwrap();
+    for at in 0..bytes.len() {
+        if bytes[at..].starts_with(b"AAAA-good") {
+            bytes[at..at + 9].copy_from_slice(b"AAAA-evil");
+        }
+    }
+    replace(&path, &bytes).unwrap();
+    cluster.good(&["start", "etcd-1", "--yes"]);
+    let _ = cluster.play.run(&["health", "--deep"]).code(10);
+    assert_eq!(commands(&cluster.problem("data-differs")), ["replace-member etcd-1"]);
+    let _ = cluster.play.run(&["replace-member", "etcd-2", "--yes"]).code(3).says(&["holds the majority's data"]);
+    cluster.good(&["backup", "--yes"]);
+    let _ = cluster.play.run(&["backups", "get", "old5"]).code(0).shows(&["AAAA-good"]);
+
+    cluster.stop(&["etcd-1"]);
+    assert!(cluster.problem("data-differs")["text"].as_str().unwrap().contains("etcd-1 could not be compared"));
+    cluster.good(&["replace-member", "etcd-1", "--yes"]);
+    assert!(!cluster.json(&["health"]).to_string().contains("data-differs"));
+}
+
+#[test]
+fn only_a_stored_hash_proves_that_lost_data_is_back() {
+    let cluster = Cluster::up("3.6.16");
+    cluster.good(&["health", "--deep"]);
+    cluster.stop(&HOSTS);
+    cluster.start_empty(&HOSTS, "old");
+    cluster.problem("revision-decreased");
+    cluster.put("new");
+    cluster.problem("revision-recovered");
+
+    cluster.stop(&HOSTS);
+    for folder in (1..=3).map(|number| cluster.play.host(number)) {
+        fs::rename(folder.join("data"), folder.join("data.new")).unwrap();
+        fs::rename(folder.join("data.old"), folder.join("data")).unwrap();
+    }
+    cluster.good(&["start", "etcd-1", "etcd-2", "etcd-3", "--yes"]);
+    cluster.good(&["health"]);
+}
