@@ -103,8 +103,13 @@ impl Check {
             | Code::V2Data
             | Code::V2RequestsInWal => Self::Versions,
             Code::PeerLinkDown | Code::MemberIsolated => Self::PeerLinks,
-            Code::PeerUrlWrong | Code::NextStartUnsafe | Code::InventoryMismatch => Self::Configuration,
+            Code::PeerUrlWrong
+            | Code::NextStartUnsafe
+            | Code::InventoryMismatch
+            | Code::MemberOutsideUnit
+            | Code::SettingsDiffer => Self::Configuration,
             Code::CertificateExpiring | Code::CertificateExpired | Code::CertificateNotYetValid => Self::Certificates,
+            Code::DataFilesLost => Self::DataFiles,
             Code::DiskNearlyFull | Code::DefragLeftover => Self::DiskSpace,
             Code::HostUnreachable
             | Code::OldData

@@ -75,6 +75,7 @@ impl Code {
         match self {
             Self::NextStartUnsafe | Self::PeerUrlWrong => Effect::PreventsStart(Override::NextStart),
             Self::MemberIsolated => Effect::PreventsStart(Override::Peers),
+            Self::DataFilesLost => Effect::StopLosesData,
             Self::CertificateExpired | Self::CertificateNotYetValid => Effect::PreventsStart(Override::Certificates),
 
             // `step::majority` guards membership changes, because it knows which member has which data.
@@ -115,6 +116,7 @@ impl Code {
             // The planner or the affected action has its own check.
             | Self::HostUnreachable
             | Self::InventoryMismatch
+            | Self::MemberOutsideUnit
             | Self::MemberNotInInventory
             | Self::MemberListsDiffer
             | Self::AlarmCorrupt
@@ -130,6 +132,7 @@ impl Code {
             | Self::StrayEndpoint
             | Self::GrpcProxy
             | Self::ClientUrlWrong
+            | Self::SettingsDiffer
             | Self::EvenVoterCount
             | Self::LearnerNotPromoted
             | Self::UnconfiguredEtcd

@@ -4,8 +4,8 @@ mod ports;
 
 use std::collections::BTreeSet;
 
-use ports::unit_line;
 pub use ports::{NAME, ports_in, runs_another};
+use ports::{outside_unit, unit_line};
 
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Shell};
@@ -27,17 +27,31 @@ pub struct Misplaced {
     pub line: String,
     /// The ports of the host's member, if its line lacks the unit: they lead to it. Empty: ssh leads to the wrong host.
     pub ports: BTreeSet<u16>,
+    /// The commands that stop an etcd which runs outside its unit. The inventory is correct then.
+    pub stop_outside: Option<String>,
 }
 
 impl Misplaced {
     /// What to do.
     pub fn hint(&self, cluster: &str) -> Hint {
+        if let Some(commands) = &self.stop_outside {
+            let stop = Hint::text(format!("On {}: {commands}", self.host));
+            return stop.line(Hint::when("Then run", etcdops("start").arg(&self.host)));
+        }
         let check = etcdops("config check");
         if self.ports.is_empty() {
             Hint::text(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
                 .line(Hint::when("then", check))
         } else {
             check + ", which looks for the unit and prints the line to correct"
+        }
+    }
+
+    /// Why no change is made on the host.
+    pub fn refusal(&self) -> String {
+        match self.stop_outside {
+            Some(_) => format!("{}, so etcdops cannot stop or start it", self.text),
+            None => format!("{}, so changes for {} would reach the wrong etcd", self.text, self.host),
         }
     }
 
@@ -64,7 +78,8 @@ impl<'a> Homes<'a> {
 
     /// Whether ssh to this host, or its unit, clearly leads to another etcd. `units`: the units of hosts, as far as they answer.
     pub fn misplaced<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceSeen>) -> Option<Misplaced> {
-        self.on_another_host(host, units).or_else(|| self.in_another_unit(host, units(&host.name)?))
+        let in_unit = |service| outside_unit(host, service).or_else(|| self.in_another_unit(host, service));
+        self.on_another_host(host, units).or_else(|| in_unit(units(&host.name)?))
     }
 
     /// ssh to the host leads to the etcd of another one.
@@ -99,7 +114,7 @@ impl<'a> Homes<'a> {
             (format!("{name}: {{ssh: {right}}}"), BTreeSet::new())
         };
         let text = format!("ssh to {name} (`ssh {destination}`) leads to the etcd of {of}, which advertises {url}");
-        Some(Misplaced { host: name.clone(), text, line, ports })
+        Some(Misplaced { host: name.clone(), text, line, ports, stop_outside: None })
     }
 
     /// The host to which the etcd belongs that was found at `place`, and the URL that shows it. `None`: it is unclear.

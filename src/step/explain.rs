@@ -7,6 +7,7 @@ mod schemes;
 
 use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
+use crate::findings::Check;
 use crate::host::service::ServiceSeen;
 use crate::host::service::signs::{
     self, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
@@ -160,7 +161,7 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
         };
         return Some(because(Reason::Fenced, "etcd is fenced and cannot start", hint));
     }
-    if let Some(cause) = logged_cause(service, is_new) {
+    if let Some(cause) = found_on_disk(service, is_new).or_else(|| logged_cause(service, is_new)) {
         return Some(cause);
     }
     if let Some(blocked) = &service.config.blocked {
@@ -197,6 +198,22 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
     Some(stopped(service, is_new))
 }
 
+/// A cause that the files on the host show more exactly than etcd's log does.
+fn found_on_disk(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+    if service.main_pid.is_some() || service.is_active() && !service.is_restarting() {
+        return None;
+    }
+    let unusable = service.unusable_file(Check::DataFiles).or_else(|| service.unusable_file(Check::Certificates));
+    if let Some(trouble) = unusable {
+        let hint = Hint::text(format!("On {HOST}: {}", trouble.remedy)).line(Hint::when("Then run", start()));
+        return Some(because(Reason::CannotStart, format!("etcd cannot start: {trouble}"), hint));
+    }
+    let (directory, files) = (missing_data_dir(service, is_new)?, service.ground.needs.stored.as_ref()?);
+    let has = files.missing().filter(|_| files.has_db || !files.wal.is_empty())?;
+    let text = format!("etcd is not running, and the data directory {directory} has {has}");
+    Some(because(Reason::DataLost, text, etcdops("replace-member").arg(MEMBER)))
+}
+
 /// The explanation for an inactive unit without a known sign in its log.
 fn stopped(service: &ServiceSeen, is_new: bool) -> Explanation {
     if service.active == "deactivating" {
@@ -223,11 +240,10 @@ pub fn is_to_join(service: &ServiceSeen) -> bool {
     service.setting("initial-cluster-state") == Some("existing")
 }
 
-/// The data directory, if its data is missing: it is empty, and etcd is not a new member (`is_new`) that is set to join.
+/// The data directory, if it lacks the database or the WAL, and etcd is not a new member (`is_new`) that is set to join.
 pub fn missing_data_dir(service: &ServiceSeen, is_new: bool) -> Option<&str> {
-    let empty = service.data_dir_empty || !service.data_dir_exists;
     let joins = is_new && is_to_join(service);
-    service.data_dir.as_deref().filter(|_| empty && !joins)
+    service.data_dir.as_deref().filter(|_| service.missing_data().is_some() && !joins)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::data::{Applied, Change, DataCopy, Entry};
+use super::next_start::DataFile;
 use super::shared::Shared;
 use super::state::{FileEntry, Process, State};
 use etcdops::base::hash::Sha256;
@@ -174,6 +175,11 @@ impl State {
     /// `forced`: as a cluster of its own, and whether etcd writes a raft snapshot then.
     fn load(&mut self, host: usize, copy: usize, forced: Option<bool>) -> Result<(usize, bool), Refusal> {
         let version = self.hosts[host].version;
+        match self.deleted.get(&copy) {
+            Some(DataFile::Wal) => return Err((1, "member has already been bootstrapped".to_owned())),
+            Some(DataFile::Database) => return Err((2, "panic: snapshot file doesn't exist".to_owned())),
+            None => {}
+        }
         if self.damaged.contains(&copy) {
             return Err((1, "failed to read WAL, cannot be repaired: crc mismatch".to_owned()));
         }

@@ -190,6 +190,7 @@ impl Builder {
             archives: Shared::default(),
             unpacked: BTreeSet::new(),
             damaged: BTreeSet::new(),
+            deleted: BTreeMap::new(),
             packed: Shared::default(),
             clients_stopped: false,
         }

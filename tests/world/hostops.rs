@@ -132,6 +132,7 @@ impl State {
             HostOp::Certificates(_) => HostAnswer::Certificates(CertificatesSeen {
                 now: self.host_time(host),
                 files: target.certificates.clone(),
+                ..CertificatesSeen::default()
             }),
             HostOp::ShownCertificates(_) => HostAnswer::ShownCertificates(target.shown_certificates()),
             HostOp::FindAuthority(op::FindAuthority(key)) => HostAnswer::Authority(find_authority(key)?),

@@ -285,6 +285,7 @@ impl State {
                 let reads = self.old_entry(copy, target.version).is_none();
                 Some(self.old_entry(copy, next).filter(|_| reads)?.to_owned())
             }),
+            needs: self.needs(host),
             ..Ground::default()
         }
     }

@@ -90,6 +90,8 @@ pub(super) struct State {
     pub(super) unpacked: BTreeSet<usize>,
     /// Data directories with a damaged WAL, from which etcd cannot start.
     pub(super) damaged: BTreeSet<usize>,
+    /// Data directories from which a file was deleted.
+    pub(super) deleted: BTreeMap<usize, super::next_start::DataFile>,
     /// The content of each archive that a host has made for another one, by its digest.
     pub(super) packed: Shared<BTreeMap<String, DataCopy>>,
 }

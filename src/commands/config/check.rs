@@ -168,7 +168,11 @@ async fn misplaced(
     };
     let found = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
     let findings = found.map(async |found| {
-        let Misplaced { host, text, mut line, ports } = found;
+        if found.stop_outside.is_some() {
+            let text = format!("{}. {}", found.text, found.remedy(&cluster.name, ". "));
+            return finding(&found.host, "unit", CheckVerdict::Wrong, text);
+        }
+        let Misplaced { host, text, mut line, ports, .. } = found;
         let what = if ports.is_empty() { "ssh" } else { "unit" };
         let wanted = find_unit::WantedEtcd { host: &host, ports: &ports, stopped: false };
         if !ports.is_empty()

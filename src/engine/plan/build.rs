@@ -276,10 +276,9 @@ impl<'a> Builder<'a> {
             .filter(counts)
             .filter(|host| self.known.peek::<ServiceSeen>(&Look::service(&host.name)).is_some());
         let units = |host: &str| self.service(host)?.ok();
-        let refusals = seen.filter_map(|host| homes.misplaced(host, &units)).map(|found| Refusal {
-            hint: Some(found.remedy(&written.name, "; ")),
-            ..Refusal::at("", format!("{}, so changes for {} would reach the wrong etcd", found.text, found.host))
-        });
+        let refusals = seen
+            .filter_map(|host| homes.misplaced(host, &units))
+            .map(|found| Refusal { hint: Some(found.remedy(&written.name, "; ")), ..Refusal::at("", found.refusal()) });
         refusals.collect()
     }
 

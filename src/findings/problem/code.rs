@@ -82,6 +82,9 @@ codes! {
     V2RequestsInWal,
     // Hosts
     NextStartUnsafe,
+    DataFilesLost,
+    MemberOutsideUnit,
+    SettingsDiffer,
     InventoryMismatch,
     DiskNearlyFull,
     DefragLeftover,

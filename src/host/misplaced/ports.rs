@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::{ADVERTISED, Homes, Misplaced};
+use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::Standing;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::LISTENERS;
+use crate::host::settings::next_start::needs::OutsideProcess;
 
 /// The placeholder for a unit whose name is not known yet, in a line to correct.
 pub const NAME: &str = "NAME";
@@ -67,6 +69,7 @@ impl Homes<'_> {
             ),
             line: unit_line(name),
             ports,
+            stop_outside: None,
         })
     }
 
@@ -78,6 +81,23 @@ impl Homes<'_> {
         let written = ports_in([&host.peer_url, &host.client_url].into_iter().flatten().filter(is_remote));
         &listed | &written
     }
+}
+
+/// An etcd that was started by hand has the unit's data open. The files that it has written may belong to another user.
+pub(super) fn outside_unit(host: &Host, service: &ServiceSeen) -> Option<Misplaced> {
+    let OutsideProcess { pid, user } = service.ground.needs.outside_unit.as_ref()?;
+    let mut commands = format!("kill {pid} && tail --pid={pid} -f /dev/null");
+    if let Some(owner) = service.user.as_ref().filter(|owner| *owner != user) {
+        let directories = join(service.data_dir.iter().chain(&service.wal_dir));
+        commands += &format!(" && chown -R {}: {directories}", quote(owner));
+    }
+    Some(Misplaced {
+        host: host.name.clone(),
+        text: format!("etcd on {} (pid {pid}) runs as {user} outside the unit `{}`", host.name, host.service.unit),
+        line: String::new(),
+        ports: BTreeSet::new(),
+        stop_outside: Some(commands),
+    })
 }
 
 /// The line that names the unit of a host.

@@ -43,6 +43,7 @@ facts() {
   text="--config-file=$etcd_settings"
   find_etcd
   put process "$pid"
+  [ "$distribution" = rke2 ] || server=$(systemctl show "$service.service" -p MainPID --value 2>/dev/null)
   put invocation "$(systemctl show "$service.service" -p InvocationID --value 2>/dev/null)"
   if is_down; then journal_since_start "$service" | pute log; else put active yes; fi
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use super::signs::START_TIMED_OUT;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
-use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart};
+use crate::findings::Check;
+use crate::findings::problem::Code;
+use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart, Start, StartTrouble};
 use crate::host::settings::{ConfigSeen, Setting};
 
 /// The state of the unit and its process.
@@ -58,6 +60,8 @@ pub struct ServiceSeen {
     pub data_size: Option<u64>,
     /// The file system of the data directory.
     pub data_disk: Option<DiskSeen>,
+    /// The file system of a separate WAL directory.
+    pub wal_disk: Option<DiskSeen>,
     /// The files of failed defragmentations next to the database, with their sizes in bytes. No process has them open.
     pub defrag_left: BTreeMap<String, u64>,
     /// The log's directory, if it is not the default one in the data directory.
@@ -139,7 +143,31 @@ impl ServiceSeen {
 
     /// The expected result of etcd's next start on this host.
     pub fn next_start(&self, around: &KnownCluster) -> NextStart {
-        next_start::judge(&self.config, &self.ground, around)
+        let running = (self.main_pid.is_some() && self.process_unread.is_none()).then_some(&self.settings);
+        let overridden = !self.overrides.is_empty();
+        next_start::judge_start(&Start { config: &self.config, ground: &self.ground, around, running, overridden })
+    }
+
+    /// Why the files on disk would not bring back the data of the running etcd.
+    pub fn lost_files(&self) -> Option<String> {
+        let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
+        troubles.find(|trouble| trouble.code == Code::DataFilesLost).map(|trouble| trouble.says)
+    }
+
+    /// A file of this check that etcd cannot open or use, and that can be fixed on the host.
+    pub fn unusable_file(&self, check: Check) -> Option<StartTrouble> {
+        let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
+        troubles.find(|trouble| trouble.check == check && trouble.code == Code::NextStartUnsafe)
+    }
+
+    /// What the data directory has in place of a database and a WAL, as in `has no data`. `None`: it has both.
+    pub fn missing_data(&self) -> Option<&'static str> {
+        if self.data_dir_empty || !self.data_dir_exists {
+            return Some("no data");
+        }
+        let files = self.ground.needs.stored.as_ref()?;
+        // A starting etcd may not have created them yet.
+        files.missing().filter(|_| self.main_pid.is_none() || files.open.is_some())
     }
 
     /// Whether the running process may have another value of this setting than a new one would get. Another config file can change any

@@ -178,11 +178,23 @@ last_words() {
   journal_since_start "$unit.service" "$restarted"
   log_files "$text" | sort -u | while IFS= read -r f; do [ ! -f "$f" ] || log_since_start "$restarted" <"$f"; done 2>/dev/null
 }
+# Until the next daemon-reload, systemd knows neither a new drop-in nor the files that a changed unit names.
+drop_ins_on_disk() {
+  drop_ins=$(for f in "${fence_conf%/*}"/*.conf "$drop_in"/*.conf $drop_ins; do [ ! -f "$f" ] || echo "${f##*/} $f"; done | sort -s -u -k1,1 | cut -d' ' -f2)
+  put drop_ins "$drop_ins"
+}
+paths_on_disk() {
+  for f in $(printf '%s\n' "$text" | sed -n 's|^EnvironmentFile=-\{0,1\}\(/[^%]*\)$|\1|p'); do
+    case "$files " in *" $f "*) ;; *) files="$files $f" ;; esac
+  done
+  f=$(printf '%s\n' "$text" | sed -n 's|^ExecStart=[-+!@:]*\([^ ]*\).*|\1|p' | tail -n 1)
+  case $f in *[%\\]*) ;; /*) binary=$f ;; esac
+}
 # Reports everything that decides the state and the settings of etcd.
 facts() {
   shown=$(systemctl show "$unit.service" -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic)
   put show "$shown"
-  fragment= drop_ins= files= before= state= sub= line= begun=
+  fragment= drop_ins= files= before= state= sub= line= begun= stale=
   set -f; IFS='
 '
   for l in $shown; do
@@ -197,10 +209,12 @@ facts() {
       EnvironmentFiles=*' (ignore_errors='*) files="$files ${v% (ignore_errors=*}" ;;
       ExecStart='{ path='*) binary=${v#*path=}; binary=${binary%% *} line=${v#*argv[]=}; line=${line%% ; ignore_errors=*} ;;
       InactiveExitTimestampMonotonic=*) begun=$v ;;
+      NeedDaemonReload=yes) stale=yes ;;
       ExecStartPre=?* | StateDirectory=?*) before=yes ;;
     esac
   done
   unset IFS; set +f
+  [ -z "$stale" ] || drop_ins_on_disk
   for f in $fragment $drop_ins; do
     l=$(cat -- "$f" 2>/dev/null) || continue
     put part "$f
@@ -208,6 +222,7 @@ $l"
     text="$text
 $l"
   done
+  [ -z "$stale" ] || paths_on_disk
   container_facts "$line" "$begun"
   read -r l </proc/sys/kernel/hostname; put hostname "$l"
   for f in $files; do

@@ -1,18 +1,26 @@
 //! Predicts the effect of etcd's next start on a host from its settings and the host's state. Pure. Every action that starts etcd checks
 //! this first, and `health` and `config check` warn about it.
 
+mod access;
 mod files;
 mod listen;
+mod lost;
+pub mod needs;
+mod reachable;
+mod values;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-pub use files::names_any as uses_certificates;
+pub use files::{in_use as tls_files, names_any as uses_certificates};
 pub use listen::{LISTENERS, SharedPort, excludes};
 
+use self::needs::Needs;
 use super::{ConfigSeen, Place, Setting, SettingFrom, is_true, renamed, variable_of};
 use crate::cluster::version::Version;
+use crate::findings::Check;
+use crate::findings::problem::Code;
 
 /// The host's state at the next start, besides the settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,8 +35,7 @@ pub struct Ground {
     pub elsewhere: Vec<String>,
     /// The host's addresses. `None`: unknown, or etcd may also listen on others.
     pub addresses: Option<Vec<IpAddr>>,
-    /// Certificates and keys that etcd cannot use, with the reason.
-    pub files: BTreeMap<String, String>,
+    pub needs: Needs,
     /// The installed version.
     pub version: Option<Version>,
     /// A request of the v2 API in the log that keeps the installed version from starting.
@@ -54,6 +61,40 @@ pub struct KnownCluster {
     pub lowest: Option<Version>,
     /// The version to which the cluster is being downgraded. etcd also starts in that version.
     pub downgrade_to: Option<Version>,
+    /// The lowest version among the members that respond.
+    pub oldest_running: Option<Version>,
+    /// The member's peer URLs in the member list.
+    pub peer_urls: Vec<String>,
+    /// The client URL at which the member responds now.
+    pub endpoint: Option<String>,
+}
+
+/// Everything that decides the next start.
+#[derive(Clone, Copy, Debug)]
+pub struct Start<'a> {
+    pub config: &'a ConfigSeen,
+    pub ground: &'a Ground,
+    pub around: &'a KnownCluster,
+    /// The settings of the running etcd. `None`: it is stopped, or they cannot be read.
+    pub running: Option<&'a BTreeMap<String, Setting>>,
+    /// An override of etcdops is in place.
+    pub overridden: bool,
+}
+
+impl Start<'_> {
+    fn runs(&self) -> bool {
+        self.running.is_some() || self.ground.runs_on.is_some()
+    }
+
+    /// The settings that etcd started with. Those of a config file are unknown, because the file may have changed since.
+    fn running_settings(&self) -> Option<&BTreeMap<String, Setting>> {
+        self.running.filter(|settings| !settings.contains_key("config-file"))
+    }
+
+    /// Whether a path in the settings is a path on the host, and not one in a container's image.
+    fn is_on_host(&self, path: &str) -> bool {
+        self.config.container.as_ref().is_none_or(|container| container.inside(path).is_some())
+    }
 }
 
 /// The outcome for the member.
@@ -78,12 +119,24 @@ pub struct StartTrouble {
     pub place: Option<Place>,
     pub says: String,
     pub remedy: String,
+    /// The health check that reports it, and its code there.
+    pub check: Check,
+    pub code: Code,
 }
 
 impl StartTrouble {
     /// A reason why etcd will not start.
     fn fatal(place: Option<Place>, says: String, remedy: impl Into<String>) -> Self {
-        Self { outcome: StartOutcome::Fails, place, says, remedy: remedy.into() }
+        let (check, code) = (Check::Configuration, Code::NextStartUnsafe);
+        Self { outcome: StartOutcome::Fails, place, says, remedy: remedy.into(), check, code }
+    }
+
+    fn of(self, check: Check) -> Self {
+        Self { check, ..self }
+    }
+
+    fn with_outcome(self, outcome: StartOutcome) -> Self {
+        Self { outcome, ..self }
     }
 }
 
@@ -110,15 +163,26 @@ const LOG: &str = "wal-dir";
 /// The first version that does not start with a flag and a variable for one setting.
 const ONE_PLACE_ONLY: Version = Version::new(3, 4, 0);
 
-/// Judges the next start.
+/// Judges the next start without comparing it with the settings of a running etcd.
 pub fn judge(config: &ConfigSeen, ground: &Ground, around: &KnownCluster) -> NextStart {
-    let mut troubles = Vec::new();
+    judge_start(&Start { config, ground, around, running: None, overridden: false })
+}
+
+/// Judges the next start.
+pub fn judge_start(start: &Start<'_>) -> NextStart {
+    let Start { config, ground, around, .. } = *start;
+    let mut troubles: Vec<StartTrouble> = lost::trouble(start).into_iter().collect();
+    if let Some(trouble) = access::no_settings(start) {
+        troubles.push(trouble);
+        return NextStart { outcome: StartOutcome::Fails, troubles };
+    }
     if let Some(blocked) = &config.blocked {
         troubles.push(StartTrouble::fatal(None, blocked.says.clone(), &blocked.remedy));
     }
     troubles.extend(forces_new_cluster(config, around));
     troubles.extend(other_data_dir(config, ground));
     troubles.extend(older_than_data(ground, around));
+    troubles.extend(skips_version(start));
     if let Some(request) = &ground.v2_request {
         let says = format!(
             "the log holds a request of the v2 API ({request}) after its last raft snapshot: etcd {} does not start with it",
@@ -134,7 +198,16 @@ pub fn judge(config: &ConfigSeen, ground: &Ground, around: &KnownCluster) -> Nex
     }
     troubles.extend(unusable_flags(config, ground));
     troubles.extend(listen::troubles(config, ground));
-    troubles.extend(files::troubles(config, ground));
+    troubles.extend(access::data(start));
+    troubles.extend(access::unit(start));
+    troubles.extend(files::troubles(start));
+    // A second trouble with the same line of a file would mostly repeat the first.
+    let settings = [reachable::troubles(start), values::troubles(start)];
+    for trouble in settings.into_iter().flatten().filter(|_| config.lacks.is_empty()) {
+        if trouble.place.is_none() || troubles.iter().all(|known| known.place != trouble.place) {
+            troubles.push(trouble);
+        }
+    }
     let has = |outcome: StartOutcome| troubles.iter().any(|trouble| trouble.outcome == outcome);
     let has_data = ground.data.as_ref().is_none_or(|data| data.filled);
     let outcome = match config.value("initial-cluster-state") {
@@ -169,12 +242,8 @@ fn forces_new_cluster(config: &ConfigSeen, around: &KnownCluster) -> Option<Star
         SettingFrom::EnvFile(_) | SettingFrom::ConfigFile(_) | SettingFrom::UnitEnvironment => "remove the line",
         _ => "remove the flag",
     };
-    Some(StartTrouble {
-        outcome: StartOutcome::Forces,
-        place: config.place_of(FORCE),
-        says: format!("{}: {consequence}", name_in_source(config, FORCE)),
-        remedy: remedy.to_owned(),
-    })
+    let says = format!("{}: {consequence}", name_in_source(config, FORCE));
+    Some(StartTrouble::fatal(config.place_of(FORCE), says, remedy).with_outcome(StartOutcome::Forces))
 }
 
 /// `a, b and c`.
@@ -201,33 +270,27 @@ fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> 
             Some(next) if next.filled => "holds other data",
             _ => "holds nothing",
         };
-        return Some(StartTrouble {
-            outcome: StartOutcome::Founds,
-            place: config.place_of(DATA),
-            says: match next {
-                Some(_) => format!(
-                    "{}={to}: etcd runs on {now}, the next start reads {to}, which {holds}",
-                    name_in_source(config, DATA)
-                ),
-                None => format!("no data-dir is set any more: etcd runs on {now}, the next start would begin in {to}"),
-            },
-            remedy: format!("set it back to {now}, or stop etcd and move the data first"),
-        });
+        let says = match next {
+            Some(_) => format!(
+                "{}={to}: etcd runs on {now}, the next start reads {to}, which {holds}",
+                name_in_source(config, DATA)
+            ),
+            None => format!("no data-dir is set any more: etcd runs on {now}, the next start would begin in {to}"),
+        };
+        let remedy = format!("set it back to {now}, or stop etcd and move the data first");
+        return Some(StartTrouble::fatal(config.place_of(DATA), says, remedy).with_outcome(StartOutcome::Founds));
     }
     let next = ground.data.as_ref().filter(|next| !next.filled)?;
     let [there] = ground.elsewhere.as_slice() else {
         return None;
     };
-    Some(StartTrouble {
-        outcome: StartOutcome::Founds,
-        place: config.place_of(DATA),
-        says: format!(
-            "{}={}, which holds nothing, and {there} holds a member's data: {begins}",
-            name_in_source(config, DATA),
-            next.path
-        ),
-        remedy: format!("set it back to {there}, or move the data"),
-    })
+    let says = format!(
+        "{}={}, which holds nothing, and {there} holds a member's data: {begins}",
+        name_in_source(config, DATA),
+        next.path
+    );
+    let remedy = format!("set it back to {there}, or move the data");
+    Some(StartTrouble::fatal(config.place_of(DATA), says, remedy).with_outcome(StartOutcome::Founds))
 }
 
 fn other_wal_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> {
@@ -263,6 +326,23 @@ fn older_than_data(ground: &Ground, around: &KnownCluster) -> Option<StartTroubl
     })
 }
 
+/// etcd supports upgrades only from one minor version to the next.
+fn skips_version(start: &Start<'_>) -> Option<StartTrouble> {
+    let (installed, running) = (start.ground.version?, start.around.oldest_running?);
+    let next = (running.major, running.minor.saturating_add(1));
+    (start.runs() && installed.series() > next).then(|| {
+        let says = format!(
+            "etcd {installed} is installed, but the cluster runs {running}. An upgrade cannot skip {}.{}",
+            next.0, next.1
+        );
+        StartTrouble::fatal(
+            None,
+            says,
+            format!("install etcd {running} again, and upgrade one minor version at a time"),
+        )
+    })
+}
+
 /// Flags that keep etcd from starting.
 fn unusable_flags(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
     let Some(version) = ground.version.filter(|_| config.value("config-file").is_none()) else {
@@ -286,5 +366,7 @@ fn unusable_flags(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
     given.filter_map(trouble).collect()
 }
 
+#[cfg(test)]
+mod restart_tests;
 #[cfg(test)]
 mod tests;

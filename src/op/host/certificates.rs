@@ -9,8 +9,10 @@ use super::{HostPrompt, Op, Query};
 use crate::base::frame::Frame;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::Host;
+use crate::findings::Check;
 use crate::host::service::{ServiceSeen, titled};
 use crate::host::settings::Setting;
+use crate::host::settings::next_start::KnownCluster;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Certificates;
@@ -39,6 +41,8 @@ pub struct CertificatesSeen {
     /// The time of the host's clock, which decides for etcd whether they are valid.
     pub now: jiff::Timestamp,
     pub files: Vec<CertificateSeen>,
+    /// Certificates and keys that etcd itself cannot use, each with the cause and the fix.
+    pub unusable: Vec<(String, String)>,
 }
 
 /// One file of certificates. If it contains several, the dates are those of the one that counts: the server's own, or a valid authority if
@@ -86,6 +90,13 @@ pub fn of(seen: &ServiceSeen) -> Vec<NamedFile> {
         }
     }
     found
+}
+
+/// The TLS files that etcd cannot use, each with the cause and the fix.
+pub fn unusable(seen: &ServiceSeen) -> Vec<(String, String)> {
+    let troubles = seen.next_start(&KnownCluster::default()).troubles.into_iter();
+    let of_files = troubles.filter(|trouble| trouble.check == Check::Certificates);
+    of_files.map(|trouble| (trouble.to_string(), trouble.remedy)).collect()
 }
 
 /// A setting, and the file that it names.
@@ -144,7 +155,7 @@ pub fn read(named: &[NamedFile], settings: &BTreeMap<String, Setting>, frame: &F
             key: key_of(setting, path, settings),
         }
     });
-    Some(CertificatesSeen { now, files: files.collect() })
+    Some(CertificatesSeen { now, files: files.collect(), unusable: Vec::new() })
 }
 
 /// The validity of the certificate that counts: the first one, which its issuers may follow. Of several authorities an expired one may

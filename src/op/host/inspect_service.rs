@@ -4,7 +4,8 @@ use super::{HostPrompt, Op, Query};
 use crate::host::service::{Intent, ServiceSeen};
 use crate::op::Fault;
 
-pub const FUNCTIONS: &str = concat!(include_str!("log_search.sh"), include_str!("inspect_service.sh"));
+pub const FUNCTIONS: &str =
+    concat!(include_str!("log_search.sh"), include_str!("inspect_service.sh"), include_str!("inspect_start.sh"));
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectService;

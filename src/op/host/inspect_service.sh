@@ -7,8 +7,10 @@ holders() {
     find -L /proc/[0-9]*/fd -maxdepth 1 \( -type f -o -type d \) -printf 'P %D:%i %h\n'
   } 2>/dev/null | awk '$1 == "D" { s[$2] = 1; next } s[$2] && $3 != "/proc" { split($3, a, "/"); print a[3] }' | sort -un |
     while read -r holder; do
-      [ "$holder" = $$ ] || "${2:-false}" "$holder" || put holder "$1
+      [ "$holder" != $$ ] && ! "${2:-false}" "$holder" || continue
+      put holder "$1
 $holder $(tr '\0' ' ' <"/proc/$holder/cmdline" | cut -c1-200)"
+      [ "${2:-}" != is_look ] || outside_unit "$holder" 2>/dev/null
     done
 }
 # Whether the process has ended since, or only reads for etcdops: a digest of the database may be computed while the service is inspected.
@@ -38,15 +40,16 @@ one_dir() {
   closed "$1"
   # The folder itself is renamed, measured and held open, not a link to it.
   if [ -L "$1" ]; then
+    [ ! -d "$1/member" ] || need "c$1"
     led=$(readlink -f -- "$1")
     [ -z "$led" ] || { put link "$1
 $led"; set -- "$led"; }
   fi
   [ -d "$1" ] || { [ ! -e "$1" ] || put file "$1"; return; }
   put dir "$1"
-  for f in "$1"/*.wal; do [ ! -e "$f" ] || { dirs_of_logs="$dirs_of_logs $1"; break; }; done
+  for f in "$1"/*.wal; do [ ! -e "$f" ] || { dirs_of_logs="$dirs_of_logs $1" start_dirs=$start_dirs$1$nl; break; }; done
   ! holds_nothing "$1" || put dir_empty "$1"
-  [ ! -d "$1/member" ] || { put dir_member "$1"; data_dirs="$data_dirs
+  [ ! -d "$1/member" ] || { put dir_member "$1"; start_dirs=$start_dirs$1$nl; data_dirs="$data_dirs
 $1"
     f=; for f in "$1"/member/snap/*.snap; do :; done
     [ ! -e "$f" ] || put raft_snapshot "$1
@@ -57,7 +60,7 @@ ${f##*/}"; }
   put dir_size "$1
 ${size%%[!0-9]*}"
   put dir_disk "$1
-$(stat -f -c '%a %b %S' -- "$1" 2>/dev/null)"
+$(stat -f -c '%a %b %S %f %c %d' -- "$1" 2>/dev/null)"
   # etcd leaves its new database behind if a defragmentation fails. A process has it open while one runs.
   for f in "$1"/member/snap/db.tmp.*; do
     [ -f "$f" ] || continue
@@ -107,16 +110,6 @@ named() {
   set -- 's/.*ETCD_' '=\{0,1\}["'\'']\{0,1\}\([^ "'\'']*\).*/' 's/.*--\{0,1\}' '[= ]["'\'']\{0,1\}\([^ "'\'']*\).*/'
   sed -n "h;${1}DATA_DIR${2}D\1/p;g;${3}data-dir${4}D\1/p;g;${1}WAL_DIR${2}D\1/p;g;${3}wal-dir${4}D\1/p;g;${1}CONFIG_FILE${2}C\1/p;g;${3}config-file${4}C\1/p"
 }
-# Certificates and keys that do not exist, or that etcd's user may not read.
-tls_files() {
-  case $text in *_FILE* | *-file*) ;; *) return 0 ;; esac
-  set --
-  for f in $(printf '%s\n' "$text" | tr ' ="'\'':\t' '\n\n\n\n\n\n' | awk 'NF { if (tolower(last) ~ /(cert|key|ca)[-_]file$/ && /^\// && !s[$0]++) print; last = $0 }'); do
-    if [ -e "$f" ]; then set -- "$@" "$f"; else put tls_missing "$f"; fi
-  done
-  [ -n "$maker" ] && [ $# != 0 ] || return 0
-  setpriv --reuid="$maker" --regid="$group" --init-groups sh -c 'for f; do [ -r "$f" ] || printf "%s\n" "$f"; done' sh "$@" 2>/dev/null | pute tls_closed
-}
 # Reports the config files that $text names, and sets $folders to those that they and the other settings name.
 config_files() {
   told= folders=
@@ -130,7 +123,7 @@ config_files() {
     case $l in
       D/*) folders="$folders
 $f" ;;
-      C?*) [ ! -f "$f" ] || { l=$(cat "$f"); put config "$f
+      C?*) need "r$f"; [ ! -f "$f" ] || { l=$(cat "$f"); put config "$f
 $l"; text="$text
 $l"; folders="$folders
 $(printf '%s\n' "$l" | sed -n 's/^ *\(data\|wal\)-dir: *["'\'']\{0,1\}\([^"'\'']*\).*/\2/p')"; } ;;
@@ -178,11 +171,12 @@ op_inspect() {
   awk 'FILENAME ~ /fib_trie/ { if ($2 == "host" && $3 == "LOCAL") print "address", a; if ($1 == "|--") a = $2; next }
     FILENAME ~ /nonlocal/ { if ($1 == 1) print "any"; next }
     FILENAME ~ /if_inet6/ { print "address", $1; next }
-    $4 == "0A" && !s[$2]++ { print $2 }' /proc/net/tcp /proc/net/fib_trie /proc/sys/net/ipv4/ip_nonlocal_bind /proc/net/tcp6 /proc/net/if_inet6 2>/dev/null |
+    $4 == "0A" && !s[$2]++ { print $2; print "socket", $2 "=" $10 }' /proc/net/tcp /proc/net/fib_trie /proc/sys/net/ipv4/ip_nonlocal_bind /proc/net/tcp6 /proc/net/if_inet6 2>/dev/null |
     { exec 6<&0 </dev/null; inspect; }
 }
 inspect() {
   binary=; pid=; text=; maker=; runs_as=; files_now=; data_dirs=; dirs_of_logs=; state=
+  needs=$nl; start_dirs=; server=; fragment=; engine=
   facts
   [ -z "${peer_urls:-}" ] || start_probes
   running "$pid"
@@ -190,7 +184,6 @@ inspect() {
 $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/dev/null)"
   find_program
   config_files
-  tls_files
   told=
   set -f; IFS='
 '
@@ -203,7 +196,9 @@ $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/
     case $d in /?*) one_dir "$d" ;; esac
   done
   unset IFS; set +f
-  put listen "$(cat <&6)"
+  listen=$(cat <&6)
+  put listen "$listen"
+  start_needs
   versions "$binary"
   v2_entries
   for f in curl openssl bash; do ! command -v "$f" >/dev/null || put program "$f"; done

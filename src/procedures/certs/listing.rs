@@ -22,6 +22,8 @@ pub struct FoundCertificate {
     pub uses: Vec<&'static str>,
     /// Whether the certificate appears only in CA bundles.
     pub is_authority: bool,
+    /// etcd generated it (auto-TLS).
+    pub is_automatic: bool,
     /// By path: the hosts that have it there.
     pub places: BTreeMap<String, Vec<String>>,
 }
@@ -68,7 +70,18 @@ impl Overview {
         let mut overview = Self::default();
         for (host, seen) in seen {
             match seen {
-                Ok(seen) => seen.files.iter().for_each(|file| overview.add(host, file)),
+                Ok(seen) => {
+                    for file in &seen.files {
+                        overview.add(host, file);
+                    }
+                    // A certificate that cannot be read at all is reported already.
+                    for (cause, fix) in
+                        seen.unusable.iter().filter(|_| seen.files.iter().all(|file| file.trouble.is_none()))
+                    {
+                        overview.troubles.push(format!("{host}: {cause}. On {host}: {fix}"));
+                        overview.has_unusable = true;
+                    }
+                }
                 Err(error) => overview.troubles.push(format!("cannot check {host}: {}", error.message)),
             }
         }
@@ -95,6 +108,7 @@ impl Overview {
                     certificate,
                     uses: Vec::new(),
                     is_authority: true,
+                    is_automatic: setting.ends_with("auto-tls"),
                     places: BTreeMap::new(),
                 });
                 self.found.len() - 1
@@ -151,7 +165,11 @@ impl Overview {
         let mut hosts: Vec<&str> = own.iter().flat_map(|found| found.hosts()).map(String::as_str).collect();
         hosts.sort_unstable();
         hosts.dedup();
-        let renew = etcdops("certs renew").args(hosts);
+        let mut renew = etcdops("certs renew").args(hosts);
+        // Renewing the other certificates too would need a CA key, which auto-TLS does not.
+        if own.iter().all(|found| found.is_automatic) {
+            renew = renew.arg("--ending-in").arg(format!("{}d", within.as_hours() / 24 + 1));
+        }
         let clients: Vec<&FoundCertificate> = ending().filter(|found| !found.is_authority && found.is_here()).collect();
         let authorities: Vec<&FoundCertificate> = ending().filter(|found| found.is_authority).collect();
         let warnings = [

@@ -1,6 +1,6 @@
 //! The disks of the members' data: nearly full, or with what a failed defragmentation has left there.
 
-use super::next_start::UnitOnHost;
+use super::next_start::{UnitOnHost, own_units, results};
 use crate::base::size::bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
@@ -16,31 +16,38 @@ const LEAST: u64 = 10;
 const ENOUGH: u64 = 4 << 30;
 
 /// The disk, if it is nearly full. A member that has ended because of it is explained elsewhere.
-fn nearly_full(service: &ServiceSeen) -> Option<&DiskSeen> {
-    let disk = service.data_disk.as_ref().filter(|_| service.main_pid.is_some())?;
-    (disk.free < ENOUGH && disk.free < disk.total / 100 * LEAST).then_some(disk)
+fn nearly_full(service: &ServiceSeen) -> Option<(&'static str, &DiskSeen)> {
+    let disks = [("data", &service.data_disk), ("WAL", &service.wal_disk)].into_iter();
+    let mut disks = disks.filter_map(|(name, disk)| Some((name, disk.as_ref().filter(|_| runs(service))?)));
+    disks.find(|(_, disk)| disk.free < ENOUGH && disk.free < disk.total / 100 * LEAST)
 }
 
-/// Checks the data disk of each host.
-pub fn check(_cluster: &ClusterConfig, _observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
+fn runs(service: &ServiceSeen) -> bool {
+    service.main_pid.is_some() || service.ground.runs_on.is_some()
+}
+
+/// Checks the data and WAL disks of each host.
+pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
     let result = |unit: &UnitOnHost| {
         let (host, service) = unit;
+        let unknown = || Outcome::NotChecked(Gap::Unavailable("the data directory was not found".to_owned()));
         let outcome = match problems(std::slice::from_ref(unit)).pop() {
             Some(problem) => Outcome::Failed(problem),
-            None if service.main_pid.is_none() => Outcome::NotChecked(Gap::NotRequested("etcd is stopped".to_owned())),
-            None if service.data_disk.is_none() => Outcome::NotChecked(Gap::Failed("df gave no result".to_owned())),
+            None if !runs(service) => Outcome::NotChecked(Gap::NotRequested("etcd is stopped".to_owned())),
+            None if service.data_disk.is_none() => unknown(),
             None => Outcome::Passed,
         };
         CheckResult::of_host(Check::DiskSpace, host, outcome)
     };
-    hosts.iter().map(result).collect()
+    let full = results(Check::DiskSpace, observed, &own_units(cluster, observed, hosts));
+    hosts.iter().map(result).chain(full).collect()
 }
 
 /// One problem for each host that has any.
 fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
     let about = |(host, service): &UnitOnHost| {
         let left = (!service.defrag_left.is_empty()).then(|| remove_left(host, &service.defrag_left));
-        let Some(disk) = nearly_full(service) else {
+        let Some((name, disk)) = nearly_full(service) else {
             let size = bytes(service.defrag_left.values().sum());
             return Some(warning(
                 Code::DefragLeftover,
@@ -49,7 +56,7 @@ fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
             ));
         };
         let text = format!(
-            "The data disk of {host} is nearly full, with {} of {} free. etcd exits when it cannot write its WAL.",
+            "The {name} disk of {host} is nearly full, with {} of {} free. etcd exits when it cannot write its WAL.",
             bytes(disk.free),
             bytes(disk.total)
         );

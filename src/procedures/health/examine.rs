@@ -17,7 +17,7 @@ use self::member_list::MemberListTap;
 use super::problems::lost_host::spares;
 use super::risk;
 use super::verdict::{Circumstances, Health, verdict};
-use super::{data_disks, next_start, package_defaults, peer_links};
+use super::{certificates, data_disks, data_files, next_start, package_defaults, peer_links};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -187,6 +187,8 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> 
     let observed = &evidence.observed;
     let mut health = verdict(&evidence, cluster, state.around);
     health.report.add(next_start::check(cluster, observed, &hosts));
+    health.report.add(data_files::check(cluster, observed, &hosts));
+    health.report.add(certificates::check(cluster, observed, &hosts));
     health.report.add(data_disks::check(cluster, observed, &hosts));
     health.report.links = links;
     health.report.add(results);

@@ -5,7 +5,9 @@
 //! Health checks change nothing, so they have no runbooks or steps.
 
 mod alert;
+mod certificates;
 pub mod data_disks;
+mod data_files;
 pub mod events;
 pub mod examine;
 pub mod leftovers;
@@ -16,6 +18,7 @@ mod package_defaults;
 pub mod peer_links;
 pub mod problems;
 pub mod risk;
+mod settings_drift;
 pub mod summary;
 pub mod unchecked;
 pub mod verdict;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::problems::and_list;
 use super::problems::groups::without_details;
+use super::settings_drift;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host};
@@ -13,7 +14,9 @@ use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::host::misplaced::{Homes, Misplaced};
 use crate::host::service::ServiceSeen;
+use crate::host::settings::Doubt;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
+use crate::host::systemd::env_file::About;
 use crate::observe::ask_hosts;
 use crate::op::{self, CallError};
 use crate::step::checks::next_start::around;
@@ -33,27 +36,71 @@ fn answered(answers: Vec<(String, Result<ServiceSeen, CallError>)>) -> Vec<UnitO
 
 /// Checks the configuration on each host.
 pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
-    let read = |(host, service): &UnitOnHost| {
-        let unread = service.unreadable.clone().map(Gap::Failed);
-        CheckResult::of_host(Check::Configuration, host, unread.map_or(Outcome::Passed, Outcome::NotChecked))
-    };
-    failures(cluster, hosts, observed).into_iter().chain(hosts.iter().map(read)).collect()
+    let units = own_units(cluster, observed, hosts);
+    let mut found: Vec<CheckResult> = misplaced(cluster, observed, hosts)
+        .into_iter()
+        .map(|wrong| {
+            let code = if wrong.stop_outside.is_some() { Code::MemberOutsideUnit } else { Code::InventoryMismatch };
+            CheckResult::failed(vec![wrong.host.clone()], warning(code, &wrong.text, wrong.hint(&cluster.name)))
+        })
+        .collect();
+    found.extend(results(Check::Configuration, observed, &units));
+    for (host, service) in &units {
+        let moved = listens_elsewhere(host, service, observed);
+        found.extend(moved.map(|problem| CheckResult::failed(vec![host.clone()], problem)));
+        let gap = unread(service).map(Outcome::NotChecked);
+        found.extend(gap.map(|gap| CheckResult::of_host(Check::Configuration, host, gap)));
+    }
+    found.extend(settings_drift::check(observed, &units));
+    found.extend(before_upgrade(&units));
+    found
 }
 
-/// Members whose next start would differ from how they run now, with the file and line that causes it. Hosts with the same trouble share a
-/// problem. What is seen on a host that leads to another etcd is not about its member.
-fn failures(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observed) -> Vec<CheckResult> {
+/// The problems that `check` finds.
+pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observed) -> Vec<Problem> {
+    Report { results: check(cluster, observed, found), ..Report::default() }.problems().cloned().collect()
+}
+
+fn misplaced(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<Misplaced> {
     let before = Remembered::default();
     let homes = Homes::new(cluster, observed, &before);
-    let units = |name: &str| found.iter().find(|(host, _)| host == name).map(|(_, service)| service);
-    let misplaced: Vec<Misplaced> = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units)).collect();
-    let is_right = |(host, _): &&UnitOnHost| misplaced.iter().all(|wrong| wrong.host != *host);
-    let found: Vec<&UnitOnHost> = found.iter().filter(is_right).collect();
-    let mut all: Vec<SharedTrouble<'_>> = Vec::new();
-    for (host, service) in &found {
+    let units = |name: &str| hosts.iter().find(|(host, _)| host == name).map(|(_, service)| service);
+    cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units)).collect()
+}
+
+/// Leaves out the hosts that lead to another etcd. What is seen there is not about their member.
+pub(super) fn own_units<'h>(
+    cluster: &ClusterConfig,
+    observed: &Observed,
+    hosts: &'h [UnitOnHost],
+) -> Vec<&'h UnitOnHost> {
+    let misplaced = misplaced(cluster, observed, hosts);
+    hosts.iter().filter(|(host, _)| misplaced.iter().all(|wrong| wrong.host != *host)).collect()
+}
+
+/// Why etcd's settings are not fully known. A setup such as a wrapper script never reveals them all.
+fn unread(service: &ServiceSeen) -> Option<Gap> {
+    let matters = |doubt: &&Doubt| match &doubt.about {
+        About::Nothing => false,
+        About::Variable(name) => name.starts_with("ETCD_"),
+        About::Anything => true,
+    };
+    let doubt = service.config.doubts.iter().find(matters).map(Doubt::to_string);
+    let process = || service.process_unread.as_ref().map(|_| "reading etcd's process needs root".to_owned());
+    doubt.or_else(process).map(Gap::Unavailable)
+}
+
+/// What the next start on each host means for one check. Hosts with the same trouble share a problem.
+pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
+    let mut shared: Vec<SharedTrouble<'_>> = Vec::new();
+    let mut others = Vec::new();
+    for (host, service) in units {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
-        let runs = service.main_pid.is_some();
-        let matters = |trouble: &StartTrouble| runs || trouble.outcome == StartOutcome::Forces;
+        let runs = service.main_pid.is_some() || service.ground.runs_on.is_some();
+        let matters = |trouble: &StartTrouble| {
+            (trouble.check, trouble.code) == (check, Code::NextStartUnsafe)
+                && (runs || trouble.outcome == StartOutcome::Forces)
+        };
         let around = around(Some(observed), host);
         // Without the names of the other members, which differ from host to host.
         let alone = KnownCluster { others: Vec::new(), ..around.clone() };
@@ -61,29 +108,23 @@ fn failures(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observed) 
         let alone = service.next_start(&alone).troubles;
         for (trouble, alone) in troubles.zip(alone).filter(|(trouble, _)| matters(trouble)) {
             let shared_text = without_details(&alone.to_string());
-            match all.iter_mut().find(|known| known.shared_text == shared_text) {
+            match shared
+                .iter_mut()
+                .find(|known| known.shared_text == shared_text && known.trouble.remedy == trouble.remedy)
+            {
                 Some(known) => known.hosts.push(host),
-                None => all.push(SharedTrouble { hosts: vec![host], trouble, shared_text }),
+                None => shared.push(SharedTrouble { hosts: vec![host], trouble, shared_text }),
             }
         }
+        let gap = service.ground.needs.unchecked.iter().find(|(of, _)| *of == check && service.is_active());
+        let outcome = gap.map_or(Outcome::Passed, |(_, gap)| Outcome::NotChecked(gap.clone()));
+        others.push(CheckResult::of_host(check, host, outcome));
     }
-    let troubles = all.into_iter().map(|shared| {
+    let failed = |shared: SharedTrouble<'_>| {
         let hosts = shared.hosts.iter().map(|host| (*host).to_owned()).collect();
-        CheckResult::failed(hosts, shared.problem())
-    });
-    let moved = found.iter().filter_map(|(host, service)| {
-        Some(CheckResult::failed(vec![host.clone()], listens_elsewhere(host, service, observed)?))
-    });
-    let misplaced = misplaced.iter().map(|wrong| {
-        let problem = warning(Code::InventoryMismatch, &wrong.text, wrong.hint(&cluster.name));
-        CheckResult::failed(vec![wrong.host.clone()], problem)
-    });
-    misplaced.chain(troubles).chain(moved).chain(before_upgrade(&found)).collect()
-}
-
-/// The problems that `check` finds.
-pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observed) -> Vec<Problem> {
-    Report { results: failures(cluster, found, observed), ..Report::default() }.problems().cloned().collect()
+        CheckResult { check, hosts, outcome: Outcome::Failed(shared.problem()) }
+    };
+    shared.into_iter().map(failed).chain(others).collect()
 }
 
 /// A member that does not listen at the port that the others connect to. It still connects to them, so the cluster looks healthy.
@@ -168,7 +209,12 @@ mod tests {
     use crate::observe::sample;
 
     fn running(config: ConfigSeen) -> ServiceSeen {
-        ServiceSeen { main_pid: Some(7), config: config.into(), ..ServiceSeen::default() }
+        ServiceSeen {
+            main_pid: Some(7),
+            settings: config.settings.clone(),
+            config: config.into(),
+            ..ServiceSeen::default()
+        }
     }
 
     fn reported(hosts: &[&str], config: &ConfigSeen) -> Vec<(String, String)> {

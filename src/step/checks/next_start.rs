@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::findings::problem::Code;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::Place;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
@@ -40,12 +41,16 @@ pub fn around(observed: Option<&Observed>, host: &str) -> KnownCluster {
         let name = seen.host.clone().or_else(|| Some(name?.name.clone()));
         name.unwrap_or_else(|| seen.endpoint.clone())
     };
+    let own = observed.on_host(host);
     let versions = members().map(|seen| seen.version);
     KnownCluster {
         others: others.map(named).collect(),
         // Unknown if a member does not answer: it may run an older version.
         lowest: versions.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min()),
         downgrade_to: observed.downgrade_to,
+        oldest_running: members().filter_map(|seen| seen.version).min(),
+        peer_urls: own.and_then(|seen| seen.member.as_ref()).map(|member| member.peer_urls.clone()).unwrap_or_default(),
+        endpoint: own.filter(|seen| seen.raft_term.is_some()).map(|seen| seen.endpoint.clone()),
     }
 }
 
@@ -57,7 +62,8 @@ pub fn prepares(action: &Named) -> bool {
 
 /// Why etcd on a host must not be started: the setting, and what to do about it. `prepared`: settings or data are written before the start.
 pub fn refused(service: &ServiceSeen, around: &KnownCluster, prepared: bool) -> Option<StartTrouble> {
-    let mut troubles = service.next_start(around).troubles.into_iter();
+    // Lost files forbid the stop, as a finding of its own.
+    let mut troubles = service.next_start(around).troubles.into_iter().filter(|one| one.code != Code::DataFilesLost);
     // Overrides of etcdops are removed before the start.
     let ours = |trouble: &StartTrouble| {
         let mut names = service.overrides.keys();

@@ -1,6 +1,7 @@
 //! Interprets the raw facts that the host reports about its service.
 
 mod folders;
+mod needs;
 mod process;
 mod v2_log;
 
@@ -8,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+pub(super) use self::needs::new_flags;
 use super::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
@@ -26,6 +28,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
     service.unreadable = config.unreadable();
     service.config = Arc::new(config);
     folders::read(host, &mut service, frame);
+    service.ground.needs = needs::read(&host.service.unit, &service, frame);
     service.ports_open = open_ports(host, &service, frame);
     let overrides = titled(frame, "override").into_iter().map(|(name, lines)| {
         let settings = lines.lines().filter_map(|line| line.split_once('='));
@@ -47,14 +50,15 @@ pub(super) fn read_config(host: &Host, frame: &Frame) -> ConfigSeen {
     seen
 }
 
-/// Folders that matter, but that the script was not given and did not find itself.
+/// Folders and TLS files that matter, but that the script was not given and did not find itself.
 pub(super) fn folders_not_seen(service: &ServiceSeen, frame: &Frame, asked: &[String]) -> Vec<String> {
     let looked: BTreeSet<String> = frame.all("dir").into_iter().chain(asked.iter().cloned()).collect();
     let ground = &service.ground;
     let next = [&ground.data, &ground.log].into_iter().flatten().map(|folder| &folder.path);
     let now = [&service.data_dir, &service.wal_dir].into_iter().flatten();
     let missed = now.chain(next).filter(|path| path.starts_with('/') && !looked.contains(*path));
-    missed.cloned().collect()
+    let files = needs::not_tested(service, frame).into_iter().filter(|need| !looked.contains(need));
+    missed.cloned().chain(files).collect()
 }
 
 /// Client and peer ports with a listener at etcd's own addresses: a proxy may use the same port at another address.

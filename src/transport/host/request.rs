@@ -1,5 +1,6 @@
 //! One operation on one host: its script, the exchange, and the meaning of the reply.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,9 +17,12 @@ use crate::base::clock;
 use crate::cluster::host::Become;
 use crate::host::service::{ServiceSeen, manager, signs};
 use crate::host::settings::ConfigSeen;
+use crate::host::settings::flag_check::FlagReport;
+use crate::op::host::check_flags::EtcdBinary;
 use crate::op::host::script::{FILE, Script};
 use crate::op::host::{
-    ClockSeen, DetachedState, HostAnswer, HostOp, Inspection, RunOutput, Tag, certificates, inspect_service, marker,
+    CertificatesSeen, ClockSeen, DetachedState, HostAnswer, HostOp, Inspection, Op as _, RunOutput, Tag, certificates,
+    inspect_service, marker,
 };
 use crate::op::{self, CallError, Fault, Query};
 use crate::transport::lock;
@@ -156,7 +160,10 @@ impl HostCall<'_> {
         let named = certificates::of(&service);
         let script = self.scripts().direct(&op::Certificates.into(), &certificates::values(&named));
         let frame = self.run(script).await?;
+        let with_keys =
+            |seen: CertificatesSeen| CertificatesSeen { unusable: certificates::unusable(&service), ..seen };
         certificates::read(&named, &service.config.settings, &frame)
+            .map(with_keys)
             .map(HostAnswer::Certificates)
             .ok_or_else(|| self.error(Fault::Garbage, "the host's `date` shows no time"))
     }
@@ -225,10 +232,24 @@ impl HostCall<'_> {
             // A folder that the script could not guess is inspected in a second round.
             let missed: Vec<String> = inspect::folders_not_seen(&seen, &frame, &dirs);
             if missed.is_empty() {
-                return Ok(ServiceSeen { peer_links, ..seen });
+                let mut seen = ServiceSeen { peer_links, ..seen };
+                seen.ground.needs.rejected_flags = self.rejected_flags(inspect::new_flags(&seen, &frame)).await?;
+                return Ok(seen);
             }
             dirs.extend(missed);
         }
+    }
+
+    /// Those of these flags that the installed binary rejects, each with its message.
+    async fn rejected_flags(&self, flags: Vec<String>) -> Result<BTreeMap<String, String>, CallError> {
+        if flags.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let check = op::CheckFlags { binary: EtcdBinary::Installed, flags };
+        let script = check.script(&self.state.host).map_err(|why| self.error(Fault::Refused, why))?;
+        let report = FlagReport::parse(&self.look(&script).await?.text("report").unwrap_or_default());
+        // A binary that does not run is a finding of its own.
+        Ok(report.map(|report| report.rejected).unwrap_or_default())
     }
 
     /// Fails if the script reported a fault, or did not end well.

@@ -1,3 +1,4 @@
+use super::restart_tests::unusable;
 use super::*;
 use crate::host::settings::reader::{self, Sources};
 use crate::host::settings::{ConfigKind, ConfigText};
@@ -14,7 +15,7 @@ fn unit(environment: &str, flags: &str) -> String {
 }
 
 /// The settings read from a host with these files.
-fn config(version: Version, files: &[(&str, &str)]) -> ConfigSeen {
+pub(super) fn config(version: Version, files: &[(&str, &str)]) -> ConfigSeen {
     let text = |path: &str, kind| {
         let found = files.iter().find(|(name, _)| *name == path);
         ConfigText::new(path, kind, found.map(|(_, text)| (*text).to_owned()))
@@ -37,7 +38,7 @@ fn folder(path: &str, filled: bool) -> Option<ResolvedFolder> {
 }
 
 /// A member that runs as it is configured.
-fn running(version: Version) -> Ground {
+pub(super) fn running(version: Version) -> Ground {
     Ground { data: folder(DATA, true), runs_on: Some(DATA.to_owned()), version: Some(version), ..Ground::default() }
 }
 
@@ -45,7 +46,7 @@ fn around() -> KnownCluster {
     KnownCluster {
         others: vec!["etcd-2".to_owned(), "etcd-3".to_owned()],
         lowest: Some(Version::new(3, 5, 0)),
-        downgrade_to: None,
+        ..KnownCluster::default()
     }
 }
 
@@ -173,6 +174,7 @@ fn settings_that_keep_etcd_from_starting_are_found() {
     let old = unit("", "--enable-v2=true");
     let new = unit("", "--feature-gates=InitialCorruptCheck=true");
     let tls = unit("ETCD_PEER_CERT_FILE=/pki/peer.crt", "");
+    let missing = unusable("/pki/peer.crt", needs::Purpose::Tls, needs::PathFault::Missing, "/pki/peer.crt");
     for (version, unit, says) in [
         (NEW, &gone, "the host does not have the address 10.0.0.9"),
         (NEW, &names, "etcd listens on addresses, not on names"),
@@ -184,7 +186,7 @@ fn settings_that_keep_etcd_from_starting_are_found() {
     ] {
         let ground = Ground {
             addresses: Some(vec!["10.0.0.1".parse().unwrap()]),
-            files: BTreeMap::from([("/pki/peer.crt".to_owned(), "is missing".to_owned())]),
+            needs: Needs { unusable: vec![missing.clone()], ..Needs::default() },
             ..running(version)
         };
         let next = judge(&config(version, &[(UNIT, unit)]), &ground, &around());

@@ -96,6 +96,7 @@ mod tests {
         let observation = Observation::Host(HostAnswer::Certificates(CertificatesSeen {
             now: now.parse().unwrap(),
             files: vec![peer],
+            ..CertificatesSeen::default()
         }));
         let condition = CertificatesValid { of: vec!["etcd-1".to_owned()], needed: false };
         let mut verdict = None;

@@ -114,7 +114,8 @@ impl CertificatesInspect {
         let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
         let authority = (!self.by_command).then(|| seen.ask(site.host_name(), op::FindAuthority(key)));
         let found = seen.ask(site.host_name(), op::Certificates)?;
-        let uses_any = found.files.iter().any(|file| file.setting.ends_with("cert-file"));
+        let is_signed = |file: &&CertificateSeen| file.setting.ends_with("cert-file");
+        let uses_any = found.files.iter().filter(is_signed).any(|file| self.is_due(file, found.now));
         authority.filter(|_| uses_any).transpose().map_err(|why| {
             format!("{why}; name it with --ca-key FILE or --ca-key HOST:FILE, or what renews the certificates with --command")
         })

@@ -9,6 +9,7 @@ use super::{GIVE_CREDENTIALS, is_ssh_down, lag, losses, lost_host, moved, no_quo
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
+use crate::findings::Check;
 use crate::findings::problem::{Code, Problem, Severity, warning};
 use crate::observe::Evidence;
 
@@ -51,6 +52,21 @@ pub(super) fn member(
         return None;
     }
     let service = seen.host.as_ref().and_then(|host| evidence.services.get(host));
+    // etcd reads its certificate and key for every connection, so a handshake fails as soon as it cannot.
+    if let Some(Ok(service)) = service
+        && cause.kind == CauseKind::Tls
+        && let Some(file) = service.unusable_file(Check::Certificates)
+    {
+        return Some(Trouble {
+            severity: if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning },
+            code: Code::TlsFailed,
+            reason: None,
+            state: state(Code::TlsFailed, seen),
+            text: format!("etcd cannot accept TLS connections: {file}"),
+            detail: None,
+            hint: Hint::text(format!("On {HOST}: {}", file.remedy)),
+        });
+    }
     let inquiry = case(evidence, cluster, seen);
     let why = inquiry.as_ref().and_then(|case| {
         // A certificate or a name that fails from here is a more direct cause than its effects on other members.

@@ -7,7 +7,7 @@ use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::step::explain::{is_to_join, missing_data_dir};
 
-/// Starting etcd on these hosts does not bootstrap a new cluster. Each host has data or is configured to join.
+/// Starting etcd on these hosts does not bootstrap a new cluster. Each host has a database and a WAL, or is configured to join.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bootstrap {
@@ -26,6 +26,7 @@ impl Condition for Bootstrap {
 
     fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (mut found, mut misplaced, mut lost) = (Vec::new(), Vec::new(), false);
+        let mut runs_on_lost_files = false;
         let (services, observed) = (seen.ask_each(&self.none_on, &op::InspectService), seen.cluster());
         for (host, service) in services {
             let service = service?;
@@ -37,8 +38,15 @@ impl Condition for Bootstrap {
             let is_new = observed.is_ok_and(|observed| observed.is_new_on(host));
             if let Some(directory) = missing_data_dir(service, is_new) {
                 lost |= !is_new;
-                let would = if is_to_join(service) { "vote without any data" } else { "bootstrap an empty cluster" };
-                found.push(format!("{host} has no data in {directory}: etcd there would {would}"));
+                let has = service.missing_data().unwrap_or("no data");
+                let has_wal = service.ground.needs.stored.as_ref().is_some_and(|files| !files.wal.is_empty());
+                let would = match (has_wal, is_to_join(service)) {
+                    (true, _) => "fail to start",
+                    (false, true) => "vote without any data",
+                    (false, false) => "bootstrap an empty cluster",
+                };
+                found.push(format!("{host} has {has} in {directory}: etcd there would {would}"));
+                runs_on_lost_files |= service.lost_files().is_some();
                 let others = service.ground.elsewhere.iter();
                 misplaced.extend(others.map(|there| {
                     format!("on {host}, {there} holds a member's data: set data-dir back to it; otherwise ")
@@ -47,6 +55,12 @@ impl Condition for Bootstrap {
         }
         if found.is_empty() {
             return Ok("data on each, or a new member that is set to join".to_owned());
+        }
+        if runs_on_lost_files {
+            return refuse(
+                found.join("; "),
+                "etcd still has the data open. Do not restart it. Take a backup now: etcdops backup",
+            );
         }
         if !lost {
             return refuse(found.join("; "), "the host has no member. To add one: etcdops add-member");

@@ -7,6 +7,7 @@ use super::super::frame::Frame;
 use super::v2_log;
 use crate::cluster::host::Host;
 use crate::host::service::{DiskSeen, ServiceSeen, titled};
+use crate::host::settings::next_start::needs::Needs;
 use crate::host::settings::next_start::{Ground, ResolvedFolder};
 
 /// The path without trailing slashes: names next to it are derived from it.
@@ -46,6 +47,7 @@ pub(super) fn read(host: &Host, service: &mut ServiceSeen, frame: &Frame) {
     }
     service.data_size = data_size(service, frame);
     service.data_disk = service.data_dir.as_ref().and_then(|path| disk(path, frame));
+    service.wal_disk = service.wal_dir.as_ref().and_then(|path| disk(path, frame));
     service.defrag_left = defrag_left(service, frame);
     if let Some(path) = &service.wal_dir {
         service.wal_dir_is_mount = frame.all("dir_mount").contains(path);
@@ -78,7 +80,8 @@ fn ground(host: &Host, service: &ServiceSeen, frame: &Frame) -> Ground {
     let data = folder("data-dir", &host.data_dir);
     let usual = data.as_ref().map(|data| format!("{}/member/wal", data.path));
     let log = folder("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != usual.as_ref());
-    let runs = service.main_pid.is_some() && service.process_unread.is_none();
+    // k3s runs etcd in its own process.
+    let runs = (service.main_pid.is_some() || frame.bytes("held").is_some()) && service.process_unread.is_none();
     let named = |path: &String| data.as_ref().is_some_and(|data| data.path == *path);
     Ground {
         runs_on: service.data_dir.clone().filter(|_| runs),
@@ -86,7 +89,7 @@ fn ground(host: &Host, service: &ServiceSeen, frame: &Frame) -> Ground {
         elsewhere: frame.all("dir_member").into_iter().filter(|path| !named(path)).collect(),
         version: service.version,
         addresses: addresses(frame),
-        files: unusable(service, frame),
+        needs: Needs::default(),
         v2_request: v2_log::refused(service, frame),
         v2_before_upgrade: v2_log::before_upgrade(service, frame),
         data,
@@ -108,15 +111,6 @@ fn addresses(frame: &Frame) -> Option<Vec<IpAddr>> {
     (!found.is_empty()).then_some(found)
 }
 
-/// Certificates and keys that etcd cannot use, with the reason.
-fn unusable(service: &ServiceSeen, frame: &Frame) -> BTreeMap<String, String> {
-    let missing = frame.all("tls_missing").into_iter().map(|path| (path, "is missing".to_owned()));
-    let user = service.user.as_deref().unwrap_or("root");
-    let closed = frame.text("tls_closed").unwrap_or_default();
-    let closed = closed.lines().map(|path| (path.to_owned(), format!("{user} may not read")));
-    missing.chain(closed).collect()
-}
-
 /// The size of etcd's files in the data directory and in a separate log directory.
 fn data_size(service: &ServiceSeen, frame: &Frame) -> Option<u64> {
     let sizes: BTreeMap<String, String> = titled(frame, "dir_size").into_iter().collect();
@@ -129,7 +123,7 @@ fn data_size(service: &ServiceSeen, frame: &Frame) -> Option<u64> {
 fn disk(path: &str, frame: &Frame) -> Option<DiskSeen> {
     let (_, found) = titled(frame, "dir_disk").into_iter().find(|(folder, _)| folder == path)?;
     let numbers: Option<Vec<u64>> = found.split_ascii_whitespace().map(|word| word.parse().ok()).collect();
-    let [free, total, block] = numbers?[..] else { return None };
+    let [free, total, block, ..] = numbers?[..] else { return None };
     Some(DiskSeen { free: free.saturating_mul(block), total: total.saturating_mul(block), device: None })
 }
 

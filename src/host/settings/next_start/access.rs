@@ -1,0 +1,181 @@
+//! Finds what systemd or etcd could not open, execute or write at the next start.
+
+use serde::Deserialize as _;
+use serde::de::IgnoredAny;
+
+use super::needs::{PathFault, Purpose, UnitFault, Unusable};
+use super::{Start, StartTrouble};
+use crate::base::quote::quote;
+use crate::findings::Check;
+use crate::host::settings::{ConfigKind, is_true};
+
+impl Unusable {
+    /// Completes `PATH …`.
+    pub fn reason(&self, user: &str) -> String {
+        let Self { at, owner, mode, .. } = self;
+        match self.fault {
+            PathFault::Missing if *at == self.path => "is missing".to_owned(),
+            PathFault::Missing => format!("is in the missing directory {at}"),
+            PathFault::Closed => format!("is below {at}, which user {user} may not enter (owner {owner}, mode {mode})"),
+            PathFault::Denied => {
+                let able = match self.purpose {
+                    Purpose::ConfigFile | Purpose::Tls => "readable",
+                    Purpose::DataFile | Purpose::DataDirectory | Purpose::Log | Purpose::UnitOutput => "writable",
+                    Purpose::Enter | Purpose::Execute => "accessible",
+                };
+                format!("is not {able} by user {user} (owner {owner}, mode {mode})")
+            }
+            PathFault::ReadOnly => "is on a read-only file system".to_owned(),
+            PathFault::Immutable => "is immutable".to_owned(),
+            PathFault::NotExecutable => "is not executable".to_owned(),
+        }
+    }
+
+    /// The fix on the host.
+    pub fn remedy(&self, user: &str) -> String {
+        let at = quote(&self.at);
+        match (self.fault, self.purpose) {
+            (PathFault::Missing, Purpose::Log | Purpose::Enter) => format!("install -d -o {} {at}", quote(user)),
+            (PathFault::Missing, Purpose::UnitOutput) => format!("mkdir -p {at}"),
+            (PathFault::Missing, _) => format!("restore {at}"),
+            (PathFault::Closed, _) | (PathFault::Denied, Purpose::Enter) => format!("chmod a+x {at}"),
+            (PathFault::NotExecutable, _) | (PathFault::Denied, Purpose::Execute) => format!("chmod a+rx {at}"),
+            (PathFault::Denied, _) if self.owner == user => format!("chmod u+rwX {at}"),
+            (PathFault::Denied, _) => format!("chown {}: {at}", quote(user)),
+            (PathFault::ReadOnly, _) => format!("check `dmesg` for disk errors, then run `mount -o remount,rw {at}`"),
+            (PathFault::Immutable, _) => format!("chattr -i {at}"),
+        }
+    }
+}
+
+impl Start<'_> {
+    pub(super) fn user(&self) -> &str {
+        self.config.user.as_deref().unwrap_or("root")
+    }
+
+    /// The paths with this purpose that etcd cannot use. A stopped unit may still fix permissions before etcd starts.
+    pub(super) fn unusable(&self, purpose: Purpose) -> impl Iterator<Item = &Unusable> {
+        let may_be_fixed = self.ground.needs.prepared && !self.runs();
+        let is_access = |one: &Unusable| matches!(one.fault, PathFault::Closed | PathFault::Denied);
+        let all = self.ground.needs.unusable.iter();
+        all.filter(move |one| one.purpose == purpose && !(may_be_fixed && is_access(one)))
+    }
+
+    fn cannot_use(&self, what: &str, one: &Unusable) -> StartTrouble {
+        let says = format!("{what} {} {}", one.path, one.reason(self.user()));
+        StartTrouble::fatal(None, says, one.remedy(self.user()))
+    }
+}
+
+/// A fault that leaves the settings of the next start unknown.
+pub(super) fn no_settings(start: &Start<'_>) -> Option<StartTrouble> {
+    if !start.runs() {
+        return None;
+    }
+    let fatal = |says: String, remedy: String| Some(StartTrouble::fatal(None, says, remedy));
+    match &start.ground.needs.unit {
+        Some(UnitFault::Masked(unit)) => {
+            return fatal(format!("the unit {unit} is masked"), format!("systemctl unmask {}", quote(unit)));
+        }
+        Some(UnitFault::Deleted(unit)) => {
+            let remedy = "restore the unit file, then run `systemctl daemon-reload`";
+            return fatal(format!("the unit {unit} was deleted"), remedy.to_owned());
+        }
+        Some(UnitFault::NoAccount(_)) | None => {}
+    }
+    let path = start.config.value("config-file").filter(|path| start.is_on_host(path))?;
+    if let Some(one) = start.unusable(Purpose::ConfigFile).find(|one| one.path == path) {
+        return Some(start.cannot_use("the config file", one));
+    }
+    let file = start.config.files.iter().find(|file| file.kind == ConfigKind::EtcdFile)?;
+    // Unlike a `Value`, this accepts duplicate keys, as etcd does.
+    let error = IgnoredAny::deserialize(serde_yaml::Deserializer::from_str(file.text.as_deref()?).next()?).err()?;
+    let line = error.location().map_or_else(String::new, |at| format!(" (line {})", at.line()));
+    fatal(format!("the config file {path} is not valid YAML{line}"), format!("correct {}", quote(path)))
+}
+
+/// The data and WAL directories. One command fixes all of their files.
+pub(super) fn data(start: &Start<'_>) -> Option<StartTrouble> {
+    let (ground, user) = (start.ground, start.user());
+    let is_link = |one: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &one.path));
+    let links = start.unusable(Purpose::Enter).filter(is_link).filter(|one| one.fault == PathFault::Closed);
+    let inside = || start.unusable(Purpose::DataDirectory).chain(start.unusable(Purpose::DataFile));
+    // etcd deletes old WAL files at any time.
+    let found = ground.data.iter().chain(&ground.log).find_map(|folder| {
+        let is_own = |one: &&Unusable| is_within(&one.path, &folder.path) && one.fault != PathFault::Missing;
+        Some((folder.path.as_str(), inside().find(is_own)?))
+    });
+    let Some((directory, one)) = found else {
+        return links.map(|link| start.cannot_use("the data directory", link).of(Check::DataFiles)).next();
+    };
+    let says = format!("{} {}", one.path, one.reason(user));
+    let remedy = match one.fault {
+        PathFault::Closed | PathFault::Denied => restore_access(one, directory, user),
+        _ => one.remedy(user),
+    };
+    Some(StartTrouble::fatal(None, says, remedy).of(Check::DataFiles))
+}
+
+fn is_within(path: &str, directory: &str) -> bool {
+    path.strip_prefix(directory).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// A directory above the data changes its owner only if it is etcd's own, such as `/var/lib/etcd`.
+fn restore_access(one: &Unusable, directory: &str, user: &str) -> String {
+    let is_above = !is_within(&one.at, directory);
+    let is_own = is_above && is_within(directory, &one.at) && one.at.ends_with("/etcd");
+    let top = quote(if is_own { &one.at } else { directory });
+    let mut commands = Vec::new();
+    if is_above && !is_own {
+        commands.push(format!("chmod a+x {}", quote(&one.at)));
+    }
+    commands.push(format!("chown -R {}: {top}", quote(user)));
+    let wanted = if one.purpose == Purpose::DataFile && one.fault == PathFault::Denied { 0o600 } else { 0o700 };
+    if u32::from_str_radix(&one.mode, 8).is_ok_and(|mode| mode & wanted != wanted) {
+        commands.push(format!("chmod -R u+rwX {top}"));
+    }
+    commands.join(" && ")
+}
+
+/// Everything else that the unit of a running etcd needs. If a stopped unit lacks it, its start fails without harm.
+pub(super) fn unit(start: &Start<'_>) -> Vec<StartTrouble> {
+    if !start.runs() {
+        return Vec::new();
+    }
+    let needs = &start.ground.needs;
+    let mut found = Vec::new();
+    if let Some(UnitFault::NoAccount(account)) = &needs.unit {
+        let says = format!("the unit's {account} does not exist");
+        found.push(StartTrouble::fatal(None, says, format!("create the {account} again, with its previous ID")));
+    }
+    found.extend(start.unusable(Purpose::Execute).map(|one| start.cannot_use("the binary", one)));
+    if let Some(binary) = needs.broken_binary.as_ref().filter(|_| found.is_empty()) {
+        let says = format!("`{binary} --version` fails");
+        found.push(StartTrouble::fatal(None, says, "reinstall the version of etcd that is running"));
+    }
+    let is_data = |one: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &one.path));
+    let entered = start.unusable(Purpose::Enter).filter(|one| !is_data(one));
+    found.extend(entered.map(|one| start.cannot_use("the working directory", one)));
+    let logs = start.unusable(Purpose::Log).filter(|one| logs_to(start, &one.path));
+    found.extend(logs.chain(start.unusable(Purpose::UnitOutput)).map(|one| start.cannot_use("the log file", one)));
+    if let Some(directory) = &needs.full {
+        let says = format!("the file system of {directory} is full");
+        found.push(StartTrouble::fatal(None, says, "free disk space").of(Check::DiskSpace));
+    }
+    found
+}
+
+/// Whether etcd opens this log file when it starts. With rotation, it opens the file later and survives a failure.
+fn logs_to(start: &Start<'_>, path: &str) -> bool {
+    let config = start.config;
+    let rotates = config.settings.get("enable-log-rotation").is_some_and(|set| is_true(&set.value, &set.from));
+    let in_file = || {
+        let text = config.text(config.value("config-file")?)?;
+        let file: serde_yaml::Value = serde_yaml::from_str(text).ok()?;
+        Some(file.get("log-outputs")?.as_sequence()?.iter().any(|output| output.as_str() == Some(path)))
+    };
+    let is_named = config.value("log-outputs").is_some_and(|set| set.split(',').any(|output| output == path));
+    let has_option = start.ground.version.is_some_and(|version| version.series() >= (3, 4));
+    let is_on_host = config.container.is_none() && config.manifest().is_none();
+    has_option && is_on_host && !rotates && (is_named || in_file() == Some(true))
+}

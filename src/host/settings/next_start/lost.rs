@@ -1,0 +1,53 @@
+//! Finds a running etcd whose files on disk would not bring its data back.
+
+use super::needs::{DataFiles, StrayFile};
+use super::{Start, StartTrouble};
+use crate::cluster::version::Version;
+use crate::findings::Check;
+use crate::findings::problem::Code;
+
+/// The first version that may start without a raft snapshot file.
+const NEEDS_NO_SNAPSHOT: Version = Version::new(3, 7, 0);
+
+pub(super) fn trouble(start: &Start<'_>) -> Option<StartTrouble> {
+    let files = start.ground.needs.stored.as_ref()?;
+    let directory = start.ground.runs_on.as_deref()?;
+    let wal_directory = start.ground.logs_to.as_deref().unwrap_or(directory);
+    let open = files.open.as_ref()?;
+    let says = match (&open.stray_wal, &open.stray_db) {
+        _ if !files.has_db && files.wal.is_empty() => format!("{directory} has neither the database nor the WAL"),
+        _ if !files.has_db => format!("the database is missing from {directory}"),
+        _ if files.wal.is_empty() => format!("the WAL is missing from {wal_directory}"),
+        (Some(_), _) => format!("a WAL file in use is missing from {wal_directory}, or was replaced"),
+        _ if !open.wal => format!("the WAL in {wal_directory} is not the one in use"),
+        (None, Some(_)) if !open.db => format!("the database in {directory} is not the one in use"),
+        _ => incomplete(files, start.ground.version).map(|what| format!("{what} is missing from {directory}"))?,
+    };
+    let trouble = StartTrouble::fatal(None, says, "take a backup, then replace the member. Do not restart it");
+    Some(StartTrouble { code: Code::DataFilesLost, ..trouble.of(Check::DataFiles) })
+}
+
+/// A file that etcd does not keep open, but reads when it starts.
+fn incomplete(files: &DataFiles, version: Option<Version>) -> Option<String> {
+    let numbers = |name: &String| {
+        let (sequence, index) = name.strip_suffix(".wal")?.split_once('-')?;
+        Some((u64::from_str_radix(sequence, 16).ok()?, u64::from_str_radix(index, 16).ok()?))
+    };
+    let segments: Vec<(u64, u64)> = files.wal.iter().filter_map(numbers).collect();
+    if let Some(pair) = segments.windows(2).find(|pair| pair[1].0.saturating_sub(pair[0].0) > 1) {
+        return Some(format!("WAL segment {}", pair[0].0 + 1));
+    }
+    // The WAL is replayed from the newest raft snapshot, or from its very beginning.
+    let (_, first_index) = segments.first()?;
+    let needs_snapshot = version.is_some_and(|version| version < NEEDS_NO_SNAPSHOT);
+    (needs_snapshot && files.snapshot.unwrap_or(0) < *first_index).then(|| "the newest raft snapshot".to_owned())
+}
+
+impl DataFiles {
+    /// An open file that still exists elsewhere, so that the move or mount can be reverted.
+    pub fn displaced(&self) -> Option<&StrayFile> {
+        let open = self.open.as_ref()?;
+        let strays = || open.stray_wal.iter().chain(open.stray_db.iter().filter(|_| !open.db));
+        strays().next().filter(|_| strays().all(|file| !file.deleted))
+    }
+}

@@ -1,0 +1,130 @@
+//! Finds changed listen URLs that would cut a running member off from its peers or its clients.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use super::listen::{LISTENERS, excludes};
+use super::{Start, StartTrouble, name_in_source};
+use crate::cluster::inventory::address::{Address, parse_url};
+use crate::host::settings::ConfigKind;
+
+pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
+    // An override of etcdops may hide a member from its clients on purpose.
+    if start.running.is_none() || start.overridden {
+        return Vec::new();
+    }
+    let [peers, clients, _] = LISTENERS;
+    let mut found = Vec::new();
+    let listed = &start.around.peer_urls;
+    if cuts_off(start, peers, listed) {
+        let consequence = format!("the other members connect to {}", listed.join(", "));
+        found.push(trouble(start, peers, &consequence, "To change a peer URL, use `etcdops update-member`"));
+    }
+    let endpoint = start.around.endpoint.as_slice();
+    if cuts_off(start, clients, endpoint) {
+        let consequence = format!("clients connect to {}", endpoint.concat());
+        let planned = "If the change is intended, listen on both URLs until all clients use the new one";
+        found.push(trouble(start, clients, &consequence, planned));
+    }
+    found.extend(LISTENERS.into_iter().filter_map(|listener| taken_port(start, listener)));
+    found
+}
+
+fn addresses(urls: &str) -> Vec<Address> {
+    urls.split(',').filter_map(parse_url).collect()
+}
+
+fn ip(address: &Address) -> Option<IpAddr> {
+    if address.host == "localhost" { Some(Ipv4Addr::LOCALHOST.into()) } else { address.host.parse().ok() }
+}
+
+fn is_wildcard(address: &Address) -> bool {
+    ip(address).is_some_and(|ip| ip.is_unspecified())
+}
+
+/// Whether a connection to `url` may arrive at the listener. A name may resolve to any address but loopback.
+fn serves(listener: &Address, url: &Address) -> bool {
+    let same_address = match ip(url) {
+        _ if is_wildcard(listener) => true,
+        Some(wanted) => ip(listener) == Some(wanted),
+        None => !listener.is_loopback(),
+    };
+    listener.is_https == url.is_https && listener.port == url.port && same_address
+}
+
+/// Whether these URLs are served now, and would not be after a restart.
+fn cuts_off(start: &Start<'_>, (key, default): (&str, &str), urls: &[String]) -> bool {
+    let urls: Vec<Address> = urls.iter().filter_map(|url| parse_url(url)).collect();
+    let set = start.config.value(key).unwrap_or(default);
+    let next = addresses(set);
+    if urls.is_empty() || next.is_empty() || set.contains('$') || start.config.doubt_about(key).is_some() {
+        return false;
+    }
+    let is_serving = |listener: &Address| urls.iter().any(|url| serves(listener, url));
+    let Some(running) = start.running_settings() else {
+        // The config file no longer says what etcd started with, but its sockets do.
+        let has_scheme = |listener: &Address| urls.iter().any(|url| url.is_https == listener.is_https);
+        let stays = |listener: &Address| has_scheme(listener) && is_open(start, listener) != Some(false);
+        return !next.iter().any(|listener| is_serving(listener) || stays(listener));
+    };
+    let now = addresses(running.get(key).map_or(default, |set| set.value.as_str()));
+    let keeps = |old: &Address| {
+        let same_port = |new: &&Address| (new.is_https, new.port) == (old.is_https, old.port);
+        next.iter().filter(same_port).any(|new| is_wildcard(new) || ip(new) == ip(old))
+    };
+    let serving: Vec<&Address> = now.iter().filter(|listener| is_serving(listener)).collect();
+    if serving.is_empty() {
+        // A proxy or a port mapping is in between, so only the present listeners are known to work.
+        return !next.iter().any(is_serving) && !now.is_empty() && !now.iter().any(keeps);
+    }
+    // Behind a name is the address that etcd listens on now, unless the host has lost that address.
+    let is_present =
+        |old: &&Address| start.ground.addresses.as_ref().is_some_and(|own| ip(old).is_some_and(|ip| own.contains(&ip)));
+    let moves = serving.iter().all(is_present) && !serving.iter().copied().any(keeps);
+    let by_name = urls.iter().all(|url| ip(url).is_none());
+    !next.iter().any(is_serving) || by_name && moves
+}
+
+fn trouble(start: &Start<'_>, (key, default): (&str, &str), consequence: &str, planned: &str) -> StartTrouble {
+    let config = start.config;
+    let name = name_in_source(config, key);
+    let lost_file = config.files.iter().find(|file| file.kind == ConfigKind::EnvFile && !file.there);
+    let before = start.running_settings().and_then(|running| running.get(key));
+    let restore =
+        before.map_or_else(|| "restore the previous URLs".to_owned(), |set| format!("set {name}={} again", set.value));
+    let (says, remedy) = match (config.value(key), lost_file) {
+        (Some(urls), _) => (format!("{name}={urls}, but {consequence}"), format!("{restore}. {planned}")),
+        (None, Some(file)) => (
+            format!("{} is missing, so etcd would listen on {default}, but {consequence}", file.path),
+            format!("restore {}", file.path),
+        ),
+        (None, None) => (format!("{key} is not set, so etcd would listen on {default}, but {consequence}"), restore),
+    };
+    StartTrouble::fatal(config.place_of(key), says, remedy)
+}
+
+fn overlaps(socket: &SocketAddr, listener: &Address) -> bool {
+    excludes(&Address { is_https: false, host: socket.ip().to_string(), port: socket.port() }, listener)
+}
+
+/// Whether etcd has this listener open now. Go opens a wildcard listener for both IP versions.
+fn is_open(start: &Start<'_>, listener: &Address) -> Option<bool> {
+    let is_same = |socket: &SocketAddr| {
+        let same_address = ip(listener) == Some(socket.ip()) || is_wildcard(listener) && socket.ip().is_unspecified();
+        socket.port() == listener.port && same_address
+    };
+    Some(start.ground.needs.sockets.as_ref()?.own.iter().any(is_same))
+}
+
+/// A new listener whose port another process holds.
+fn taken_port(start: &Start<'_>, (key, default): (&str, &str)) -> Option<StartTrouble> {
+    let config = start.config;
+    let sockets = start.ground.needs.sockets.as_ref().filter(|_| config.value("socket-reuse-port").is_none())?;
+    let is_taken = |listener: &&Address| {
+        is_open(start, listener) == Some(false) && sockets.foreign.iter().any(|socket| overlaps(socket, listener))
+    };
+    let urls = config.value(key).unwrap_or(default);
+    let port = addresses(urls).iter().find(is_taken)?.port;
+    let says = format!("{}={urls}, but another process listens on port {port}", name_in_source(config, key));
+    let remedy = format!("choose another port, or stop the process that `ss -ltnp sport = :{port}` shows");
+    Some(StartTrouble::fatal(config.place_of(key), says, remedy))
+}

@@ -1,0 +1,207 @@
+//! Reads the records of `inspect_start.sh`.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use super::super::frame::Frame;
+use super::listener;
+use crate::cluster::host::ServiceKind;
+use crate::findings::{Check, Gap};
+use crate::host::service::{ServiceSeen, titled};
+use crate::host::settings::next_start::needs::{
+    DataFiles, Needs, OpenFiles, OutsideProcess, PathFault, PemFile, Purpose, Sockets, StrayFile, UnitFault, Unusable,
+};
+use crate::host::settings::next_start::tls_files;
+use crate::host::systemd::env_file::About;
+
+/// etcd cannot even open its database with fewer free bytes.
+const LEAST_FREE: u64 = 1 << 20;
+
+const NEEDS_ROOT: &str = "needs root on the host";
+
+pub(super) fn read(unit: &str, service: &ServiceSeen, frame: &Frame) -> Needs {
+    let mut needs = Needs { unit: unit_fault(unit, service, frame), ..Needs::default() };
+    if has_private_paths(service, frame) {
+        let gap = Gap::Unavailable("etcd sees other paths than the host".to_owned());
+        needs.unchecked = [Check::DataFiles, Check::Certificates].map(|check| (check, gap.clone())).into();
+        return needs;
+    }
+    needs.unusable = frame.all("unusable").iter().filter_map(|record| unusable(record)).collect();
+    needs.prepared = frame.yes("prepared");
+    needs.pem = pem_files(&frame.text("pem").unwrap_or_default());
+    needs.sockets = sockets(frame).filter(|_| service.config.container.is_none());
+    needs.full = full(service, frame);
+    needs.outside_unit = frame.text("outside_unit").and_then(|record| {
+        let (pid, user) = record.split_once(' ')?;
+        let is_holder = service.holders.iter().any(|holder| holder.split(' ').next() == Some(pid));
+        Some(OutsideProcess { pid: pid.parse().ok().filter(|_| is_holder)?, user: user.to_owned() })
+    });
+    match data_files(service, frame) {
+        Ok(files) => needs.stored = Some(files),
+        Err(reason) => needs.unchecked.push((Check::DataFiles, Gap::Unavailable(reason.to_owned()))),
+    }
+    if frame.bytes("needs_tested").is_some() {
+        let has_version = frame.text("versions").is_some_and(|text| text.contains("etcd Version"));
+        needs.broken_binary = frame.text("binary").filter(|path| path.starts_with('/') && !has_version);
+    } else if needs.unit.is_none() {
+        let gap = Gap::Unavailable("testing file permissions needs root and setpriv".to_owned());
+        needs.unchecked.push((Check::Configuration, gap));
+    }
+    needs.unchecked.extend(unchecked_certificates(service, &needs).map(|gap| (Check::Certificates, gap)));
+    needs
+}
+
+/// TLS files that the script did not find in the settings, as needs for a second round.
+pub(super) fn not_tested(service: &ServiceSeen, frame: &Frame) -> Vec<String> {
+    let Some(tested) = frame.text("needs") else { return Vec::new() };
+    let paths = tls_files(&service.config).filter(|(_, path)| path.starts_with('/'));
+    paths.map(|(_, path)| format!("t{path}")).filter(|need| !tested.lines().any(|line| line == need)).collect()
+}
+
+/// The flags of the next start that the running etcd does not have. Only the binary knows whether they exist.
+pub(in super::super) fn new_flags(service: &ServiceSeen, frame: &Frame) -> Vec<String> {
+    let flag = |word: &str| Some(format!("--{}", word.strip_prefix("--")?.split('=').next()?));
+    let command = frame.text("cmdline").unwrap_or_default();
+    if service.version.is_none() || frame.bytes("binary").is_none() || frame.yes("wrapped") || command.is_empty() {
+        return Vec::new();
+    }
+    let running: Vec<String> = command.split('\0').filter_map(flag).collect();
+    let next = service.config.arguments.iter().filter_map(|word| flag(word));
+    next.filter(|flag| flag.len() > 2 && !running.contains(flag) && !flag.contains(char::is_control)).collect()
+}
+
+/// Whether a path in etcd's settings may be another file on the host.
+fn has_private_paths(service: &ServiceSeen, frame: &Frame) -> bool {
+    let config = &service.config;
+    let is_remapped = config.manifest().is_some() && config.doubts.iter().any(|doubt| doubt.about == About::Anything);
+    frame.yes("private_paths") || is_remapped || config.container.is_some() && config.blocked.is_some()
+}
+
+fn unit_fault(unit: &str, service: &ServiceSeen, frame: &Frame) -> Option<UnitFault> {
+    if let Some(unit) = service.masked.clone().or_else(|| frame.text("unit_masked")) {
+        return Some(UnitFault::Masked(unit));
+    }
+    let has_unit = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container);
+    let deleted = frame.text("unit_deleted").or_else(|| (has_unit && !service.exists).then(|| unit.to_owned()));
+    deleted.map(UnitFault::Deleted).or_else(|| frame.text("no_account").map(UnitFault::NoAccount))
+}
+
+fn unusable(record: &str) -> Option<Unusable> {
+    let mut lines = record.lines();
+    let (purpose, path) = lines.next()?.split_at_checked(1)?;
+    let purpose = match purpose {
+        "r" => Purpose::ConfigFile,
+        "t" => Purpose::Tls,
+        "w" => Purpose::DataFile,
+        "d" => Purpose::DataDirectory,
+        "c" => Purpose::Enter,
+        "x" => Purpose::Execute,
+        "l" => Purpose::Log,
+        "o" => Purpose::UnitOutput,
+        _ => return None,
+    };
+    let fault = match lines.next()? {
+        "missing" => PathFault::Missing,
+        "closed" => PathFault::Closed,
+        "read-only" => PathFault::ReadOnly,
+        "immutable" => PathFault::Immutable,
+        "not-executable" => PathFault::NotExecutable,
+        _ => PathFault::Denied,
+    };
+    let at = lines.next().filter(|at| !at.is_empty()).unwrap_or(path).to_owned();
+    let (owner, mode) = lines.next().and_then(|line| line.split_once(' ')).unwrap_or(("unknown", "unknown"));
+    Some(Unusable { path: path.to_owned(), purpose, fault, at, owner: owner.to_owned(), mode: mode.to_owned() })
+}
+
+fn pem_files(text: &str) -> BTreeMap<String, PemFile> {
+    let mut files: BTreeMap<String, PemFile> = BTreeMap::new();
+    let mut current = "";
+    for (kind, value) in text.lines().filter_map(|line| line.split_once(' ')) {
+        let (path, certificate) = value.split_once('\t').unwrap_or((value, ""));
+        if kind != "certificate" {
+            current = path;
+        }
+        let file = files.entry(current.to_owned()).or_default();
+        match kind {
+            "certificate" => {
+                file.certificates += &format!("-----BEGIN CERTIFICATE-----\n{value}\n-----END CERTIFICATE-----\n");
+            }
+            "key" => file.has_key = true,
+            "compared" => file.key_of = Some(Vec::new()),
+            "pair" => file.key_of.get_or_insert_default().push(certificate.to_owned()),
+            _ => {}
+        }
+    }
+    files
+}
+
+fn unchecked_certificates(service: &ServiceSeen, needs: &Needs) -> Option<Gap> {
+    let reason = |(_, path): (&str, &str)| match needs.pem.get(path) {
+        _ if needs.unusable.iter().any(|one| one.path == path) => None,
+        None if !path.starts_with('/') => Some(format!("{path} is a relative path")),
+        None => Some(format!("cannot read {path}")),
+        Some(file) => (file.has_key && file.key_of.is_none()).then(|| format!("checking {path} needs openssl")),
+    };
+    tls_files(&service.config).find_map(reason).map(Gap::Unavailable)
+}
+
+fn sockets(frame: &Frame) -> Option<Sockets> {
+    let (own, listening) = (frame.text("own_sockets")?, frame.text("listen")?);
+    let mut sockets = Sockets::default();
+    for (address, inode) in listening.lines().filter_map(|line| line.strip_prefix("socket ")?.split_once('=')) {
+        let list = if own.split(' ').any(|own| own == inode) { &mut sockets.own } else { &mut sockets.foreign };
+        list.extend(listener(address).map(SocketAddr::from));
+    }
+    // Otherwise etcd listens in another network namespace.
+    (!sockets.own.is_empty()).then_some(sockets)
+}
+
+/// The data or WAL directory, if its file system has no blocks or no inodes left. Root may use the reserved blocks.
+fn full(service: &ServiceSeen, frame: &Frame) -> Option<String> {
+    let own = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
+    let is_full = |found: &str| {
+        let numbers: Vec<u64> = found.split_ascii_whitespace().filter_map(|word| word.parse().ok()).collect();
+        let [available, total, block, free, inodes, free_inodes] = numbers[..] else { return false };
+        let blocks = if service.user.as_deref().is_some_and(|user| user != "root") { available } else { free };
+        total > 0 && blocks.saturating_mul(block) < LEAST_FREE || inodes > 0 && free_inodes == 0
+    };
+    let mut disks = titled(frame, "dir_disk").into_iter();
+    disks.find(|(path, found)| own.contains(&Some(path)) && is_full(found)).map(|(path, _)| path)
+}
+
+/// The member's files, or why they cannot be listed.
+fn data_files(service: &ServiceSeen, frame: &Frame) -> Result<DataFiles, &'static str> {
+    let data = service.data_dir.as_deref().filter(|path| path.starts_with('/'));
+    let data = data.ok_or("the data directory is unknown")?;
+    let on_disk = frame.text("on_disk").filter(|_| service.process_unread.is_none()).ok_or(NEEDS_ROOT)?;
+    let wal_dir = service.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
+    if !wal_dir.starts_with('/') {
+        return Err("wal-dir is a relative path");
+    }
+    let (db, wal_dir) = (format!("{data}/member/snap/db"), format!("{wal_dir}/"));
+    let wal_name = |path: &str| path.strip_prefix(&wal_dir).filter(|name| !name.contains('/')).map(str::to_owned);
+    let mut wal: Vec<String> = on_disk.lines().filter_map(wal_name).collect();
+    wal.sort();
+    wal.dedup();
+    let stray = frame.text("stray").unwrap_or_default();
+    let mapped = frame.text("mapped").unwrap_or_default();
+    let is_db = |path: &&str| path.rsplit('/').next().is_some_and(|name| name.starts_with("db"));
+    let open = frame.text("held").map(|held| OpenFiles {
+        db: held.lines().any(|path| path == db),
+        wal: held.lines().any(|path| wal_name(path).is_some()),
+        stray_db: stray.lines().find(is_db).or_else(|| mapped.lines().next()).map(stray_file),
+        stray_wal: stray.lines().find(|path| !is_db(path)).map(stray_file),
+    });
+    let has_db = on_disk.lines().any(|path| path == db);
+    let files = DataFiles { has_db, wal, snapshot: service.raft_snapshot, open };
+    // The script may give etcd another data directory than the settings say.
+    if frame.yes("wrapped") && files.displaced().is_some() {
+        return Err("a script starts etcd with other paths");
+    }
+    Ok(files)
+}
+
+fn stray_file(link: &str) -> StrayFile {
+    let path = link.strip_suffix(" (deleted)");
+    StrayFile { path: path.unwrap_or(link).to_owned(), deleted: path.is_some() }
+}

@@ -1,0 +1,43 @@
+//! Accidents that a running etcd does not notice, and that show at its next start.
+
+use super::World;
+use super::service::ENV_FILE;
+use super::state::State;
+use etcdops::host::settings::next_start::needs::{DataFiles, Needs, OpenFiles, StrayFile};
+
+/// A file of a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataFile {
+    Database,
+    Wal,
+}
+
+impl State {
+    /// What the inspection finds of a host's data files. They are listed only after an accident.
+    pub(super) fn needs(&self, host: usize) -> Needs {
+        let stored = self.copy_in_place(host).and_then(|copy| self.deleted.get(&copy)).map(|deleted| {
+            let (has_db, has_wal) = (*deleted != DataFile::Database, *deleted != DataFile::Wal);
+            let stray = |is_there: bool| (!is_there).then(|| StrayFile { path: String::new(), deleted: true });
+            let open = OpenFiles { db: has_db, wal: has_wal, stray_db: stray(has_db), stray_wal: stray(has_wal) };
+            let wal = has_wal.then(|| format!("{0:016x}-{0:016x}.wal", 0)).into_iter().collect();
+            DataFiles { has_db, wal, snapshot: None, open: self.hosts[host].process.is_some().then_some(open) }
+        });
+        Needs { stored, ..Needs::default() }
+    }
+}
+
+impl World {
+    /// Deletes a file of the member's data. A running etcd keeps it open, and cannot start again.
+    pub fn delete_data_file(&self, host: &str, file: DataFile) {
+        let mut state = self.state();
+        let copy = state.copy_in_place(state.find(host).unwrap()).expect("the host has data");
+        state.deleted.insert(copy, file);
+    }
+
+    /// Changes the peer listener to https in the settings, but not in the member list.
+    pub fn switch_peer_listener_to_https(&self, host: &str) {
+        let text = self.read_file(host, ENV_FILE).unwrap();
+        let text = text.replace("LISTEN_PEER_URLS=\"http:", "LISTEN_PEER_URLS=\"https:");
+        self.write_file(host, ENV_FILE, &format!("{text}ETCD_PEER_AUTO_TLS=true\n"));
+    }
+}
