@@ -108,8 +108,10 @@ impl<'a> Tested<'a> {
             PeerReply::Etcd(id) if self.observed.cluster_id.is_some_and(|own| own != *id) => {
                 Some(LinkFault::OtherCluster)
             }
-            // The test runs as root, which may read a key that etcd cannot.
-            PeerReply::Etcd(_) if link.url.starts_with("https:") && self.cannot_load_key(from) => {
+            // The test runs as root, which may read a key that etcd cannot, and it runs without a key that is missing.
+            PeerReply::Etcd(_) | PeerReply::Connected
+                if link.url.starts_with("https:") && self.cannot_load_key(from) =>
+            {
                 Some(LinkFault::ClientKey)
             }
             PeerReply::Etcd(_) | PeerReply::Connected => None,

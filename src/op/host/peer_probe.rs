@@ -76,7 +76,15 @@ impl<'a> Probe<'a> {
         let connected = output.starts_with("connected") || self.address("local=").is_some();
         let timed_out = matches!((self.tool, self.status), ("curl", "28") | ("bash", "124")) || has(&["timed out"]);
         let closed = output.trim() == "connected"
-            || has(&["empty reply", "reset by peer", "unexpected eof", "broken pipe", "errno=104", "errno 104"]);
+            || has(&[
+                "empty reply",
+                "close notify",
+                "reset by peer",
+                "unexpected eof",
+                "broken pipe",
+                "errno=104",
+                "errno 104",
+            ]);
         PeerReply::Failed(match (connected, timed_out) {
             _ if has(&["http/1.", "http/0.9", "ssh-2.0"]) => LinkFault::NotEtcd,
             (false, true) => LinkFault::TimedOut,
@@ -126,6 +134,7 @@ mod tests {
             ("curl 35 SSL routines::tlsv1 alert internal error", LinkFault::ServerKey),
             ("curl 58 unable to set private key file: '/peer.key' type PEM", LinkFault::ClientKey),
             ("curl 35 SSL routines::wrong version number", LinkFault::Scheme),
+            ("openssl 0 connected SSL3 alert read:warning:close notify", LinkFault::SourceAddress(None)),
             ("curl 0 HTTP/1.1 404 Not Found", LinkFault::NotEtcd),
             (format!("curl 52 curl: (52) Empty reply from server {addresses}").as_str(), source),
         ] {

@@ -21,6 +21,8 @@ until_reply() {
       "$cr") kill "$client" 2>/dev/null; return ;;
       SSL_connect:before*) echo connected ;;
       SSL_connect:* | depth=* | 'verify return:'*) ;;
+      # Without a CA, openssl reports this and continues.
+      'verify error:'*) [ -z "$ca" ] || printf '%s\n' "$line" ;;
       *) printf '%s\n' "$line" ;;
     esac
   done
