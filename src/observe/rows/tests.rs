@@ -46,7 +46,7 @@ fn a_member_that_waits_because_its_certificate_has_expired_says_so() {
         failed(Fault::Tls, "its certificate has expired (2026-01-01T00:00:00Z)")
             .with_symptom(Symptom::CertificateExpired),
     );
-    assert_contains(&expired, "its peers reject it: its certificate has expired (2026");
+    assert_contains(&expired, "the peer certificate is invalid: its certificate has expired (2026");
     assert!(cause(failed(Fault::Tls, "it wants a client certificate")).ends_with("its peer port responds"));
 }
 

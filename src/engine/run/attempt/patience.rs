@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::holding::{Conditions, Objection};
 use super::{Attempt, later};
 use crate::base::duration::Span;
+use crate::engine::registry;
 use crate::op::Observations;
 use crate::step::condition::WaitProgress;
 use crate::step::condition::progress::{Obstacle, Outlook};
@@ -155,7 +156,10 @@ impl Attempt<'_, '_, '_> {
             unmet.map(|(place, one)| (place, one.progress(&site, seen, &patience.watched.0))).collect();
         let obstacle = worst_obstacle(&reports);
         if let Some(end) = patience.give_up(now, &reports) {
-            let goals: Vec<String> = reports.iter().map(|(place, _)| conditions.0[*place].text(&site)).collect();
+            // The words of the plan, which names a new member by its host and not by its ID.
+            let planned = |place: usize| registry::condition(self.call.expect.get(place)?).ok();
+            let goal = |place: usize| planned(place).as_ref().unwrap_or(&conditions.0[place]).text(&site);
+            let goals: Vec<String> = reports.iter().map(|(place, _)| goal(*place)).collect();
             return Err(end.objection(&goals.join(" and "), saw, obstacle));
         }
         if let Some(known) = obstacle.filter(|obstacle| obstacle.outlook != Outlook::Unknown) {

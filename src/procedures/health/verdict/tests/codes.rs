@@ -58,5 +58,10 @@ fn a_command_for_one_host_is_repeated_for_each_member() {
         let log = ["the member has been permanently removed from the cluster"];
         evidence.services.insert(host.to_owned(), Ok(service("failed", &log)));
     }
+    // The members were added again, and their hosts still have the old data.
+    for member in evidence.observed.members[3..].iter_mut().filter_map(|seen| seen.member.as_mut()) {
+        member.name.clear();
+        member.client_urls.clear();
+    }
     assert_eq!(judge(&evidence).problems()[0].hint.to_string(), "etcdops add-member h4\netcdops add-member h5");
 }
