@@ -46,14 +46,14 @@ fn access_is_regained_without_losing_an_acknowledged_write() {
     };
     set_password(&format!("--user 'root:{password}'"), "lost");
 
-    for command in ["health", "recover"] {
-        let ended = lab.etcdops(&[command, "--timeout", "30s"]);
+    for command in [&["health"][..], &["recover"], &["backup", "--yes"]] {
+        let ended = lab.etcdops(&[command, &["--timeout", "30s"]].concat());
         assert!(ended.code != Some(0) && output(&ended).contains(COMMAND), "{ended:#?}");
     }
 
     // The restore would drop a v2 key, which is found out before anything stops.
     let v2 = |method: &str| {
-        let request = format!("-fsS -X {method} http://etcd-1:2379/v2/keys/old?value=x");
+        let request = format!("-fsS -o /dev/null -X {method} http://etcd-1:2379/v2/keys/old?value=x");
         assert!(lab.bastion().command("curl", &request.split(' ').collect::<Vec<_>>()).status().unwrap().success());
     };
     v2("PUT");

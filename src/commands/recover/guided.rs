@@ -6,10 +6,9 @@ use serde_json::json;
 use super::recent_failures::recent_failures;
 use super::{ADDING, RecoverArgs, from_backup, from_copy, off_site, parameter, salvage, shelf_of};
 use crate::cluster::host::Host;
-use crate::cluster::observed::CauseKind;
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::etcd_files::Shelf;
-use crate::findings::login::{login_hint, lost_password_hint};
+use crate::findings::login::lost_password_hint;
 use crate::findings::problem::Severity;
 use crate::procedures::health::leftovers;
 use crate::procedures::health::summary::predicate;
@@ -70,11 +69,6 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     if context.ui.is_json() {
         recover_view::json(&context.ui, &settings.cluster, (health.verdict, health.quorum), &found, &choices);
     }
-    if found.evidence.observed.quorum_proved && rejects_login(&found) {
-        return Err(Failure::new(Exit::Refused, format!("cannot check {}: etcd rejects the login", cluster.name))
-            .cause("The cluster has quorum and is serving other clients.")
-            .hint(login_hint().to_string()));
-    }
     if let Some(fallen) = fallen {
         context.ui.warn(&format!(
             "{} is serving, but its revision fell from {} to {}. It was wiped or restored from a backup.",
@@ -82,11 +76,7 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
         ));
     } else if !needs_recovery(&health) {
         health.with_library(&found.evidence, &shelf_of(cluster).unwrap_or_default(), context.now());
-        let exit = report_no_recovery(context, &cluster.name, &health);
-        if found.copies.iter().any(|(_, copy)| copy.as_ref().is_ok_and(|copy| copy.auth)) {
-            context.ui.hint(&lost_password_hint());
-        }
-        return Ok(exit);
+        return Ok(report_no_recovery(context, &cluster.name, &health, &found));
     } else if !context.ui.is_json() {
         context.ui.say(&format!("{} {}.", cluster.name, predicate(health.verdict)));
     }
@@ -132,18 +122,12 @@ async fn backups(
     BackupFound::of(&shelf, &settings.cluster, &known, context.now())
 }
 
-/// Whether etcd refuses the credentials, or demands some.
-fn rejects_login(found: &Findings) -> bool {
-    let causes = found.evidence.observed.members.iter().filter_map(|row| row.cause.as_ref());
-    found.evidence.read_denied || causes.map(|cause| cause.kind).any(|kind| kind == CauseKind::Auth)
-}
-
 /// No read went through a quorum, and no leader is known.
 fn needs_recovery(health: &Health) -> bool {
     health.may_need_recovery()
 }
 
-fn report_no_recovery(context: &Context, cluster: &str, health: &Health) -> Exit {
+fn report_no_recovery(context: &Context, cluster: &str, health: &Health, found: &Findings) -> Exit {
     let ui = &context.ui;
     let mut grave = health.report.problems().filter(|problem| problem.severity == Severity::Critical);
     if let Some(problem) = grave.next() {
@@ -152,6 +136,10 @@ fn report_no_recovery(context: &Context, cluster: &str, health: &Health) -> Exit
         return if health.verdict == ClusterVerdict::Unknown { Exit::Unknown } else { Exit::Degraded };
     }
     ui.say(&recover_view::nothing_to_recover(cluster, health.verdict));
+    // Without credentials no login fails, so a lost password does not show in the verdict.
+    if found.copies.iter().any(|(_, copy)| copy.as_ref().is_ok_and(|copy| copy.auth)) {
+        ui.hint(&lost_password_hint());
+    }
     if health.verdict == ClusterVerdict::Healthy {
         return Exit::Done;
     }

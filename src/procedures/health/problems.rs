@@ -49,7 +49,6 @@ use self::whole::whole;
 const BEHIND: u64 = 5000;
 
 /// The advice if etcd requires credentials.
-const GIVE_CREDENTIALS: &str = "Authenticate with --user and --password-file, or with --cert and --key.";
 
 /// A hint line that is completed with the name of the backup once the backup store has been read.
 fn from_backup(name: Option<&str>) -> Hint {

@@ -11,6 +11,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
 use crate::etcd_files::Shelf;
+use crate::findings::login::lost_password_hint;
 use crate::findings::problem::{Code, Problem, critical};
 use crate::findings::{CheckResult, Outcome, Report};
 use crate::host::service::ServiceSeen;
@@ -156,7 +157,8 @@ fn report_failed_login(report: &mut Report, why: &str) {
     let problem = critical(
         Code::AuthenticationFailed,
         format!("etcd rejected the login, so the state of the cluster is unknown. The error was: {why}."),
-        Hint::when("Check --user and --password-file. To see where they are set", etcdops("config show")),
+        Hint::when("Check --user and --password-file. To see where they are set", etcdops("config show"))
+            .line(lost_password_hint()),
     );
     report.results.insert(0, CheckResult::failed(Vec::new(), problem));
 }

@@ -40,13 +40,12 @@ fn an_offline_backup_is_kept_if_the_member_does_not_recover() {
         _ => false,
     };
     let kept = killed_behind(&world, &plan, started);
-    world.damage_wal("etcd-1");
-    world.kill_etcd("etcd-1");
+    world.stop_etcd("etcd-1");
     let ending = carried_out(&world, &plan, &kept).unwrap();
     assert_ne!(ending.outcome, RunOutcome::Done, "{ending:?}");
     let mut verified = Vec::new();
     world.change_backups(|all| verified = all.iter().map(|kept| kept.manifest.is_good()).collect());
-    assert_eq!(verified, [true]);
+    assert_eq!(verified, [true], "{ending:?}");
 }
 
 /// Runs a runbook that copies the data of etcd-1. It must take a backup, end cleanly, and leave that etcd stopped.

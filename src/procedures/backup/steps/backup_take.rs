@@ -5,9 +5,10 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::base::size::bytes;
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{CauseKind, MemberSeen, Observed, Role, Standing};
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::Change;
+use crate::findings::login::login_hint;
 use crate::op::library::TakeSnapshot;
 use crate::op::{Call, CallError, Fault, LibraryOp, Observations, To};
 use crate::procedures::backup::naming::name;
@@ -128,7 +129,12 @@ impl Action for BackupTake {
         let members = &seen.cluster().ok()?.members;
         let mut there = members.iter().filter(|seen| seen.standing != Standing::Unreachable);
         let host = there.find_map(|seen| seen.host.as_deref()).unwrap_or("HOST");
-        Some(format!("copy the data directory of one member: etcdops backup --offline {host}"))
+        let offline = format!("copy the data directory of one member: etcdops backup --offline {host}");
+        let denies_access = |seen: &MemberSeen| seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth);
+        if members.iter().any(denies_access) {
+            return Some(format!("{}\nWithout credentials, {offline}", login_hint()));
+        }
+        Some(offline)
     }
 
     /// The time for retries after one attempt with each member: long enough for an election, but too short for many more attempts.

@@ -5,11 +5,12 @@ use super::groups::{Trouble, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
 use super::whole::has_no_names;
-use super::{GIVE_CREDENTIALS, is_ssh_down, lag, losses, lost_host, moved, no_quorum, separate};
+use super::{is_ssh_down, lag, losses, lost_host, moved, no_quorum, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
 use crate::findings::Check;
+use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, Severity, warning};
 use crate::observe::Evidence;
 
@@ -232,7 +233,7 @@ fn remedy(
         Some(CauseKind::Tls) => {
             Hint::when("Check --cacert, --cert and --key. To see where they are set", etcdops("config show"))
         }
-        Some(CauseKind::Auth) => Hint::text(GIVE_CREDENTIALS),
+        Some(CauseKind::Auth) => login_hint(),
         Some(CauseKind::Etcd) if seen.symptom() == Some(Symptom::NotEtcd) => {
             Hint::text("Check the endpoint {endpoint}. The default client port is 2379.").line(where_configured())
         }

@@ -1,6 +1,5 @@
 //! Problems of the cluster as a whole: it has no quorum, or its state is unknown.
 
-use super::GIVE_CREDENTIALS;
 use super::groups::TroubledMembers;
 use super::limits::has_expired;
 use super::names::host_or_name;
@@ -8,6 +7,7 @@ use super::no_quorum::no_quorum;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberSeen};
+use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::Evidence;
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum, proved_stopped};
@@ -31,7 +31,7 @@ pub(super) fn whole(
         ClusterVerdict::Healthy | ClusterVerdict::Degraded if !evidence.observed.quorum_proved => Some(warning(
             Code::QuorumUnverified,
             "Quorum is not verified, because these credentials lack read permission.",
-            GIVE_CREDENTIALS,
+            login_hint(),
         )),
         _ => None,
     }
@@ -49,7 +49,7 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
         return critical(
             Code::AuthenticationFailed,
             "etcd requires authentication to report members, leader and quorum.",
-            GIVE_CREDENTIALS,
+            login_hint(),
         );
     }
     if has_no_names(evidence) {
