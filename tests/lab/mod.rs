@@ -14,6 +14,7 @@ mod freeze;
 mod guards;
 mod guided;
 mod health;
+mod hidden_faults;
 mod hints;
 mod keys;
 mod kubelet;

@@ -246,6 +246,17 @@ mod tests {
     }
 
     #[test]
+    fn auto_tls_certificates_are_renewed_without_those_of_the_ca() {
+        let files = vec![
+            file("peer-auto-tls", "/data/fixtures/peer/cert.pem", &made("auto", 2025)),
+            file("cert-file", "/server.crt", &made("etcd-1", 2040)),
+        ];
+        let overview = Overview::of(&[("etcd-1".to_owned(), Ok(CertificatesSeen { files, ..CertificatesSeen::default() }))]);
+        let due = overview.due("2025-12-20T00:00:00Z".parse().unwrap(), SignedDuration::from_hours(24 * 30));
+        assert_eq!(due[0].hint.to_string(), "etcdops certs renew etcd-1 --ending-in 31d");
+    }
+
+    #[test]
     fn a_host_that_was_not_looked_at_is_named_and_no_reason_for_care() {
         let (now, month) = ("2025-12-20T00:00:00Z".parse().unwrap(), SignedDuration::from_hours(24 * 30));
         let seen = |file: CertificateSeen| {

@@ -19,7 +19,7 @@ use crate::host::settings::tls::tls_file;
 const SOON: SignedDuration = SignedDuration::from_hours(24 * 30);
 
 /// Checks the certificates and keys on each host.
-pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
+pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
     let units = own_units(cluster, observed, hosts);
     let mut found = results(Check::Certificates, observed, &units);
     // An unhealthy member has a problem of its own.

@@ -10,7 +10,7 @@ use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::host::service::ServiceSeen;
 
 /// Checks the data files on each host.
-pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
+pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
     let units = own_units(cluster, observed, hosts);
     let mut found = results(Check::DataFiles, observed, &units);
     let members = units.iter().filter(|(host, _)| !observed.member_list_known || observed.on_host(host).is_some());

@@ -7,6 +7,7 @@ mod folders;
 mod foreign_data;
 mod foreign_processes;
 mod idle;
+mod keys;
 mod lease;
 mod links;
 mod logs;

@@ -8,6 +8,7 @@ use etcdops::procedures::health::verdict::Health;
 
 use super::meanwhile::{At, told};
 use super::*;
+use crate::world::DataFile;
 
 const ENV: &str = "/etc/default/etcd";
 
@@ -30,6 +31,9 @@ const FAULTS: &[Fault] = &[
         add_setting(world, "ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2390");
         add_setting(world, "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://etcd-2:2390");
     }),
+    ("peer scheme changed", |world| world.switch_peer_listener_to_https("etcd-2")),
+    ("WAL deleted", |world| world.delete_data_file("etcd-2", DataFile::Wal)),
+    ("database deleted", |world| world.delete_data_file("etcd-2", DataFile::Database)),
     ("diverged", |world| {
         world.corrupt("etcd-2");
         world.raise_alarm("etcd-2", "CORRUPT");
@@ -114,6 +118,26 @@ fn health_and_the_guards_agree_on_every_stop() {
                 assert_agreement(name, &setting, &format!("etcd-{number}"));
             }
         }
+    }
+}
+
+#[test]
+fn a_changed_peer_scheme_refuses_a_restart_once() {
+    let setting = with_fault(3, |world| world.switch_peer_listener_to_https("etcd-2"));
+    let refusal = refusal(&setting, "restart", json!({ "hosts": "etcd-1,etcd-2,etcd-3" }));
+    assert!(refusal.why.contains("the other members connect to http://etcd-2:2380"), "{refusal:?}");
+}
+
+#[test]
+fn a_stopped_member_with_a_database_but_no_wal_is_not_called_empty() {
+    let setting = with_fault(3, |world| {
+        world.delete_data_file("etcd-2", DataFile::Wal);
+        world.stop_etcd("etcd-2");
+        world.start_etcd("etcd-2");
+    });
+    let refusal = refusal(&setting, "start", json!({ "hosts": "etcd-2" }));
+    for text in [refusal.why, health(&setting).problems()[0].text.clone()] {
+        assert!(text.contains("has a database but no WAL"), "{text}");
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::bastion::Bastion;
-use crate::world::{Mishap, When, World};
+use crate::world::{DataFile, Mishap, When, World};
 
 /// A cluster at the time of a fault.
 pub struct Scene<'a> {
@@ -164,6 +164,7 @@ pub static FAULTS: &[Fault] = &[
         .destructive(),
     fault("data-moved-aside", |scene| scene.each(&[World::put_data_aside])),
     fault("wal-corrupt", |scene| scene.each(&[World::stop_etcd, World::damage_wal, World::start_etcd])).destructive(),
+    fault("wal-deleted", |scene| scene.each(&[|world, host| world.delete_data_file(host, DataFile::Wal)])),
     fault("rolled-back", roll_back).destructive(),
     fault("diverged", |scene| scene.each(&[World::corrupt, |world, host| world.raise_alarm(host, "CORRUPT")]))
         .destructive()

@@ -26,7 +26,7 @@ fn with_lines(lines: &str) -> ConfigSeen {
 /// Each trouble with its remedy.
 fn troubles(before: &ConfigSeen, next: &ConfigSeen, needs: Needs) -> Vec<String> {
     let addresses = Some(["10.0.0.1", "10.0.1.1"].map(|address| address.parse().unwrap()).into());
-    let ground = Ground { needs, addresses, ..running(VERSION) };
+    let ground = Ground { addresses, needs, ..running(VERSION) };
     let around = KnownCluster {
         peer_urls: vec!["http://etcd-1:2380".to_owned()],
         endpoint: Some("http://etcd-1:2379".to_owned()),
