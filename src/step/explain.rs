@@ -208,10 +208,14 @@ fn found_on_disk(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
         let hint = Hint::text(format!("On {HOST}: {}", trouble.remedy)).line(Hint::when("Then run", start()));
         return Some(because(Reason::CannotStart, format!("etcd cannot start: {trouble}"), hint));
     }
+    // Every failed start in an empty directory leaves a database, so another cause in the log comes first.
+    if is_new || logged_cause(service, is_new).is_some_and(|cause| cause.reason != Reason::DataLost) {
+        return None;
+    }
     let (directory, files) = (missing_data_dir(service, is_new)?, service.ground.needs.stored.as_ref()?);
     let has = files.missing().filter(|_| files.has_db || !files.wal.is_empty())?;
     let text = format!("etcd is not running, and the data directory {directory} has {has}");
-    Some(because(Reason::DataLost, text, etcdops("replace-member").arg(MEMBER)))
+    Some(because(Reason::DataLost, text, signs::replace_empty()))
 }
 
 /// The explanation for an inactive unit without a known sign in its log.

@@ -251,7 +251,8 @@ mod tests {
             file("peer-auto-tls", "/data/fixtures/peer/cert.pem", &made("auto", 2025)),
             file("cert-file", "/server.crt", &made("etcd-1", 2040)),
         ];
-        let overview = Overview::of(&[("etcd-1".to_owned(), Ok(CertificatesSeen { files, ..CertificatesSeen::default() }))]);
+        let overview =
+            Overview::of(&[("etcd-1".to_owned(), Ok(CertificatesSeen { files, ..CertificatesSeen::default() }))]);
         let due = overview.due("2025-12-20T00:00:00Z".parse().unwrap(), SignedDuration::from_hours(24 * 30));
         assert_eq!(due[0].hint.to_string(), "etcdops certs renew etcd-1 --ending-in 31d");
     }
