@@ -135,7 +135,7 @@ fn a_host_that_times_out_is_named_and_the_cluster_is_not_plainly_healthy() {
         assert_eq!(*outcome(&found, check, "etcd-3"), timed_out);
     }
     assert_eq!(*outcome(&found, Check::DiskSpace, "etcd-1"), Outcome::Passed);
-    assert_eq!(headline(&found), "is healthy but not fully checked: 3 of 3 members up, can lose 1 (unverified)");
+    assert_eq!(headline(&found), "is healthy (partly checked): 3 of 3 members up, can lose 1 (unverified)");
     let line = nagios_line(&prod.cluster, &found.evidence.observed, &found.health, 1);
     assert!(line.contains("; not checked: ") && line.contains("of etcd-3 (SSH timed out after 10s)"), "{line}");
 }

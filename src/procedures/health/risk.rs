@@ -50,7 +50,7 @@ pub fn is_at_risk(health: &Health) -> bool {
 pub fn is_tolerance_verified(health: &Health, observed: &Observed) -> bool {
     let (up, quorum) = (healthy_voters(observed), health.quorum);
     let leaves_doubt = |result: &CheckResult| {
-        matches!(result.check, Check::Configuration | Check::DataFiles)
+        matches!(result.check, Check::Configuration | Check::DataFiles | Check::Certificates)
             && matches!(result.outcome, Outcome::NotChecked(Gap::Failed(_) | Gap::Unavailable(_)))
             && up.iter().any(|host| result.concerns(host))
     };

@@ -61,7 +61,7 @@ pub fn headline(health: &Health, observed: &Observed) -> (String, String) {
     }
     let state = match health.verdict {
         ClusterVerdict::Healthy if risk::is_at_risk(health) => "is healthy but at risk",
-        ClusterVerdict::Healthy if !unchecked::failed_to_run(health).is_empty() => "is healthy but not fully checked",
+        ClusterVerdict::Healthy if !unchecked::failed_to_run(health).is_empty() => "is healthy (partly checked)",
         verdict => predicate(verdict),
     };
     let counts = counts(observed, health.verdict, health.quorum);

@@ -8,7 +8,8 @@ use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::op::comparison::place_of;
 
 /// The checks that need SSH.
-const ON_HOSTS: [Check; 4] = [Check::PeerLinks, Check::Configuration, Check::DataFiles, Check::DiskSpace];
+const ON_HOSTS: [Check; 5] =
+    [Check::PeerLinks, Check::Configuration, Check::DataFiles, Check::Certificates, Check::DiskSpace];
 
 /// The checks that were attempted and gave no result.
 pub fn failed_to_run(health: &Health) -> Vec<Check> {

@@ -1,10 +1,12 @@
-//! States that etcd does not report in its status: a full database of etcd 3.3, and a rejected login.
+//! States that etcd's status does not show: a full database of etcd 3.3, a rejected login, and a silent host.
 
 use serde_json::Value;
 
 use super::{all_healthy, cluster_of, until};
 use crate::support::cli::Cli;
 use crate::support::etcd::Etcds;
+use crate::support::fakes::Fake;
+use crate::support::terminal::{Terminal, screen};
 
 fn document(cli: &Cli, etcds: &Etcds, arguments: &[&str], code: i32) -> Value {
     let url = etcds.url(0);
@@ -50,7 +52,34 @@ async fn a_rejected_login_leaves_the_state_unknown() {
 
         // Without any credentials, etcd still proves its quorum.
         let (cli, url) = (Cli::new(), etcds.url(0));
-        let _ = cli.run(["health", "--endpoints", &url]).code(0).shows(&["not fully checked", "etcd denied access"]);
-        let _ = cli.run(["health", "--endpoints", &url, "-o", "nagios"]).code(1).shows(&["not checked: "]);
+        let _ = cli.run(["health", "--endpoints", &url]).code(0).shows(&["is healthy", "not checked: ", "data loss"]);
+        // Up to 3.4, the status needs no login.
+        if version != "3.4.23" {
+            let _ = cli.run(["health", "--endpoints", &url, "-o", "nagios"]).code(1).shows(&["etcd denied access"]);
+        }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_terminal_shows_etcd_first_and_ends_with_only_the_final_headline() {
+    let etcds = Etcds::start("3.5.35", 1, false, &[]);
+    until(&cluster_of(&etcds), "healthy", all_healthy).await;
+    let (cli, sshd) = (Cli::new(), Fake::black_hole().await);
+    let ssh = cli.write("ssh_config", &format!("Host *\n  HostName 127.0.0.1\n  Port {}\n", sshd.address.port()));
+    let (url, ssh) = (etcds.url(0), ssh.display());
+    let hosts = format!("hosts: {{e1: {{client_url: '{url}'}}}}");
+    cli.write(
+        "etcdops.yaml",
+        &format!("clusters: {{c: {{endpoints: ['{url}'], ssh: {{config: '{ssh}'}}, {hosts}}}}}\n"),
+    );
+    let mut command = cli.program();
+    command.args(["health", "--timeout", "6s"]).env("TERM", "xterm").env("COLUMNS", "100");
+
+    let shown = tokio::task::block_in_place(|| Terminal::with_columns(command, 100).rest());
+    let (first, _) = shown.split_once("Checking e1...").unwrap_or_else(|| panic!("no preview in {shown:?}"));
+    assert!(first.contains("leader") && !first.contains("not checked"), "{first}");
+    let last = screen(&shown, 100).join("\n");
+    assert!(last.starts_with("c is healthy (partly checked): 1 of 1 member up"), "{last}");
+    assert_eq!((last.matches("MEMBER").count(), last.matches("Checking").count()), (1, 0), "{last}");
+    assert!(last.contains("not checked: "), "{last}");
 }

@@ -24,16 +24,14 @@ pub(super) fn complete(
         let results = match check {
             Check::Quorum if health.verdict == ClusterVerdict::NoQuorum => Vec::new(),
             Check::Quorum => whole(passed_if(evidence.observed.quorum_proved, || no_read(evidence))),
-            Check::Members | Check::Certificates | Check::Consistency | Check::Versions => {
-                members(&|_| Outcome::Passed)
-            }
+            Check::Members | Check::Consistency | Check::Versions => members(&|_| Outcome::Passed),
             Check::DatabaseSize => members(&|seen| database_size(evidence, seen)),
             Check::Membership => whole(passed_if(evidence.observed.member_list_known, || no_status(evidence))),
             Check::Alarms => whole(alarms(evidence)),
             Check::Writes => whole(writes::outcome(evidence, &health.writes)),
             Check::Hashes => hashes(evidence),
             Check::DataLoss => whole(passed_if(evidence.observed.read_revision.is_some(), || no_read(evidence))),
-            Check::PeerLinks | Check::Configuration | Check::DataFiles | Check::DiskSpace => {
+            Check::PeerLinks | Check::Configuration | Check::DataFiles | Check::Certificates | Check::DiskSpace => {
                 on_hosts(check, evidence, hosts, gaps)
             }
             Check::Runs | Check::Backups => {

@@ -149,7 +149,7 @@ fn the_table_of_verdicts() {
         ("one alone, two down", false, vec![leaderless(1), refused(2), refused(3)], NoQuorum),
         ("one alone, one out of reach", false, vec![leaderless(1), refused(2), silent(3)], NoQuorum),
         ("one alone, two may serve without it", false, vec![leaderless(1), silent(2), silent(3)], NoQuorum),
-        ("a follower knows a leader, reads fail", false, vec![row(2), silent(1), silent(3)], Degraded),
+        ("a follower knows a leader, reads fail", false, vec![row(2), silent(1), silent(3)], Unknown),
         ("no member answers", false, vec![silent(1), silent(2), silent(3)], Unknown),
         ("all refuse", false, vec![refused(1), refused(2), refused(3)], Unknown),
         ("no members at all", false, vec![], Unknown),
@@ -266,7 +266,8 @@ fn units_proved_stopped_on_a_majority_prove_that_quorum_is_lost() {
     evidence.observed.members[2] = MemberSeen { leader: Some(Id(1)), ..row(3) };
     assert_eq!(judge(&evidence).verdict, ClusterVerdict::NoQuorum);
     evidence.services.remove("h2");
-    assert_eq!(judge(&evidence).verdict, ClusterVerdict::Degraded);
+    let health = judge(&evidence);
+    assert_eq!((health.verdict, health.may_need_recovery()), (ClusterVerdict::Unknown, false));
 }
 
 #[test]
