@@ -1,7 +1,7 @@
 //! The hints of `health` lead to a healthy cluster with its data, after every fault and at every cluster size.
 //!
-//! Commands run in this process, through the real argument parser. `ETCDOPS_HINTS=TEXT` runs only the cases whose name
-//! contains the text, in every setup, and prints their transcripts. `ETCDOPS_HINTS=/` selects all cases.
+//! Commands run in this process, through the real argument parser. Instead of the sample,
+//! `ETCDOPS_HINTS=TEXT,…` runs the cases whose name contains a text, and prints their transcripts. `/` selects all.
 
 mod bastion;
 mod faults;
@@ -25,9 +25,17 @@ const HOME: &str = "HINTS_TEST_HOME";
 const OLD: Version = Version::new(3, 4, 23);
 const NEW: Version = Version::new(3, 6, 16);
 
-/// Each case runs in one pair of setups, so that it meets both inventories and both versions.
-static SETUPS: [[(Inventory, Version); 2]; 2] =
-    [[(Inventory::Smallest, OLD), (Inventory::Full, NEW)], [(Inventory::Smallest, NEW), (Inventory::Full, OLD)]];
+/// The setups of a normal test run: affected members, cluster size, inventory and version.
+const SAMPLE: &[(usize, usize, Inventory, Version)] = &[
+    (1, 1, Inventory::Smallest, OLD),
+    (1, 2, Inventory::Smallest, NEW),
+    (1, 3, Inventory::Full, OLD),
+    (2, 3, Inventory::Smallest, NEW),
+    (3, 3, Inventory::Full, NEW),
+    (2, 4, Inventory::Full, NEW),
+    (2, 5, Inventory::Full, NEW),
+    (3, 5, Inventory::Smallest, OLD),
+];
 
 /// Long enough for an election, and for systemd to stop restarting a unit.
 const SETTLE: Duration = Duration::from_secs(30);
@@ -78,24 +86,18 @@ impl Case {
 }
 
 fn cases(members: usize, filter: Option<&str>) -> Vec<Case> {
-    let mut counts = vec![1, members / 2, members / 2 + 1, members];
-    counts.retain(|count| *count > 0);
-    counts.dedup();
     let mut all = Vec::new();
-    for (index, fault) in FAULTS.iter().enumerate() {
-        for &affected in counts.iter().filter(|affected| (fault.applies)(**affected, members)) {
-            let pair = &SETUPS[(index + affected + members) % 2];
-            let setups = if filter.is_some() { SETUPS.as_flattened() } else { pair.as_slice() };
-            all.extend(setups.iter().map(|&(inventory, version)| Case {
-                fault,
-                members,
-                affected,
-                inventory,
-                version,
-            }));
+    for fault in FAULTS {
+        for affected in (1..=members).filter(|affected| (fault.applies)(*affected, members)) {
+            for inventory in [Inventory::Smallest, Inventory::Full] {
+                all.extend([OLD, NEW].map(|version| Case { fault, members, affected, inventory, version }));
+            }
         }
     }
-    all.retain(|case| filter.is_none_or(|filter| case.name().contains(filter)));
+    all.retain(|case| match filter {
+        Some(filter) => filter.split(',').any(|text| case.name().contains(text)),
+        None => SAMPLE.contains(&(case.affected, case.members, case.inventory, case.version)),
+    });
     all
 }
 

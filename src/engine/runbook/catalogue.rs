@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use super::embedded::{EMBEDDED, PARTS};
 use super::parse::parse;
@@ -79,7 +80,9 @@ impl Catalogue {
     /// The embedded runbooks and those of the user's folder, which need not exist. A file there that cannot be read as a runbook is an entry
     /// that says so.
     pub fn open(folder: &Path) -> Result<Self, CatalogueError> {
-        let mut catalogue = Self::embedded();
+        // A command may plan several runs, and parsing takes much longer than cloning.
+        static BUILT_IN: LazyLock<Catalogue> = LazyLock::new(Catalogue::embedded);
+        let mut catalogue = BUILT_IN.clone();
         let files = match std::fs::read_dir(folder) {
             Ok(files) => files,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(catalogue),

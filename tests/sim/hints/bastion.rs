@@ -60,6 +60,15 @@ impl Bastion {
         fs::write(self.home.join("etcdops.yaml"), text).unwrap();
     }
 
+    /// Sets `endpoints:` to the client URLs of the current members, as a person does after a host is lost.
+    pub fn update_endpoints(&self) {
+        let path = self.home.join("etcdops.yaml");
+        let urls: Vec<String> = self.world.members().into_iter().flat_map(|member| member.client_urls).collect();
+        let text = fs::read_to_string(&path).unwrap();
+        let old = text.lines().find(|line| line.starts_with("    endpoints:")).unwrap();
+        fs::write(&path, text.replace(old, &format!("    endpoints: {urls:?}"))).unwrap();
+    }
+
     /// Runs a command line, whose first word is the binary.
     pub fn run(&self, words: &[impl AsRef<str>]) -> Simulated {
         self.mirror_backups();

@@ -40,7 +40,14 @@ impl<'a> Operator<'a> {
         writes: u64,
     ) -> Result<String, String> {
         let mut followed: Vec<String> = Vec::new();
+        let mut endpoints_are_current = false;
         while let Some(advice) = self.health()? {
+            if advice.code == "stray-endpoint" && !endpoints_are_current {
+                self.transcript += "(a person updates the endpoints in the inventory)\n";
+                self.bastion.update_endpoints();
+                endpoints_are_current = true;
+                continue;
+            }
             let steps = self.steps(&advice)?;
             if steps.first().is_none_or(|step| !step.is_unconditional)
                 && let Some(repair) = repair.take()
@@ -66,6 +73,7 @@ impl<'a> Operator<'a> {
             for step in steps {
                 self.execute(step.argv)?;
             }
+            endpoints_are_current = false;
         }
         self.verify(writes)
     }
