@@ -11,11 +11,13 @@ fn run(lab: &Lab, arguments: &[&str]) -> (Option<i32>, String) {
     (done.code, output.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
-/// The texts of the problems with peer links.
+/// The texts of the problems with peer links and their certificates.
 fn link_problems(lab: &Lab) -> Vec<String> {
     let health = lab.etcdops(&["health", "-o", "json", "--timeout", "30s"]);
     let document: Value = serde_json::from_str(&health.stdout).unwrap_or_else(|_| panic!("{health:#?}"));
-    let is_link = |problem: &&Value| problem["code"] == "peer-link-down" || problem["code"] == "member-isolated";
+    let is_link = |problem: &&Value| {
+        ["peer-link-down", "member-isolated", "next-start-unsafe"].iter().any(|code| problem["code"] == *code)
+    };
     let problems = document["problems"].as_array().unwrap().iter().filter(is_link);
     problems.map(|problem| problem["text"].as_str().unwrap().to_owned()).collect()
 }
@@ -58,7 +60,7 @@ fn hidden_link_faults_are_named_and_cause_no_outage() {
 
     // etcd keeps the CA that it read at its start.
     lab.exec("etcd-2", "cd /etc/etcd/pki; cp ca.crt /root; openssl req -x509 -newkey ed25519 -nodes -keyout /dev/null -out ca.crt -subj /CN=other 2>&1");
-    assert_one_problem(&lab, "etcd-2 would not rejoin");
+    assert_one_problem(&lab, "Restarting etcd on etcd-2 is unsafe");
     let (code, output) = run(&lab, &["restart", "etcd-2", "--yes"]);
     assert_eq!(code, Some(3), "{output}");
     lab.exec("etcd-2", "cat /root/ca.crt >/etc/etcd/pki/ca.crt");

@@ -60,17 +60,21 @@ pub fn check(
 }
 
 /// Keeps one problem for each cause. A broken link replaces the problem that only says that a member has no leader, and
-/// gives way to the wrong setting that breaks it.
+/// gives way to the wrong setting or certificate that breaks it.
 pub fn drop_symptoms(observed: &Observed, report: &mut Report) {
     let cut_off = live(observed).filter(|seen| is_cut_off(observed, &report.links, seen));
     let cut_off: Vec<String> = cut_off.map(|seen| name(seen).to_owned()).collect();
-    let has_wrong_url = |result: &&CheckResult| code(result) == Some(Code::PeerUrlWrong);
-    let wrong_url: Vec<String> =
-        report.results.iter().filter(has_wrong_url).flat_map(|result| result.hosts.clone()).collect();
+    let hosts_with = |check: Check, codes: &[Code]| -> Vec<String> {
+        let found = report.of(check).filter(|result| code(result).is_some_and(|code| codes.contains(&code)));
+        found.flat_map(|result| result.hosts.clone()).collect()
+    };
+    let wrong_url = hosts_with(Check::Configuration, &[Code::PeerUrlWrong]);
+    let wrong_certificate = hosts_with(Check::Certificates, &[Code::CertificateExpired, Code::NextStartUnsafe]);
     report.results.retain(|result| {
         let explained = match code(result) {
             Some(Code::MemberUnhealthy) => &cut_off,
             Some(Code::PeerLinkDown) => &wrong_url,
+            Some(Code::MemberIsolated) => &wrong_certificate,
             _ => return true,
         };
         result.hosts.is_empty() || !result.hosts.iter().all(|host| explained.contains(host))

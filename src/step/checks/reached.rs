@@ -53,7 +53,7 @@ impl Condition for Reached {
                 Outcome::Failed(link) => broken.push(link),
                 // The guard of the next stop decides whether the quorum depends on this link.
                 Outcome::NotChecked(gap) => {
-                    results.push(format!("not checked from {} ({})", name(source), gap.reason()))
+                    results.push(format!("not checked from {} ({})", name(source), gap.reason()));
                 }
             }
         }
