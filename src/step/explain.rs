@@ -128,8 +128,13 @@ pub fn has_damaged_database(service: &ServiceSeen) -> bool {
     known_sign(service).is_some_and(|(sign, _)| sign.reason == Reason::DatabaseCorrupt)
 }
 
+/// The cause that the files on the host or the log of the last start show.
+pub fn specific_cause(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+    found_on_disk(service, is_new).or_else(|| logged_cause(service, is_new))
+}
+
 /// The cause that the log of the last start shows.
-pub fn logged_cause(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+fn logged_cause(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
     known_sign(service).map(|(sign, line)| from_sign(sign, line, service, is_new))
 }
 
@@ -161,7 +166,7 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
         };
         return Some(because(Reason::Fenced, "etcd is fenced and cannot start", hint));
     }
-    if let Some(cause) = found_on_disk(service, is_new).or_else(|| logged_cause(service, is_new)) {
+    if let Some(cause) = specific_cause(service, is_new) {
         return Some(cause);
     }
     if let Some(blocked) = &service.config.blocked {

@@ -34,6 +34,8 @@ pub enum Reason {
     PeerUrlWrong,
     /// The endpoint that etcdops uses has another scheme than etcd's listener.
     EndpointWrong,
+    /// The member has committed Raft entries that the cluster lacks.
+    AheadOfCluster,
     DatabaseCorrupt,
     /// The data directory is empty, or unusable for another reason than a corrupt database.
     DataLost,
@@ -52,6 +54,9 @@ pub const READY: &str = "ready to serve client requests";
 
 /// etcd was running until it was told to stop.
 pub const STOPPING: [&str; 2] = ["received signal", "received terminated signal"];
+
+/// The state of Raft that etcd has loaded from its WAL.
+pub const RAFT_STATE: &str = "newRaft ";
 
 /// The member has a leader again.
 pub const HAS_LEADER: [&str; 2] = ["elected leader", "changed leader from"];
@@ -93,14 +98,14 @@ pub fn words_since_start() -> String {
 
 /// The messages that an inspection keeps however old they are.
 pub fn lasting_words() -> String {
-    list(SIGNS.iter().filter(|sign| sign.when == When::Always).map(|sign| sign.words), [])
+    list(SIGNS.iter().filter(|sign| sign.when == When::Always).map(|sign| sign.words), [RAFT_STATE])
 }
 
 /// The messages that are searched in the recent log of a running member.
 pub fn words_while_running() -> String {
     let own = SIGNS.iter().filter(|sign| sign.when.includes_running()).map(|sign| sign.words);
     let links = LINK_SIGNS.iter().map(|sign| sign.words);
-    list(own.chain(links), [READY, PEER_ACTIVE].into_iter().chain(HAS_LEADER))
+    list(own.chain(links), [READY, PEER_ACTIVE, RAFT_STATE].into_iter().chain(HAS_LEADER))
 }
 
 /// One message on each line, with tabs between its words, as `log_search.sh` reads them.

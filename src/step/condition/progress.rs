@@ -148,11 +148,11 @@ impl Watch<'_> {
 
     /// How etcd on this host has exited, as the end of a sentence, and the cause if it is known.
     pub(crate) fn exit(&self, host: &str, unit: &ServiceSeen) -> (String, Option<Explanation>) {
-        let (ending, logged) = (how_it_ended(unit, host), explain::logged_cause(unit, false));
+        let (ending, logged) = (how_it_ended(unit, host), explain::specific_cause(unit, false));
         let Some(observed) = logged.as_ref().and_then(|_| self.observed()) else {
             return (ending, logged);
         };
-        let logged = explain::logged_cause(unit, observed.is_new_on(host));
+        let logged = explain::specific_cause(unit, observed.is_new_on(host));
         let in_cluster = || Case::ask(self.site.cluster, observed, (host, unit), self.watched).cause();
         match unit.could_not_join().then(in_cluster).flatten() {
             Some(found) if logged.as_ref() != Some(&found) => {

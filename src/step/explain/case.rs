@@ -2,12 +2,12 @@
 
 use super::line::{is_about_request, is_warning, plain, sign_in};
 use super::{Explanation, Reason, explain, from_sign, known_sign, peers, schemes};
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::host::service::ServiceSeen;
-use crate::host::service::signs::{HAS_LEADER, HOST, READY, When, start};
+use crate::host::service::signs::{HAS_LEADER, HOST, RAFT_STATE, READY, When, start};
 use crate::op::host::search_log::{RECENT, RecentLine, RecentLog};
 use crate::op::{Observations, SearchLog};
 
@@ -97,6 +97,7 @@ impl<'a> Case<'a> {
             return on_host;
         }
         let found = self.in_own_log(service).or_else(|| schemes::mismatch(self)).or_else(|| peers::failed_link(self));
+        let found = found.or_else(|| self.ahead_of_cluster(service));
         // If the recent log no longer has the message, its cause was repaired.
         let is_outdated = self.subject.log.is_some() && sign.is_some_and(|sign| sign.when == When::Starting);
         found.or(on_host.filter(|_| !is_outdated))
@@ -131,6 +132,26 @@ impl<'a> Case<'a> {
     pub(super) fn unresolved(&self) -> impl Iterator<Item = &'a RecentLine> + use<'a> {
         let resolves = |line: &RecentLine| HAS_LEADER.iter().chain(&[READY]).any(|words| line.text.contains(words));
         self.since_start(self.subject.log).rev().take_while(move |line| !resolves(line))
+    }
+
+    /// A member cannot finish its start if it has committed more entries than the cluster has.
+    fn ahead_of_cluster(&self, service: &ServiceSeen) -> Option<Explanation> {
+        let lines = service.last_log.iter().chain(self.since_start(self.subject.log).map(|line| &line.text));
+        let line = lines.rev().find(|line| line.contains(RAFT_STATE) && !is_about_request(line))?;
+        let own: u64 = line.split_once("commit: ")?.1.split(',').next()?.parse().ok()?;
+        let witnesses = self.others.iter().filter(|other| other.is_witness(self.observed));
+        let cluster = witnesses.filter_map(|other| other.seen?.raft_index).max()?;
+        // The others may have been queried before this member was stopped.
+        let has_settled = service.age.is_some_and(|age| age >= FRESH);
+        (self.observed.quorum_proved && has_settled && own > cluster).then(|| Explanation {
+            text: format!(
+                "etcd has committed {own} Raft entries, but the cluster has only {cluster}. It may have data that the other members lost"
+            ),
+            hint: Hint::when("Do not replace {host}. Compare the data of all members", etcdops("recover")),
+            reason: Reason::AheadOfCluster,
+            is_permanent: true,
+            evidence: Some(format!("Log: {}", plain(line))),
+        })
     }
 
     /// A fault that the running etcd reports about itself.

@@ -143,7 +143,14 @@ fn code(seen: &MemberSeen, reason: Option<Reason>) -> Code {
         Some(Reason::DataLost) => return Code::MemberDataLost,
         Some(Reason::Removed) => return Code::MemberRemoved,
         // The code of a running member does not depend on whether its logs could be searched.
-        Some(Reason::Impaired | Reason::LinkFails | Reason::PeerUrlWrong | Reason::EndpointWrong) | None => {}
+        Some(
+            Reason::Impaired
+            | Reason::LinkFails
+            | Reason::PeerUrlWrong
+            | Reason::EndpointWrong
+            | Reason::AheadOfCluster,
+        )
+        | None => {}
     }
     match (seen.symptom(), seen.cause.as_ref().map(|cause| cause.kind)) {
         (Some(Symptom::CertificateExpired | Symptom::ClientCertificateExpired), _) => Code::CertificateExpired,

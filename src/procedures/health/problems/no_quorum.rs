@@ -22,7 +22,9 @@ pub(super) fn no_quorum(
     ill: &mut Vec<TroubledMembers>,
 ) -> Problem {
     let text = QUORUM_LOST;
-    if let Some(moved) = moved::problem(evidence, cluster, quorum) {
+    // A recovery could not verify its result through a wrong endpoint.
+    let is_unseen = ill.iter().any(|group| group.reason() == Some(Reason::EndpointWrong));
+    if let Some(moved) = moved::problem(evidence, cluster, quorum).filter(|_| !is_unseen) {
         ill.retain(|group| !is_about_connections(group));
         return moved;
     }

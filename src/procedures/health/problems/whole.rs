@@ -11,6 +11,7 @@ use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::Evidence;
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum, proved_stopped};
+use crate::step::explain::Reason;
 
 /// The problem of the cluster as a whole. If all unhealthy members share one reason, it is moved from `ill` into this problem.
 pub(super) fn whole(
@@ -80,7 +81,8 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
     if let [only] = ill.as_slice() {
         text.push_str(&format!(" {}", only.text()));
         // Further lines are for clusters that still have a quorum.
-        hint = only.hint().lines().next().unwrap_or_default().line(hint);
+        let first = only.hint().lines().next().unwrap_or_default();
+        hint = if only.reason() == Some(Reason::EndpointWrong) { first } else { first.line(hint) };
         ill.clear();
     }
     critical(Code::ClusterUnreachable, text, hint)

@@ -156,3 +156,17 @@ fn a_join_that_failed_is_explained_by_the_one_rejection_that_a_peer_logged() {
     scene.logs.clear();
     assert_contains(&scene.cause().unwrap().text, "member list from no other member");
 }
+
+#[test]
+fn a_member_that_has_committed_more_than_the_cluster_is_not_replaced() {
+    let state = "newRaft a3a3 [peers: [], term: 2, commit: 230, applied: 0, lastindex: 230, lastterm: 2]";
+    let with_cluster_at = |index| {
+        let mut scene = Scene::new();
+        scene.service.last_log = vec![state.to_owned()];
+        scene.observed.members[0].raft_index = Some(index);
+        scene.cause()
+    };
+    let found = with_cluster_at(130).unwrap();
+    assert_eq!((found.reason, found.is_permanent), (Reason::AheadOfCluster, true));
+    assert_eq!(with_cluster_at(230), None);
+}
