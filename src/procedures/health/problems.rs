@@ -48,8 +48,6 @@ use self::whole::whole;
 /// A member this many raft entries behind the leader is behind: etcd itself refuses writes at 5000 unapplied ones.
 const BEHIND: u64 = 5000;
 
-/// The advice if etcd requires credentials.
-
 /// A hint line that is completed with the name of the backup once the backup store has been read.
 fn from_backup(name: Option<&str>) -> Hint {
     Hint::when("To restore a backup", etcdops("recover").arg("--from-backup").args(name))
