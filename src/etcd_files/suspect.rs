@@ -14,7 +14,7 @@ pub enum Agreement {
     Minority,
     /// It was not compared, or there was no majority.
     Unknown,
-    /// The cluster had lost data and its members did not all agree, so the majority proves nothing.
+    /// The cluster had lost data or was split, so the majority proves nothing.
     Disputed,
 }
 
@@ -32,7 +32,7 @@ impl Manifest {
     /// Why the data was in doubt, as in `taken during a CORRUPT alarm`. Only meaningful if there is an agreement.
     pub fn occasion(&self) -> &'static str {
         match self.source.agreement {
-            Some(Agreement::Disputed) => "after a data loss",
+            Some(Agreement::Disputed) => "after a data loss or split",
             _ if self.has_corrupt_alarm() => "during a CORRUPT alarm",
             _ => "while the members' data was in doubt",
         }

@@ -253,3 +253,43 @@ fn replaces_cluster(step: &PlannedStep) -> bool {
 fn link_name(member: &ModelMember) -> String {
     member.host.as_ref().or(member.client_urls.first()).unwrap_or(&member.name).clone()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::plan::sample;
+    use crate::findings::problem::critical;
+    use crate::step::Risk;
+
+    /// For each concern of a plan with these actions on etcd-1, the override that it needs.
+    fn overrides(code: Code, actions: &[&str]) -> Vec<Option<Override>> {
+        let step = |action: &&str| {
+            let call = sample::call(Some("etcd-1"), action, action);
+            let call = PlannedCall { takes_member_down: *action == "service.stop", ..call };
+            sample::step(action, Risk::Change, vec![call])
+        };
+        let steps: Vec<PlannedStep> = actions.iter().map(step).collect();
+        let report: Report = [critical(code, "a finding", "a hint")].into_iter().collect();
+        let concerns = Guarded::all(&steps).flat_map(|one| one.concerns(&report, &report.links, &Model::default()));
+        concerns.map(|concern| concern.forbids).collect()
+    }
+
+    #[test]
+    fn deleted_keys_forbid_only_a_compaction() {
+        assert_eq!(overrides(Code::KeysLost, &["etcd.compact", "backup.take"]), [Some(Override::DataLoss), None]);
+    }
+
+    #[test]
+    fn deleted_files_forbid_a_stop_without_a_member_list_but_not_a_recovery() {
+        assert_eq!(overrides(Code::DataFilesLost, &["service.stop"]), [Some(Override::DataFiles)]);
+        assert_eq!(overrides(Code::DataFilesLost, &["service.stop", "etcd.swap"]), []);
+    }
+
+    #[test]
+    fn no_finding_forbids_a_backup_or_a_start() {
+        for code in Code::ALL {
+            let found = overrides(*code, &["backup.take", "backup.fetch", "service.start"]);
+            assert!(found.iter().all(Option::is_none), "{code:?}");
+        }
+    }
+}

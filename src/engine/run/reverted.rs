@@ -45,6 +45,15 @@ pub(super) fn lasting_freeze<'p>(plan: &'p Plan, stop: &str, host: Option<&str>)
     last.filter(|(step, call)| step.hold.is_none() && is_freeze(call))
 }
 
+/// The calls that are made again before the next attempt of a reverted stop: its member may have become the leader,
+/// and its host was thawed.
+pub(super) fn preparations<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Vec<StepCall<'p>> {
+    let earlier: Vec<StepCall<'p>> = plan.calls().take_while(|(step, _)| step.path != stop).collect();
+    let mut since_last_stop = earlier.into_iter().rev().take_while(|(_, call)| !call.takes_member_down);
+    let hand_over = since_last_stop.find(|(_, call)| call.action.name == "leader.move");
+    hand_over.into_iter().chain(lasting_freeze(plan, stop, host)).collect()
+}
+
 /// Whether the hold is a freeze that protects nothing any more, because the first change inside it was reverted.
 pub(super) fn releases(plan: &Plan, state: &State, hold: &Hold) -> bool {
     let lasts =

@@ -191,11 +191,9 @@ impl State {
         self.open = None;
         self.stopping = false;
         self.steps.retain(|_, outcome| *outcome == Outcome::Done);
-        // The host of a reverted stop was thawed, and is frozen again before the next attempt.
-        let reverted_stops = self.calls.iter().filter(|(_, call)| call.is_reverted());
-        let freezes =
-            reverted_stops.filter_map(|((step, host), _)| reverted::lasting_freeze(plan, step, host.as_deref()));
-        for (step, call) in freezes.collect::<Vec<_>>() {
+        let stops = self.calls.iter().filter(|(_, call)| call.is_reverted());
+        let again = stops.flat_map(|((step, host), _)| reverted::preparations(plan, step, host.as_deref()));
+        for (step, call) in again.collect::<Vec<_>>() {
             self.undo(&step.path, call.host.as_deref());
         }
         for ((step, _), call) in &mut self.calls {

@@ -21,16 +21,14 @@ impl<'d> Attempt<'d, '_, '_> {
         Some((guarded, Look::Health { hosts }))
     }
 
+    /// A stop or restart cannot harm a member that is down.
+    pub(super) fn is_stopped_already(&self, guarded: &Guarded<'_>, seen: &Observations) -> bool {
+        let host = self.call.host.as_deref().filter(|_| guarded.change == Change::Stop);
+        host.is_some_and(|host| seen.service(host).is_ok_and(|service| !service.is_active()))
+    }
+
     /// The first finding that forbids the change and that the operator has not overridden.
     pub(super) fn forbidden(&self, guarded: &Guarded<'_>, look: &Look, seen: &Observations) -> Option<Objection> {
-        if let Some(host) = self.call.host.as_deref().filter(|_| guarded.change == Change::Stop) {
-            // The unit of a member that is expected to be down decides whether the cluster is examined at all.
-            let is_down = self.step.model_before.as_ref()?.on_host(host).is_none_or(|member| !member.up);
-            let service = seen.service(host);
-            if service.map_or(is_down, |service| !service.is_active()) {
-                return None;
-            }
-        }
         let (report, observed) = match (seen.read::<Report>(look), seen.cluster()) {
             (Ok(report), Ok(observed)) => (report, observed),
             (Err(error), _) | (_, Err(error)) => return Some(format!("not checked: {error}").into()),

@@ -207,8 +207,10 @@ impl<'d> Attempt<'d, '_, '_> {
             Ok(observed) => guard::differs(model, observed, down).or_else(|| self.costs_quorum(model, observed)),
             Err(error) => Some(error.to_string()),
         });
-        let finding = guards.health.as_ref().and_then(|(guarded, look)| self.forbidden(guarded, look, seen));
-        differs.map(Objection::from).or(own.err()).or(finding)
+        let health = guards.health.as_ref().filter(|(guarded, _)| !self.is_stopped_already(guarded, seen));
+        // The examination is the most expensive look, so it is made only once the other guards hold.
+        let finding = || health.and_then(|(guarded, look)| self.forbidden(guarded, look, seen));
+        differs.map(Objection::from).or(own.err()).or_else(finding)
     }
 
     /// Why the call would cost the quorum, although the operator has agreed to no outage.
