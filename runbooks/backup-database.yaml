@@ -9,6 +9,7 @@ parameters:
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   copies: {hosts: "${{ host }}", do: {etcd.survey: {}}}
+  data: {do: {members.compare: {member: "${{ host }}"}}}
 requires:
   - service: {on: "${{ host }}", exists: true, data_dir_empty: false}
   - disk: {of: ["${{ host }}"], own: 1048576, library: "${{ facts.copies.size }}"}
@@ -35,5 +36,9 @@ steps:
         allow: [quorum_loss]
         steps:
           - id: fetch
-            do: {backup.fetch: {path: "${{ facts.etcd.data_dir }}/member/snap/db", database_of: "${{ facts.copies.cluster_id }}"}}
+            do:
+              backup.fetch:
+                path: ${{ facts.etcd.data_dir }}/member/snap/db
+                database_of: ${{ facts.copies.cluster_id }}
+                agreement: ${{ facts.data.agreement }}
             timeout: 4h

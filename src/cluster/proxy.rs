@@ -39,7 +39,7 @@ mod tests {
     fn a_proxy_in_front_of_stopped_members_does_not_block_their_recovery() {
         let hidden = |serves, members| {
             let proxies = vec![Proxy { url: "http://proxy:23790".to_owned(), serves }];
-            Observed { proxies, members, ..Observed::default() }.hidden_by_proxy().is_some()
+            Observed { members, proxies, ..Observed::default() }.hidden_by_proxy().is_some()
         };
         let silent = || vec![MemberSeen::without_answer("http://etcd-1:2379")];
         assert!(hidden(true, Vec::new()) && hidden(false, Vec::new()) && hidden(true, silent()));

@@ -31,13 +31,7 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     }
     let (settings, transport) = context.connected().await?;
     let cluster = &settings.cluster;
-    // On a terminal the state of the cluster replaces this line.
-    let checking = recover_view::checking(&cluster.name);
-    if context.ui.screen.live {
-        context.ui.status(Some(&checking));
-    } else if !context.ui.is_json() {
-        context.ui.say(&checking);
-    }
+    announce_check(context, &cluster.name);
     let hosts: Vec<&Host> = cluster.hosts.iter().collect();
     let (mut found, left) = join(
         menu::find(cluster, &transport, settings.look_timeout()),
@@ -61,11 +55,7 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
         None => found.choices(&settings.cluster, &backups, record.as_ref()),
     };
     choices.leave_out(&recent_failures(context, &settings.cluster.name));
-    choices.better = choices.better.map(|text| context.ui.with_cluster_flags(&text));
-    for choice in &mut choices.all {
-        choice.command = context.ui.with_cluster_flags(&choice.command);
-        choice.anyway = choice.anyway.as_ref().map(|command| context.ui.with_cluster_flags(command));
-    }
+    add_cluster_flags(context, &mut choices);
     if context.ui.is_json() {
         recover_view::json(&context.ui, &settings.cluster, (health.verdict, health.quorum), &found, &choices);
     }
@@ -103,6 +93,24 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     match choose(context, options, &choices).await? {
         Some(choice) => carry_out(context, options, choice).await,
         None => Ok(Exit::Refused),
+    }
+}
+
+/// On a terminal the state of the cluster replaces this line.
+fn announce_check(context: &Context, cluster: &str) {
+    let checking = recover_view::checking(cluster);
+    if context.ui.screen.live {
+        context.ui.status(Some(&checking));
+    } else if !context.ui.is_json() {
+        context.ui.say(&checking);
+    }
+}
+
+fn add_cluster_flags(context: &Context, choices: &mut menu::Choices) {
+    choices.better = choices.better.take().map(|text| context.ui.with_cluster_flags(&text));
+    for choice in &mut choices.all {
+        choice.command = context.ui.with_cluster_flags(&choice.command);
+        choice.anyway = choice.anyway.as_ref().map(|command| context.ui.with_cluster_flags(command));
     }
 }
 

@@ -30,7 +30,9 @@ pub fn single_member(cluster: &ClusterConfig, observed: &Observed, health: &Heal
         return None;
     }
     let used = members().next()?.host.as_ref()?;
-    let spare = cluster.hosts.iter().find(|host| host.name != *used && !dead.contains(&host.name))?;
+    let is_proxy = |url: &String| observed.proxies.iter().any(|proxy| proxy.url == *url);
+    let mut hosts = cluster.hosts.iter().filter(|host| !host.client_url.as_ref().is_some_and(is_proxy));
+    let spare = hosts.find(|host| host.name != *used && !dead.contains(&host.name))?;
     Some(Note {
         text: format!("{} has only one member and cannot survive its failure.", cluster.name),
         hint: Hint::when("To add a member", etcdops("add-member").arg(&spare.name)),

@@ -60,8 +60,8 @@ fn a_grpc_proxy_is_neither_a_member_nor_a_cluster() {
         assert_eq!((verdict, codes), ("unknown".into(), vec!["grpc-proxy".into()]), "{version}");
         assert!(!cli.folder("state").join("etcdops/clusters/lb.json").exists());
 
-        let run = |words: &[&str]| cli.run([&["--config", "etcdops.yaml", "--no-ssh"], words].concat());
-        let _ = run(&["members"]).code(12).says(&["is a grpc-proxy"]);
+        let run = |words: &[&str]| cli.run([&["--config", "etcdops.yaml"], words].concat());
+        let _ = run(&["members", "--no-ssh"]).code(12).says(&["is a grpc-proxy"]);
         let _ = run(&["backup", "--yes"]).code(3).says(&["is a grpc-proxy"]);
         let _ = cli.run(["init", &proxy.url()]).code(3).says(&["is a grpc-proxy"]);
 

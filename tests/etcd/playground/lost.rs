@@ -63,7 +63,9 @@ impl Cluster {
     }
 
     fn stop(&self, hosts: &[&str]) {
-        self.good(&[&["stop", "--accept", "quorum", "--yes"], hosts].concat());
+        for (number, _) in (1..).zip(HOSTS).filter(|(_, host)| hosts.contains(host)) {
+            self.play.kill(number);
+        }
     }
 
     /// Moves the data of these members to `data.NAME`, and bootstraps them again as a unit that ignores an empty disk would.
@@ -124,7 +126,7 @@ fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
 #[test]
 fn a_difference_is_remembered_and_protects_the_majority_on_3_3() {
     let cluster = Cluster::up("3.3.25");
-    cluster.stop(&["etcd-1"]);
+    cluster.good(&["stop", "etcd-1", "--yes"]);
     let path = cluster.play.host(1).join("data/member/snap/db");
     let mut bytes = fs::read(&path).unwrap();
     for at in 0..bytes.len() {

@@ -113,7 +113,7 @@ fn current(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
         });
     }
     let before = alarm.map_or_else(String::new, |alarm| format!("{alarm}. "));
-    let (text, mut hint) = difference(&found, raised_by.is_some());
+    let (text, mut hint) = difference(&found);
     if raised_by.is_some() {
         hint = hint.line(disarm());
     }
@@ -139,7 +139,7 @@ fn with_names(evidence: &Evidence, found: &Comparison) -> Comparison {
     named
 }
 
-fn difference(found: &Comparison, has_alarm: bool) -> (String, Hint) {
+fn difference(found: &Comparison) -> (String, Hint) {
     let cold_backup = etcdops("backup").arg("--offline");
     let restore = etcdops("recover").arg("--from-backup");
     let at = point(found);
@@ -164,13 +164,13 @@ fn difference(found: &Comparison, has_alarm: bool) -> (String, Hint) {
     if more.is_empty() {
         return (text, replace);
     }
-    // A copy of the minority is suspect during an alarm, so a recovery does not select it by default.
-    let restore = if has_alarm { restore.placeholder("NAME") } else { restore };
+    // A backup of the minority is suspect, so a recovery does not select it by default.
+    let restore = etcdops("recover").arg("--from-copy").args(more.first());
     (
         format!("{text} The majority lacks keys that the minority has."),
         Hint::text("Back up the minority first. It may have the only copy of these keys.")
             .line(each(&cold_backup, more))
-            .line(Hint::when("To restore that backup", restore))
+            .line(Hint::when("To keep the data of the minority", restore))
             .line(Hint::when("To keep the data of the majority instead", replace)),
     )
 }
