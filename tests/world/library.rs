@@ -260,6 +260,13 @@ impl State {
             content,
             v2_data: self.v2_data,
             forced,
+            // No later step verifies a fetched database, because the fetch has read all of it.
+            verified: (fetch.form == Form::Database).then(|| Verified {
+                at: self.bastion_time(),
+                run: fetch.run.clone(),
+                digest: None,
+                boot: None,
+            }),
             ..self.manifest(&fetch.name, How::Cold)
         };
         self.archives.extend(archived.map(|copy| (fetch.sha256.clone(), copy)));

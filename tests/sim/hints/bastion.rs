@@ -19,7 +19,7 @@ static RUNTIME: LazyLock<Runtime> =
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Inventory {
-    /// Only the endpoints.
+    /// Only the endpoints, and a spare host if the fault needs one.
     Smallest,
     /// Every host with its URLs, the unit, the data directory, and a spare host.
     Full,
@@ -30,6 +30,11 @@ pub enum Inventory {
 pub struct Bastion {
     world: World,
     home: PathBuf,
+}
+
+fn host_entry(number: usize) -> String {
+    let host = format!("etcd-{number}");
+    format!("      {host}: {{peer_url: \"http://{host}:2380\", client_url: \"http://{host}:2379\"}}\n")
 }
 
 impl Bastion {
@@ -49,13 +54,9 @@ impl Bastion {
         }
         if inventory == Inventory::Full {
             text += "    service: {kind: systemd, unit: etcd}\n    data_dir: /var/lib/etcd/default\n    hosts:\n";
-            for host in (1..=members + spares).map(|number| format!("etcd-{number}")) {
-                text += &format!(
-                    "      {host}: {{peer_url: \"http://{host}:2380\", client_url: \"http://{host}:2379\"}}\n"
-                );
-            }
+            text.extend((1..=members + spares).map(host_entry));
         } else if spares > 0 {
-            text += &format!("    hosts:\n      etcd-{0}: {{peer_url: \"http://etcd-{0}:2380\"}}\n", members + 1);
+            text += &format!("    hosts:\n{}", host_entry(members + 1));
         }
         fs::write(self.home.join("etcdops.yaml"), text).unwrap();
     }

@@ -114,7 +114,8 @@ fn current(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
     }
     let before = alarm.map_or_else(String::new, |alarm| format!("{alarm}. "));
     let (text, mut hint) = difference(&found);
-    if raised_by.is_some() {
+    // Without a majority, the alarm cannot be disarmed until a person has chosen the correct data.
+    if raised_by.is_some() && found.majority().is_some() {
         hint = hint.line(disarm());
     }
     Some(critical(Code::DataDiffers, format!("{before}{text}"), hint))

@@ -78,6 +78,8 @@ pub(super) fn member(
             case.cause().filter(|why| why.reason == Reason::EndpointWrong).or_else(on_host)
         }
     });
+    // A member that has never started has no data to lose.
+    let why = why.filter(|why| why.reason != Reason::DataLost || seen.role != Some(Role::Unstarted));
     let starts_in_vain = matches!(service, Some(Ok(service)) if service.start_timed_out());
     let is_effect = why.as_ref().is_none_or(|why| starts_in_vain && why.reason == Reason::CrashLoop);
     // The lost quorum is the cause, which has a problem of its own.
@@ -92,7 +94,7 @@ pub(super) fn member(
         (None, Some(Err(error))) if around.inventory => {
             (cause.message.clone(), Some(format!("Checking the host also failed ({})", error.message)))
         }
-        (None, Some(Ok(_))) if shows_no_cause(seen) => {
+        (None, Some(Ok(_))) if shows_no_cause(seen) && seen.role != Some(Role::Unstarted) => {
             let may_vote = is_mute_in_quorum(evidence, seen) && !is_starting(evidence, seen);
             let vote = if may_vote { " It may still vote." } else { "" };
             let text = format!("{}.{vote} The cause is unknown", cause.message.trim_end_matches('.'));
