@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use etcdops::session::Exit;
+
 use super::bastion::Bastion;
 use crate::world::{DataFile, Mishap, When, World};
 
@@ -27,10 +29,15 @@ impl Scene<'_> {
         }
     }
 
-    /// Runs a command for the affected host, during which the host of that change loses power.
+    /// Runs a command for the affected host. From this change on, its connections fail until it has ended.
     fn interrupt(&self, command: &str, at_change: usize) {
-        self.world.inject(self.world.changes() + at_change, When::After, Mishap::HostDies(None));
-        self.bastion.run(&["etcdops", command, &self.hosts[0], "--yes"]);
+        let first = self.world.changes() + at_change;
+        for change in first..first + 500 {
+            self.world.inject(change, When::Before, Mishap::Refused);
+        }
+        let ran = self.bastion.run(&["etcdops", command, &self.hosts[0], "--yes"]);
+        assert_ne!(ran.exit, Exit::Done, "{}", ran.stderr);
+        self.world.heal_all();
     }
 }
 
@@ -189,8 +196,6 @@ pub static FAULTS: &[Fault] = &[
     // Leftovers of runs
     fault("fenced", |scene| scene.each(&[World::fence])),
     fault("frozen", |scene| scene.each(&[World::stop_etcd, World::leave_frozen])).with_agent().only(once),
-    fault("restart-interrupted", |scene| scene.interrupt("restart", 8)).repaired(heal).only(one_of_three_or_more),
-    fault("replace-interrupted", |scene| scene.interrupt("replace-member", 20))
-        .repaired(heal)
-        .only(one_of_three_or_more),
+    fault("restart-interrupted", |scene| scene.interrupt("restart", 8)).only(one_of_three_or_more),
+    fault("replace-interrupted", |scene| scene.interrupt("replace-member", 20)).only(one_of_three_or_more),
 ];
