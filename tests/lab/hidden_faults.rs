@@ -94,6 +94,10 @@ fn started_by_hand(lab: &Lab) {
     wait_until("etcd-3 serves", || lab.try_exec("etcd-3", "grep -q 'ready to serve' /root/log").code == Some(0));
     follow(lab, "etcd-3", &hint(&problems(lab), "member-outside-unit", "runs as root outside the unit"));
     follow(lab, "etcd-3", &hint(&problems(lab), "member-cannot-start", "below /var/lib/etcd,"));
+    lab.exec("etcd-3", &format!("mount --bind {DATA} {DATA}; mount -o remount,bind,ro {DATA}"));
+    let cure = hint(&problems(lab), "member-cannot-start", "is on a read-only file system");
+    assert!(cure.contains(&format!("mount -o remount,rw {DATA}")), "{cure}");
+    lab.exec("etcd-3", &format!("umount {DATA}"));
     lab.etcdops(&["start", "etcd-3", "--yes"]).good();
 }
 

@@ -214,6 +214,10 @@ facts() {
     esac
   done
   unset IFS; set +f
+  # systemd does not notice a new directory of drop-ins.
+  for f in "${fence_conf%/*}"/*.conf "$drop_in"/*.conf; do
+    case " $drop_ins " in *" $f "*) ;; *) [ -z "$fragment" ] || [ ! -f "$f" ] || stale=yes ;; esac
+  done
   [ -z "$stale" ] || drop_ins_on_disk
   for f in $fragment $drop_ins; do
     l=$(cat -- "$f" 2>/dev/null) || continue

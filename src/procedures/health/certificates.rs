@@ -8,6 +8,7 @@ use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::certificate::{Certificate, all, chains_to};
 use crate::cluster::host::ClusterConfig;
+use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::findings::{Check, CheckResult};
@@ -52,7 +53,24 @@ impl Peer<'_> {
 
     /// The certificates in a peer TLS file of the next start.
     fn peer_file(&self, file: &str) -> Option<&str> {
-        self.certificates(tls_file(&self.service.config.settings, "peer-", file)?)
+        self.certificates(self.peer_setting(file)?)
+    }
+
+    fn peer_setting(&self, name: &str) -> Option<&str> {
+        tls_file(&self.service.config.settings, "peer-", name)
+    }
+
+    /// The host of the peer URL, if the next start has another peer certificate that is not valid for it.
+    fn uncovered_name(&self) -> Option<String> {
+        self.service.at_next_start.get("peer-cert-file")?;
+        let names = Certificate::first(self.peer_file("cert-file")?)?.names;
+        let covers = |host: &String| {
+            let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
+            names.iter().any(|name| name.eq_ignore_ascii_case(host) || Some(name) == wildcard.as_ref())
+        };
+        let urls = self.seen.member.iter().flat_map(|member| &member.peer_urls);
+        let hosts: Vec<String> = urls.filter_map(|url| Some(parse_url(url)?.host)).collect();
+        hosts.first().filter(|_| !hosts.iter().any(covers)).cloned()
     }
 
     fn uses_peer_tls(&self) -> bool {
@@ -88,7 +106,12 @@ impl Peer<'_> {
 
     /// Whether this member trusts the peer certificate of another. `None`: it verifies none, or a file is unknown.
     fn trusts(&self, other: &Peer<'_>) -> Option<bool> {
-        let (authorities, presented) = (all(self.peer_file("trusted-ca-file")?), other.peer_file("cert-file")?);
+        let authorities = all(self.peer_file("trusted-ca-file")?);
+        let Some(presented) = other.peer_file("cert-file") else {
+            // No CA signs a certificate of auto-TLS.
+            let is_automatic = other.peer_setting("cert-file").is_none() && other.peer_setting("auto-tls").is_some();
+            return is_automatic.then_some(false);
+        };
         let is_listed = all(presented).first().is_some_and(|own| authorities.contains(own));
         Some(is_listed || authorities.iter().any(|authority| chains_to(presented, authority, &[])))
     }
@@ -98,7 +121,9 @@ impl Peer<'_> {
         let others = || peers.iter().filter(|other| other.host != self.host && other.uses_peer_tls());
         let all_of = |refuses: &dyn Fn(&Peer<'_>) -> bool| {
             let hosts: Vec<&str> = others().map(|other| other.host).collect();
-            (self.uses_peer_tls() && !hosts.is_empty() && others().all(refuses)).then(|| and_list(&hosts))
+            // A member that trusts its own certificate shows that the CA's signatures can be verified here.
+            let is_refused = others().all(|other| other.trusts(other) == Some(true) && refuses(other));
+            (self.uses_peer_tls() && !hosts.is_empty() && is_refused).then(|| and_list(&hosts))
         };
         let host = self.host;
         let (cause, hint) = if let Some(others) = all_of(&|other| other.trusts(self) == Some(false)) {
@@ -108,9 +133,65 @@ impl Peer<'_> {
             let cause = format!("its peer-trusted-ca-file lacks the CA of {others}");
             (cause, format!("On {host}: add the cluster's CA to that file"))
         } else {
-            return None;
+            let name = self.uncovered_name().filter(|_| all_of(&|_| true).is_some())?;
+            let cause = format!("its next peer certificate is not valid for {name}");
+            (cause, format!("On {host}: install a peer certificate for {name}"))
         };
         let hint = Hint::text(hint).line(Hint::when("To compare the certificates", etcdops("certs")));
         Some(warning(Code::NextStartUnsafe, format!("Restarting etcd on {host} is unsafe: {cause}."), hint))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::inventory::ClusterEntry;
+    use crate::cluster::member::Member;
+    use crate::findings::Report;
+    use crate::host::settings::next_start::needs::PemFile;
+    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+    use crate::observe::sample;
+
+    fn self_signed(until: i32) -> String {
+        let mut params = rcgen::CertificateParams::default();
+        params.not_after = rcgen::date_time_ymd(until, 1, 1);
+        params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem()
+    }
+
+    /// The problems of three members in 2033, each with its peer certificate and its CA file.
+    fn problems(files: [(&str, &str); 3]) -> Vec<Problem> {
+        let (mut observed, mut hosts) = (Observed::default(), Vec::new());
+        for (number, (own, trusted)) in (1..).zip(files) {
+            let host = format!("etcd-{number}");
+            let member = Member { peer_urls: vec![format!("https://{host}:2380")], ..sample::member(number) };
+            let (member, standing) = (Some(member), Standing::Healthy);
+            observed.members.push(MemberSeen { member, host: Some(host.clone()), standing, ..MemberSeen::default() });
+            let mut config = ConfigSeen::default();
+            let mut service = ServiceSeen { started_at: Some(2_000_000_000), age: Some(0), ..ServiceSeen::default() };
+            for (key, pem) in [("peer-cert-file", own), ("peer-trusted-ca-file", trusted)] {
+                config.settings.insert(key.to_owned(), Setting { value: format!("/{key}"), from: SettingFrom::Flag });
+                let file = PemFile { certificates: pem.to_owned(), ..PemFile::default() };
+                service.ground.needs.pem.insert(format!("/{key}"), file);
+            }
+            hosts.push((host, ServiceSeen { config: config.into(), ..service }));
+        }
+        let results = check(&ClusterEntry::empty("lab").config, &observed, &hosts);
+        Report { results, ..Report::default() }.problems().cloned().collect()
+    }
+
+    #[test]
+    fn only_the_member_with_the_odd_file_is_reported() {
+        let (usual, odd, old) = (self_signed(2040), self_signed(2040), self_signed(2030));
+        let both = format!("{usual}{old}");
+        let sound = (usual.as_str(), both.as_str());
+        assert_eq!(problems([sound; 3]), []);
+        for (third, part) in [
+            ((odd.as_str(), usual.as_str()), "etcd-3 is unsafe: its peer certificate is not signed"),
+            ((usual.as_str(), odd.as_str()), "etcd-3 is unsafe: its peer-trusted-ca-file lacks"),
+            ((old.as_str(), both.as_str()), "/peer-cert-file on etcd-3 expired"),
+        ] {
+            let found = problems([sound, sound, third]);
+            assert!(matches!(&found[..], [one] if one.text.contains(part)), "{found:#?}");
+        }
     }
 }

@@ -53,6 +53,9 @@ fn serves(listener: &Address, url: &Address) -> bool {
 
 /// Whether these URLs are served now, and would not be after a restart.
 fn cuts_off(start: &Start<'_>, (key, default): (&str, &str), urls: &[String]) -> bool {
+    if start.running_settings().is_some_and(|running| running.get(key) == start.config.settings.get(key)) {
+        return false;
+    }
     let urls: Vec<Address> = urls.iter().filter_map(|url| parse_url(url)).collect();
     let set = start.config.value(key).unwrap_or(default);
     let next = addresses(set);

@@ -73,7 +73,8 @@ pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
         return Vec::new();
     }
     let config = start.config;
-    let accepted = start.running_settings().map(invalid).unwrap_or_default();
+    let next = invalid(&config.settings);
+    let accepted = start.running_settings().filter(|_| !next.is_empty()).map(invalid).unwrap_or_default();
     let is_new = |(key, why): &Invalid<'_>| {
         !accepted.iter().any(|(other, reason)| other == key && reason == why) && config.doubt_about(key).is_none()
     };
@@ -81,7 +82,7 @@ pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
         let says = format!("{}={}, but {why}", name_in_source(config, key), config.value(key).unwrap_or_default());
         StartTrouble::fatal(config.place_of(key), says, "correct the setting")
     };
-    let mut found: Vec<StartTrouble> = invalid(&config.settings).into_iter().filter(is_new).map(trouble).collect();
+    let mut found: Vec<StartTrouble> = next.into_iter().filter(is_new).map(trouble).collect();
     found.extend(start.ground.needs.rejected_flags.iter().map(|(flag, message)| {
         let says = format!("{flag}, which etcd rejects ({message})");
         StartTrouble::fatal(config.place_of(flag.trim_start_matches('-')), says, "remove or correct the flag")
