@@ -124,6 +124,18 @@ fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
 }
 
 #[test]
+fn after_accepting_a_loss_the_minority_can_be_replaced() {
+    let cluster = Cluster::up("3.7.3");
+    cluster.diverge_after_a_loss();
+    cluster.good(&["health", "--accept-state"]);
+    let _ = cluster.play.run(&["health", "--deep"]).code(10);
+    assert_eq!(commands(&cluster.problem("data-differs")), ["replace-member etcd-1"]);
+    cluster.good(&["replace-member", "etcd-1", "--yes"]);
+    assert_eq!((cluster.has("old5"), cluster.has("new5")), (vec![false; 3], vec![true; 3]));
+    cluster.good(&["health"]);
+}
+
+#[test]
 fn a_difference_is_remembered_and_protects_the_majority_on_3_3() {
     let cluster = Cluster::up("3.3.25");
     cluster.good(&["stop", "etcd-1", "--yes"]);

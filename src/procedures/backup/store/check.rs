@@ -133,7 +133,8 @@ const MOST_RESTORES: usize = 32;
 /// Records in a backup's manifest that its restore created this cluster, so that every machine with the backup store knows the lineage.
 pub fn note_restore(folder: &Path, name: &str, cluster: Id) -> Result<Option<Manifest>, CallError> {
     let Some(StoredBackup { mut manifest, .. }) = shelf::find(folder, name)? else { return Ok(None) };
-    if !manifest.restored_as.contains(&cluster) {
+    // A rehearsal links the backup into a store of its own, and must not change it.
+    if !manifest.restored_as.contains(&cluster) && !folder.join(name).is_symlink() {
         manifest.restored_as.push(cluster);
         manifest.restored_as.drain(..manifest.restored_as.len().saturating_sub(MOST_RESTORES));
         replace_manifest(&folder.join(name), &manifest)?;
