@@ -75,10 +75,11 @@ fn hints_repair_clusters_of_one_two_and_three_with_the_smallest_inventory() {
     lab.follow_hints();
     assert_cluster(&lab, &["etcd-1", "etcd-2", "etcd-3"], &["a", "b"]);
 
-    // The only member loses its data. Each removal takes a backup.
+    // The only member loses its data.
     for host in ["etcd-3", "etcd-2"] {
-        lab.etcdops(&["remove-member", host, "--yes"]).good();
+        lab.etcdops(&["remove-member", host, "--no-backup", "--yes"]).good();
     }
+    lab.etcdops(&["backup", "--yes"]).good();
     lab.exec("etcd-1", &format!("systemctl stop etcd; rm -r {DATA}/*"));
     lab.follow_hints();
     assert_cluster(&lab, &["etcd-1"], &["a", "b"]);
