@@ -73,7 +73,7 @@ impl Code {
     pub const fn effect(self) -> Effect {
         use Change::{Backup, Compact, Defragment, Join, Promote, Remove, Stop};
         match self {
-            Self::NextStartUnsafe | Self::PeerUrlWrong => Effect::PreventsStart(Override::NextStart),
+            Self::NextStartUnsafe | Self::PeerUrlWrong | Self::MemberOutsideUnit => Effect::PreventsStart(Override::NextStart),
             Self::MemberIsolated => Effect::PreventsStart(Override::Peers),
             Self::DataFilesLost => Effect::StopLosesData,
             Self::CertificateExpired | Self::CertificateNotYetValid => Effect::PreventsStart(Override::Certificates),
@@ -116,7 +116,6 @@ impl Code {
             // The planner or the affected action has its own check.
             | Self::HostUnreachable
             | Self::InventoryMismatch
-            | Self::MemberOutsideUnit
             | Self::MemberNotInInventory
             | Self::MemberListsDiffer
             | Self::AlarmCorrupt

@@ -36,7 +36,7 @@ impl Misplaced {
     pub fn hint(&self, cluster: &str) -> Hint {
         if let Some(commands) = &self.stop_outside {
             let stop = Hint::text(format!("On {}: {commands}", self.host));
-            return stop.line(Hint::when("Then run", etcdops("start").arg(&self.host)));
+            return stop.line(Hint::when("then", etcdops("start").arg(&self.host)));
         }
         let check = etcdops("config check");
         if self.ports.is_empty() {

@@ -46,8 +46,7 @@ fn faults_that_show_only_at_the_next_start_are_found_and_fixed() {
     changed_settings_and_files(&lab);
     started_by_hand(&lab);
     deleted_files(&lab);
-    let left = problems(&lab);
-    assert_eq!(left, Vec::<Value>::new());
+    assert_eq!(problems(&lab), Vec::<Value>::new());
     assert_eq!(lab.etcdctl(&["get", "kept", "--print-value-only"]).trim(), "yes");
 }
 
@@ -111,7 +110,7 @@ fn deleted_files(lab: &Lab) {
     assert_eq!(cure.lines().next(), Some("etcdops backup"));
     assert_restart_refused(lab, &["etcd-2"]);
     lab.exec("etcd-3", "sed -i /MAX_TXN_OPS/d /etc/default/etcd");
-    for host in ["etcd-2", "etcd-3"] {
-        lab.etcdops(&["replace-member", host, "--yes"]).good();
-    }
+    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).good();
+    // A defragmentation writes the database again, which is faster than a second replacement.
+    lab.exec("etcd-2", "ETCDCTL_API=3 etcdctl --cacert /etc/etcd/pki/ca.crt --endpoints https://etcd-2:2379 defrag");
 }

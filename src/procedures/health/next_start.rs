@@ -44,6 +44,10 @@ pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost])
             CheckResult::failed(vec![wrong.host.clone()], warning(code, &wrong.text, wrong.hint(&cluster.name)))
         })
         .collect();
+    for (host, _) in hosts.iter().filter(|(host, _)| units.iter().all(|(own, _)| own != host)) {
+        let gap = Outcome::NotChecked(Gap::Unavailable("the member does not run in its unit".to_owned()));
+        found.push(CheckResult::of_host(Check::DataFiles, host, gap));
+    }
     found.extend(results(Check::Configuration, observed, &units));
     for (host, service) in &units {
         let moved = listens_elsewhere(host, service, observed);

@@ -41,6 +41,10 @@ impl<'a> Builder<'a> {
                 self.report(&path, concern);
             }
         }
+        // A member that runs on deleted files also lacks its data on disk. The finding has the cure.
+        if self.refusals.iter().any(|refusal| refusal.accept.as_deref() == Some(Override::DataFiles.name())) {
+            self.refusals.retain(|refusal| refusal.accept.as_deref() != Some("bootstrap"));
+        }
     }
 
     /// The report, and the concerns of all guarded calls with the paths of their steps. `None`: no call is guarded, or
