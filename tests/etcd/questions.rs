@@ -130,7 +130,9 @@ fn only_a_clear_yes_begins_a_run() {
         assert_eq!(colours(&told), coloured, "{settings}: {told:?}");
         assert_eq!(told.contains('\x1b'), drawn, "{settings}: {told:?}");
         let told = world.terminal_with(settings, "health").ends(0);
-        assert_eq!((colours(&told), told.contains('\x1b')), (coloured, coloured), "{settings}: {told:?}");
+        assert_eq!(colours(&told), coloured, "{settings}: {told:?}");
+        // The preview is drawn only if a host responds later than etcd.
+        assert!(drawn || !told.contains('\x1b'), "{settings}: {told:?}");
     }
 }
 
