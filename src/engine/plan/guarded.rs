@@ -32,9 +32,13 @@ impl Concern {
             Gap::Unavailable(_) => None,
             Gap::Failed(_) => forbids,
         };
-        let text = format!("Not checked: {subject} ({}).", gap.reason());
+        let text = not_checked_text(subject, gap.reason());
         Some(Self { text, hint: Hint::when("test the connection", etcdops("config check")), forbids })
     }
+}
+
+pub(super) fn not_checked_text(subject: &str, reason: &str) -> String {
+    format!("Not checked: {subject} ({reason}).")
 }
 
 /// A call that makes a change which findings can forbid.

@@ -202,6 +202,15 @@ impl ConfigSeen {
         (!texts.is_empty()).then(|| texts.join("; "))
     }
 
+    /// The first doubt that could hide one of etcd's settings, so that its next start cannot be predicted.
+    pub fn doubt_about_start(&self) -> Option<&Doubt> {
+        self.doubts.iter().find(|doubt| match &doubt.about {
+            About::Nothing => false,
+            About::Variable(name) => name.starts_with("ETCD_"),
+            About::Anything => true,
+        })
+    }
+
     /// The doubt that keeps a setting from being changed, if any: one about a line that could set it.
     pub fn doubt_about(&self, key: &str) -> Option<&Doubt> {
         let variable = variable_of(key);

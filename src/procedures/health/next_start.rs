@@ -16,7 +16,6 @@ use crate::host::misplaced::{Homes, Misplaced};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::Doubt;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
-use crate::host::systemd::env_file::About;
 use crate::observe::ask_hosts;
 use crate::op::{self, CallError};
 use crate::step::checks::next_start::around;
@@ -84,12 +83,7 @@ pub(super) fn own_units<'h>(
 
 /// Why etcd's settings are not fully known. A setup such as a wrapper script never reveals them all.
 fn unread(service: &ServiceSeen) -> Option<Gap> {
-    let matters = |doubt: &&Doubt| match &doubt.about {
-        About::Nothing => false,
-        About::Variable(name) => name.starts_with("ETCD_"),
-        About::Anything => true,
-    };
-    let doubt = service.config.doubts.iter().find(matters).map(Doubt::to_string);
+    let doubt = service.config.doubt_about_start().map(Doubt::to_string);
     let process = || service.process_unread.as_ref().map(|_| "reading etcd's process needs root".to_owned());
     doubt.or_else(process).map(Gap::Unavailable)
 }

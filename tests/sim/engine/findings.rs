@@ -249,3 +249,13 @@ fn a_snapshot_of_a_split_cluster_is_taken_with_a_warning_and_marked() {
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     setting.0.change_backups(|all| assert!(all.last().unwrap().manifest.is_suspect()));
 }
+
+#[test]
+fn settings_that_can_never_be_read_are_one_warning() {
+    let setting = with_fault(3, |world| add_setting(world, "export ETCD_HEARTBEAT_INTERVAL=100"));
+    for runbook in ["stop", "restart", "start"] {
+        let warnings = plan(&setting, runbook, json!({ "hosts": "etcd-2" }), &[]).unwrap().summary.warnings;
+        assert_eq!(warnings.len(), 1, "{runbook}: {warnings:?}");
+        assert!(warnings[0].starts_with("Not checked: configuration of etcd-2 ("), "{warnings:?}");
+    }
+}

@@ -9,8 +9,10 @@ use crate::cluster::member::Id;
 use crate::step::condition::Unmet;
 use crate::step::{Action, Named, Risk};
 
+use crate::engine::plan::guarded::not_checked_text;
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::condition;
+use crate::findings::Check;
 use crate::host::service;
 use crate::host::settings::next_start::uses_certificates;
 use crate::op;
@@ -88,6 +90,13 @@ impl Builder<'_> {
             }
             let prepared = self.is_prepared(host);
             self.check(&planned.path, NEXT_START, json!({ "on": [host], "prepared": prepared }));
+            // Some setups, such as a wrapper script, never reveal all settings, and must still be able to start.
+            if let Some(doubt) = service.config.doubt_about_start().filter(|_| !prepared) {
+                self.warn_once(not_checked_text(
+                    &format!("{} of {host}", Check::Configuration.subject()),
+                    &doubt.to_string(),
+                ));
+            }
         }
     }
 

@@ -78,11 +78,16 @@ impl<'a> Builder<'a> {
             || matches!(self.service(host), Some(Ok(service)) if service.is_active())
     }
 
+    pub(super) fn warn_once(&mut self, text: String) {
+        if !self.summary.warnings.contains(&text) {
+            self.summary.warnings.push(text);
+        }
+    }
+
     fn report(&mut self, path: &str, concern: Concern) {
         let Concern { text, hint, forbids } = concern;
         let Some(guard) = forbids else {
-            self.summary.warnings.push(text);
-            return;
+            return self.warn_once(text);
         };
         let name = guard.name().to_owned();
         if self.request.accept.contains(&name) {
