@@ -47,7 +47,7 @@ fn a_member_that_waits_because_its_certificate_has_expired_says_so() {
             .with_symptom(Symptom::CertificateExpired),
     );
     assert_contains(&expired, "the peer certificate is invalid: its certificate has expired (2026");
-    assert!(cause(failed(Fault::Tls, "it wants a client certificate")).ends_with("its peer port responds"));
+    assert!(cause(failed(Fault::Tls, "it wants a client certificate")).ends_with("the peer port responds"));
 }
 
 /// A member that answers here, and lists members 1 to 3 with names that cannot be resolved here.

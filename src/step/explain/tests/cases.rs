@@ -7,11 +7,25 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::observe::sample::{assert_contains, member};
 use crate::op::host::search_log::{RecentLine, RecentLog};
 
 const WRONG_ADDRESS: &str = r#"{"level":"warn","msg":"rejected connection on peer endpoint","remote-addr":"10.0.0.113:39948","server-name":"etcd-1","dns-names":["etcd-3"],"error":"tls: \"10.0.0.113\" does not match any of DNSNames [\"etcd-3\"]"}"#;
 const TIMEOUT: &str = r#"{"level":"warn","msg":"prober detected unhealthy status","remote-peer-id":"a1a1","error":"dial tcp 10.0.0.1:2380: i/o timeout"}"#;
+
+#[track_caller]
+fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "no `{part}` in {text}");
+}
+
+fn member(number: u64) -> Member {
+    Member {
+        id: Id(0xa0a0 + number * 0x101),
+        name: format!("etcd-{number}"),
+        peer_urls: vec![format!("http://etcd-{number}:2380")],
+        client_urls: vec![format!("http://etcd-{number}:2379")],
+        learner: false,
+    }
+}
 
 /// Three members, of which etcd-3 runs and is not healthy.
 struct Scene {
@@ -24,7 +38,7 @@ struct Scene {
 impl Scene {
     fn new() -> Self {
         let row = |number: u64| MemberSeen {
-            member: Some(Member { id: Id(0xa0a0 + number * 0x101), ..member(number) }),
+            member: Some(member(number)),
             host: Some(format!("etcd-{number}")),
             standing: if number == 3 { Standing::Unhealthy } else { Standing::Healthy },
             ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
