@@ -353,6 +353,7 @@ fn three_damaged_copies_without_a_backup_come_back_as_one_cluster() {
     let ended = lab.etcdops(&["recover", "--salvage", "--yes"]);
     assert_eq!(ended.code, Some(0), "{ended:#?}");
     assert!(format!("{}{}", ended.stdout, ended.stderr).contains("etcd is left stopped"), "{ended:#?}");
+    assert!(!ended.stderr.contains("may hold up to"), "the salvage has replayed the WAL: {ended:#?}");
     // Losses of all three copies are reported.
     let list: Value = serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).good()).unwrap();
     let missing = list["backups"][0]["salvaged"]["missing"].as_u64().unwrap();

@@ -40,7 +40,7 @@ fn an_offline_backup_is_kept_if_the_member_does_not_recover() {
         _ => false,
     };
     let kept = killed_behind(&world, &plan, started);
-    world.stop_etcd("etcd-1");
+    world.isolate_from_peers("etcd-1");
     let ending = carried_out(&world, &plan, &kept).unwrap();
     assert_ne!(ending.outcome, RunOutcome::Done, "{ending:?}");
     let mut verified = Vec::new();

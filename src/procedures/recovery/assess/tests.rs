@@ -112,3 +112,25 @@ fn a_loss_of_unknown_size_is_not_nothing() {
     assert!(Loss::default().size() < unverified.size());
     assert!(unverified.size() < Loss { entries: 1, ..Loss::default() }.size());
 }
+
+#[test]
+fn after_a_shutdown_the_furthest_database_has_every_acknowledged_write() {
+    let cluster = cluster();
+    let complete = |copies: &[CopySeen], shut_down: &[&str]| {
+        let assessment = assess(&cluster, copies, History::default());
+        assessment.database_after_shutdown(&owned(shut_down)).map(|(host, _)| host.to_owned())
+    };
+    // etcd-1 has the longest WAL, but etcd-2 has applied more of it.
+    let mut copies = [
+        CopySeen { commit: 52, last_index: 54, unapplied: 4, ..copy(1, 5) },
+        CopySeen { commit: 52, consistent_index: 52, last_index: 53, unapplied: 1, ..copy(2, 7) },
+        copy(3, 5),
+    ];
+    assert_eq!(complete(&copies, &HOSTS).as_deref(), Some("etcd-2"));
+    assert_eq!(complete(&copies, &HOSTS[..2]).as_deref(), Some("etcd-2"), "etcd-3 crashed long ago");
+    assert_eq!(complete(&copies, &HOSTS[1..]), None, "etcd-1 may have acknowledged more before it crashed");
+    assert_eq!(complete(&copies[..2], &HOSTS), None, "etcd-3 was not read");
+    assert_eq!(complete(&copies, &[]), None);
+    copies[2].running = true;
+    assert_eq!(complete(&copies, &HOSTS), None);
+}
