@@ -195,6 +195,7 @@ fn whose_a_backup_is_is_not_guessed_when_no_member_answers() {
         let mut strange = all[0].clone();
         strange.manifest.name = "strange".to_owned();
         strange.manifest.source.cluster_id = None;
+        strange.manifest.how = etcdops::etcd_files::How::Added;
         for member in &mut strange.manifest.content.members {
             member.id.0 ^= 0xf00d;
             member.name = format!("elsewhere-{}", member.name);
