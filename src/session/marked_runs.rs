@@ -3,13 +3,16 @@
 use super::{Context, Failure};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
+use crate::cluster::observed::Standing;
 use crate::engine::run::other::{OtherRun, RunProgress};
 use crate::engine::runbook::command::COMMANDS;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Check, CheckResult, Outcome};
+use crate::observe::Evidence;
 use crate::op::host::Marker;
 use crate::procedures::health::leftovers::{self, LeftOnHost};
-use crate::procedures::health::verdict::Health;
+use crate::procedures::health::problems::and_list;
+use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::transport::Transport;
 
 /// Those of `changes` that are not made from a runbook's header.
@@ -48,6 +51,8 @@ pub(crate) struct MarkedRun {
     marker: Marker,
     hosts: Vec<String>,
     other: OtherRun,
+    /// The run is known not to be a recovery, so it cannot finish while a majority is unreachable.
+    needs_quorum: bool,
 }
 
 /// The runs that have a marker on one of these hosts.
@@ -58,9 +63,13 @@ pub(crate) async fn find(context: &Context, left: &[LeftOnHost], transport: &dyn
         let answers = left.iter().filter(|(_, left)| left.is_ok()).map(|(host, _)| host.as_str());
         let others = answers.filter(|host| !hosts.contains(host));
         let asked: Vec<&str> = hosts.iter().copied().chain(others).collect();
-        let other = OtherRun::find(marker, store.load(&marker.run).ok(), &asked, transport).await;
+        let stored = store.load(&marker.run).ok();
+        let needs_quorum = stored
+            .as_ref()
+            .is_some_and(|stored| stored.plan.dead.is_empty() && !stored.plan.runbook.starts_with("recover-"));
+        let other = OtherRun::find(marker, stored, &asked, transport).await;
         let hosts = hosts.into_iter().map(str::to_owned).collect();
-        found.push(MarkedRun { marker: marker.clone(), hosts, other });
+        found.push(MarkedRun { marker: marker.clone(), hosts, other, needs_quorum });
     }
     found
 }
@@ -93,7 +102,7 @@ impl MarkedRun {
 }
 
 /// Names unfinished runs before every other cure, and replaces advice that they would block.
-pub(crate) fn put_first(health: &mut Health, runs: &[MarkedRun]) {
+pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[MarkedRun]) {
     let is_over = |marked: &&MarkedRun| marked.other.progress.blocks_nothing();
     // The next run takes such a marker away.
     health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
@@ -107,15 +116,30 @@ pub(crate) fn put_first(health: &mut Health, runs: &[MarkedRun]) {
     }
     // Problems stay in the order of their severity.
     let severity = health.problems().first().map_or(Severity::Warning, |worst| worst.severity.min(Severity::Warning));
-    let open = runs
-        .iter()
-        .filter(|marked| !is_over(marked))
-        .map(|marked| CheckResult::failed(marked.hosts.clone(), marked.problem(severity)));
+    let missing = missing_for_quorum(health, evidence);
+    let open = runs.iter().filter(|marked| !is_over(marked)).map(|marked| {
+        let mut problem = marked.problem(severity);
+        if marked.needs_quorum && unfinished(&marked) && !missing.is_empty() {
+            problem.hint = Hint::text(format!("Bring {} back first.", and_list(&missing))).line(problem.hint);
+        }
+        CheckResult::failed(marked.hosts.clone(), problem)
+    });
     health
         .report
         .results
         .retain(|result| result.check != Check::Runs || result.outcome != Outcome::Passed || runs.is_empty());
     health.report.results.splice(..0, open.collect::<Vec<_>>());
+}
+
+/// The hosts of members that respond neither to etcd requests nor to SSH, if the cluster has no quorum.
+fn missing_for_quorum(health: &Health, evidence: &Evidence) -> Vec<String> {
+    if health.verdict != ClusterVerdict::NoQuorum {
+        return Vec::new();
+    }
+    let is_off = |host: &String| matches!(evidence.services.get(host), Some(Err(error)) if error.is_unreachable());
+    let members = evidence.observed.members.iter();
+    let silent = members.filter(|seen| seen.member.is_some() && seen.standing == Standing::Unreachable);
+    silent.filter_map(|seen| seen.host.clone()).filter(is_off).collect()
 }
 
 /// Refuses what cannot begin before such a run has ended.
@@ -134,7 +158,7 @@ pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
+    use crate::procedures::health::verdict::Quorum;
     use crate::procedures::health::writes::Writes;
 
     fn marked(progress: RunProgress) -> MarkedRun {
@@ -149,7 +173,12 @@ mod tests {
             doing: "Bring lab back".to_owned(),
             unit: None,
         };
-        MarkedRun { marker, hosts: vec!["etcd-3".to_owned()], other: OtherRun { run, progress, from: None } }
+        MarkedRun {
+            marker,
+            hosts: vec!["etcd-3".to_owned()],
+            other: OtherRun { run, progress, from: None },
+            needs_quorum: false,
+        }
     }
 
     fn hints(severity: Severity, progress: RunProgress) -> Vec<String> {
@@ -167,7 +196,7 @@ mod tests {
             report: [problem("stop"), problem("logs")].into_iter().collect(),
             rehearsed: None,
         };
-        put_first(&mut health, &[marked(progress)]);
+        put_first(&mut health, &Evidence::default(), &[marked(progress)]);
         assert!(health.problems().is_sorted_by_key(|problem| problem.severity), "{health:?}");
         health.problems().into_iter().map(|problem| problem.hint.to_string()).collect()
     }

@@ -83,14 +83,20 @@ impl State {
             .ok_or_else(|| refused(Fault::Missing, what, "the library", "there is no such backup"))
     }
 
+    /// Makes the database of a data directory restorable under this digest.
+    fn keep_database(&mut self, copy: usize, sha256: String) {
+        let copy = &self.copies[copy];
+        let (writes, bumped) = (copy.applied.writes.clone(), copy.applied.bumped);
+        let content = Snapshot { writes, bumped, version: copy.version, alarms: self.alarms.clone() };
+        self.snapshots.insert(sha256, content);
+    }
+
     /// Adds the database of an archived data directory as a backup of its own.
     fn extract(&mut self, from: &str, name: &str, what: &str) -> Result<(), CallError> {
         let archive = self.kept(from, what)?.clone();
         let sha256 = format!("{}-db", archive.sha256);
-        if let Some(copy) = self.archives.get(&archive.sha256).map(|copy| &self.copies[*copy]) {
-            let (writes, bumped) = (copy.applied.writes.clone(), copy.applied.bumped);
-            let content = Snapshot { writes, bumped, version: copy.version, alarms: self.alarms.clone() };
-            self.snapshots.insert(sha256.clone(), content);
+        if let Some(copy) = self.archives.get(&archive.sha256).copied() {
+            self.keep_database(copy, sha256.clone());
         }
         let extracted = Extracted {
             from: from.to_owned(),
@@ -269,6 +275,9 @@ impl State {
             }),
             ..self.manifest(&fetch.name, How::Cold)
         };
+        if let Some(copy) = archived.filter(|_| fetch.form == Form::Database) {
+            self.keep_database(copy, fetch.sha256.clone());
+        }
         self.archives.extend(archived.map(|copy| (fetch.sha256.clone(), copy)));
         self.keep(manifest);
         Ok(())

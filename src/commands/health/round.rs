@@ -227,7 +227,7 @@ async fn add_runs(
     health.add(leftovers::problems(left, &|run| marked_runs::commands(&marked, run)));
     health.add(unfenced::problems(settings, &evidence.observed, left));
     failed_starts::replace_advice(context, name, health);
-    marked_runs::put_first(health, &marked);
+    marked_runs::put_first(health, evidence, &marked);
     if asked {
         health.report.add(stopped_run::check(context, name, &marked));
     }

@@ -196,6 +196,12 @@ pub static FAULTS: &[Fault] = &[
     // Leftovers of runs
     fault("fenced", |scene| scene.each(&[World::fence])),
     fault("frozen", |scene| scene.each(&[World::stop_etcd, World::leave_frozen])).with_agent().only(once),
-    fault("restart-interrupted", |scene| scene.interrupt("restart", 8)).only(one_of_three_or_more),
+    fault("power-loss-during-replace", |scene| {
+        scene.world.inject(scene.world.changes() + 20, When::After, Mishap::HostDies(None));
+        scene.bastion.run(&["etcdops", "replace-member", &scene.hosts[0], "--yes"]);
+    })
+    .repaired(heal)
+    .only(one_of_three_or_more),
+    fault("restart-interrupted", |scene| scene.interrupt("restart", 6)).only(one_of_three_or_more),
     fault("replace-interrupted", |scene| scene.interrupt("replace-member", 20)).only(one_of_three_or_more),
 ];
