@@ -239,12 +239,13 @@ fn clusters_of_one_and_two_need_no_further_override() {
 #[test]
 fn a_snapshot_of_a_split_cluster_is_taken_with_a_warning_and_marked() {
     let setting = with_fault(3, |world| {
-        world.configure_force_new_cluster("etcd-3", true);
-        world.stop_etcd("etcd-3");
-        world.start_etcd("etcd-3");
+        world.stop_etcd("etcd-2");
+        world.wipe_data("etcd-2");
+        add_setting(world, "ETCD_INITIAL_CLUSTER=etcd-2=http://etcd-2:2380\nETCD_INITIAL_CLUSTER_STATE=new");
+        world.start_etcd("etcd-2");
     });
     let plan = plan(&setting, "backup", json!({}), &[]).unwrap();
-    assert!(plan.summary.warnings.concat().contains("etcd-3"), "{:?}", plan.summary);
+    assert!(plan.summary.warnings.concat().contains("etcd-2 has become a separate cluster"), "{:?}", plan.summary);
     let ending = carried_out(&setting.0, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     setting.0.change_backups(|all| assert!(all.last().unwrap().manifest.is_suspect()));

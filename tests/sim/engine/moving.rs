@@ -27,7 +27,10 @@ fn each_listener_is_proved_in_effect_before_the_next_step() {
     });
     let around = ["hold", "hand_over", "back", "give_back"];
     let order: Vec<&str> = ended.filter(|step| !around.contains(step)).collect();
-    assert_eq!(order, ["write", "restart", "in_effect", "update", "write_new", "restart", "new_in_effect", "tell"]);
+    assert_eq!(
+        order,
+        ["write", "restart", "peers", "in_effect", "update", "write_new", "restart", "peers", "new_in_effect", "tell"]
+    );
     assert_eq!(world.check_promises(), Vec::<String>::new());
 }
 
@@ -40,6 +43,8 @@ fn take_back(world: &World) {
     world.write_file("etcd-3", ENV, &format!("{}\n", lines.join("\n")));
     world.stop_etcd("etcd-3");
     world.start_etcd("etcd-3");
+    // A run reuses what it saw of a unit a moment ago, and no real restart is that fast.
+    world.pass(Duration::from_secs(1));
 }
 
 #[test]
