@@ -5,6 +5,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::observed::Standing;
 use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::engine::run::store::Stored;
 use crate::engine::runbook::command::COMMANDS;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Check, CheckResult, Outcome};
@@ -12,7 +13,7 @@ use crate::observe::Evidence;
 use crate::op::host::Marker;
 use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::problems::and_list;
-use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::verdict::Health;
 use crate::transport::Transport;
 
 /// Those of `changes` that are not made from a runbook's header.
@@ -51,8 +52,8 @@ pub(crate) struct MarkedRun {
     marker: Marker,
     hosts: Vec<String>,
     other: OtherRun,
-    /// The run is known not to be a recovery, so it cannot finish while a majority is unreachable.
-    needs_quorum: bool,
+    /// The run cannot be resumed while one of these hosts is down.
+    needed_hosts: Vec<String>,
 }
 
 /// The runs that have a marker on one of these hosts.
@@ -64,12 +65,10 @@ pub(crate) async fn find(context: &Context, left: &[LeftOnHost], transport: &dyn
         let others = answers.filter(|host| !hosts.contains(host));
         let asked: Vec<&str> = hosts.iter().copied().chain(others).collect();
         let stored = store.load(&marker.run).ok();
-        let needs_quorum = stored
-            .as_ref()
-            .is_some_and(|stored| stored.plan.dead.is_empty() && !stored.plan.runbook.starts_with("recover-"));
+        let needed_hosts = stored.as_ref().map(needed_hosts).unwrap_or_default();
         let other = OtherRun::find(marker, stored, &asked, transport).await;
         let hosts = hosts.into_iter().map(str::to_owned).collect();
-        found.push(MarkedRun { marker: marker.clone(), hosts, other, needs_quorum });
+        found.push(MarkedRun { marker: marker.clone(), hosts, other, needed_hosts });
     }
     found
 }
@@ -116,10 +115,10 @@ pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[Marked
     }
     // Problems stay in the order of their severity.
     let severity = health.problems().first().map_or(Severity::Warning, |worst| worst.severity.min(Severity::Warning));
-    let missing = missing_for_quorum(health, evidence);
     let open = runs.iter().filter(|marked| !is_over(marked)).map(|marked| {
         let mut problem = marked.problem(severity);
-        if marked.needs_quorum && unfinished(&marked) && !missing.is_empty() {
+        let missing: Vec<&String> = marked.needed_hosts.iter().filter(|host| is_missing(evidence, host)).collect();
+        if unfinished(&marked) && !missing.is_empty() {
             problem.hint = Hint::text(format!("Bring {} back first.", and_list(&missing))).line(problem.hint);
         }
         CheckResult::failed(marked.hosts.clone(), problem)
@@ -131,15 +130,20 @@ pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[Marked
     health.report.results.splice(..0, open.collect::<Vec<_>>());
 }
 
-/// The hosts of members that respond neither to etcd requests nor to SSH, if the cluster has no quorum.
-fn missing_for_quorum(health: &Health, evidence: &Evidence) -> Vec<String> {
-    if health.verdict != ClusterVerdict::NoQuorum {
+/// The hosts of the members that were up when the run was planned. A recovery does not depend on them.
+fn needed_hosts(stored: &Stored) -> Vec<String> {
+    if stored.plan.runbook.starts_with("recover-") {
         return Vec::new();
     }
-    let is_off = |host: &String| matches!(evidence.services.get(host), Some(Err(error)) if error.is_unreachable());
-    let members = evidence.observed.members.iter();
-    let silent = members.filter(|seen| seen.member.is_some() && seen.standing == Standing::Unreachable);
-    silent.filter_map(|seen| seen.host.clone()).filter(is_off).collect()
+    let members = stored.plan.baseline.model.members.iter();
+    members.filter(|member| member.up).filter_map(|member| member.host.clone()).collect()
+}
+
+/// Whether the host has a member, and responds neither to etcd requests nor to SSH.
+fn is_missing(evidence: &Evidence, host: &str) -> bool {
+    let seen = evidence.observed.on_host(host);
+    seen.is_some_and(|seen| seen.member.is_some() && seen.standing == Standing::Unreachable)
+        && matches!(evidence.services.get(host), Some(Err(error)) if error.is_unreachable())
 }
 
 /// Refuses what cannot begin before such a run has ended.
@@ -158,7 +162,7 @@ pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::procedures::health::verdict::Quorum;
+    use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
     use crate::procedures::health::writes::Writes;
 
     fn marked(progress: RunProgress) -> MarkedRun {
@@ -177,7 +181,7 @@ mod tests {
             marker,
             hosts: vec!["etcd-3".to_owned()],
             other: OtherRun { run, progress, from: None },
-            needs_quorum: false,
+            needed_hosts: Vec::new(),
         }
     }
 

@@ -196,7 +196,7 @@ fn remedy(
                 Hint::when("Once the other members have quorum", why.hint)
             }
             ClusterVerdict::NoQuorum if why.reason.is_lost() => etcdops("recover").into(),
-            _ => why.hint,
+            _ => lost_host::without_refused_replacement(evidence, seen, why.hint),
         };
     }
     let cause = seen.cause.as_ref().map(|cause| cause.kind);

@@ -213,6 +213,14 @@ fn one_cause_of_two_members_has_the_commands_for_both() {
     assert_eq!(health.problems().len(), 2, "an even number of voters is the other one: {}", hints(&health));
     assert!(health.problems()[0].text.starts_with("e2 and e3 are down: the disk was rolled back"));
     assert_eq!(health.problems()[0].hint.to_string(), "etcdops replace-member e2\netcdops replace-member e3");
+
+    // etcd 3.4 adds no member while another voter is down.
+    for seen in &mut two.observed.members {
+        seen.version = seen.version.and("3.4.23".parse().ok());
+    }
+    let hint = judge(&two).problems()[0].hint.to_string();
+    assert!(hint.starts_with("etcdops remove-member e2\netcdops remove-member e3\n"), "{hint}");
+    assert!(hint.ends_with("etcdops add-member h3"), "{hint}");
 }
 
 #[test]
