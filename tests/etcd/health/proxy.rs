@@ -22,7 +22,12 @@ impl Front {
         let mut command = Command::new(programs(&etcds.version).join("etcd"));
         command.env_clear().current_dir(etcds.root.path()).stdout(Stdio::null()).stderr(Stdio::null());
         command.args([kind, "start", "--endpoints", &etcds.urls().join(",").replace("http://", "")]);
-        command.args(["--listen-addr", &format!("127.0.0.1:{}", port.number)]).args(flags);
+        let address = format!("127.0.0.1:{}", port.number);
+        command.args(["--listen-addr", &address]).args(flags);
+        if kind == "grpc-proxy" {
+            // The proxy connects to its advertised address, and exits if nothing listens there.
+            command.args(["--advertise-client-url", &address]);
+        }
         let front = Self { child: command.spawn().unwrap(), port };
         wait_until("it listens", || std::net::TcpStream::connect(("127.0.0.1", front.port.number)).is_ok());
         front
