@@ -79,8 +79,7 @@ fn run(world: &World, plan: Prepared) {
 }
 
 /// A stop that is planned is harmless. A stop that is refused has a reason that `health` shows too.
-fn assert_agreement(name: &str, setting: &Setting, host: &str) {
-    let health = health(setting);
+fn assert_agreement(name: &str, setting: &Setting, health: &Health, host: &str) {
     let own = health.report.results.iter().filter(|result| result.concerns(host));
     let mut own = own.filter_map(|result| match &result.outcome {
         Outcome::Failed(problem) => Some(problem),
@@ -114,8 +113,9 @@ fn health_and_the_guards_agree_on_every_stop() {
     for size in [3, 5] {
         for (name, fault) in FAULTS {
             let setting = with_fault(size, *fault);
+            let health = health(&setting);
             for number in 1..=3 {
-                assert_agreement(name, &setting, &format!("etcd-{number}"));
+                assert_agreement(name, &setting, &health, &format!("etcd-{number}"));
             }
         }
     }
