@@ -112,5 +112,5 @@ fn deleted_files(lab: &Lab) {
     lab.exec("etcd-3", "sed -i /MAX_TXN_OPS/d /etc/default/etcd");
     lab.etcdops(&["replace-member", "etcd-3", "--yes"]).good();
     // A defragmentation writes the database again, which is faster than a second replacement.
-    lab.exec("etcd-2", "ETCDCTL_API=3 etcdctl --cacert /etc/etcd/pki/ca.crt --endpoints https://etcd-2:2379 defrag");
+    lab.etcdctl(&["defrag", "--cluster", "--command-timeout", "30s"]);
 }
