@@ -45,24 +45,23 @@ steps:
           done: Copied the archive to the backup store
         do: {backup.fetch: {path: "${{ steps.take.path }}", agreement: "${{ facts.data.agreement }}"}}
         timeout: 4h
-  - id: verify
-    phase: {title: Verify the backup, running: Verifying the backup, done: Verified the backup}
-    do: {backup.verify: {backup: "${{ steps.fetch.name }}", boot: "${{ boot }}"}}
-    timeout: 1h
+      - id: verify
+        phase: {title: Verify the backup, running: Verifying the backup, done: Verified the backup}
+        do: {backup.verify: {backup: "${{ steps.fetch.name }}", boot: "${{ boot }}"}}
+        timeout: 1h
+      # After the backup, so that a member that does not recover cannot cost it.
+      - id: back
+        phase:
+          title: Wait until ${{ host.name }} has caught up
+          running: Waiting for ${{ host.name }} to catch up
+          done: ${{ host.name }} has caught up
+        # Without a quorum no member can catch up.
+        when: host.up and cluster.has_quorum
+        do: {wait: {}}
+        expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
+        within: 15m
+        if_stuck: >-
+          the backup is verified and in the backup store; to continue without this member: etcdops runs abandon ${{ run.id }}
   # It would fill the disk that etcd lives on.
   - {id: clear, hosts: "${{ host }}", do: {file.discard: {path: "${{ steps.take.path }}"}}}
-  # Last, so that a member that does not recover cannot cost the backup.
-  - id: back
-    phase:
-      title: Wait until ${{ host.name }} has caught up
-      running: Waiting for ${{ host.name }} to catch up
-      done: ${{ host.name }} has caught up
-    # Without a quorum no member can catch up.
-    when: host.up and cluster.has_quorum
-    hosts: ${{ host }}
-    do: {wait: {}}
-    expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
-    within: 15m
-    if_stuck: >-
-      the backup is verified and in the backup store; to continue without this member: etcdops runs abandon ${{ run.id }}
   - {id: result, do: {plan.result: {text: "Backed up the data directory of ${{ host.name }}"}}}

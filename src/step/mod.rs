@@ -234,6 +234,11 @@ pub trait Action: Send + Sync {
     fn needs_only_quorum(&self) -> bool {
         false
     }
+
+    /// Whether it only saves or checks data that is already copied, so that it runs however the cluster has changed since the plan.
+    fn ignores_cluster_state(&self) -> bool {
+        false
+    }
     /// After a call with an unknown outcome: for how long it may still take effect (a proposal may be in raft), although the probe says "not
     /// yet".
     fn may_take_effect_for(&self) -> Span {

@@ -259,7 +259,7 @@ impl<'d> Attempt<'d, '_, '_> {
 
     /// The model that the cluster must match now, with the hosts whose member may be down; `None`: it cannot be compared.
     fn expected_model(&self) -> Option<(&'d Model, Vec<String>)> {
-        if self.always_gives_back() {
+        if self.always_gives_back() || self.action.ignores_cluster_state() {
             return None;
         }
         // A hold that is taken again: steps inside it may have changed the cluster already.

@@ -39,6 +39,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for BackupFetch {
+    fn ignores_cluster_state(&self) -> bool {
+        true
+    }
+
     fn describe(&self, _site: &Site<'_>) -> String {
         match self.path.known() {
             Some(path) => format!("fetch {path} into the backup store"),

@@ -30,6 +30,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for BackupVerify {
+    fn ignores_cluster_state(&self) -> bool {
+        true
+    }
+
     fn describe(&self, _site: &Site<'_>) -> String {
         let how = if self.boot { ", also by starting etcd from it" } else { "" };
         format!("verify {}{how}", self.backup.named("backup"))
