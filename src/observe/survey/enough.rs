@@ -47,6 +47,10 @@ impl Survey<'_> {
     /// Whether the answer to a question is no longer waited for.
     fn is_needless(&self, endpoint: usize, question: EndpointQuestion, proved: bool) -> bool {
         let place = &self.answers.endpoints[endpoint];
+        // Of a grpc-proxy only the read is used.
+        if place.is_proxy() {
+            return question != EndpointQuestion::Read;
+        }
         // The member has answered at another endpoint.
         let elsewhere = |has_answer: fn(&EndpointAnswers) -> bool| {
             let same =
