@@ -52,10 +52,6 @@ steps:
             do: {service.restart: {}}
             expect: [{service: {running: true, no_override: debug-log, runs_as_configured: [log-level]}}]
             within: 2m
-          - id: back
-            do: {wait: {}}
-            expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
-            within: 15m
-          - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
+          - {id: back, include: parts/await-member, with: {host: "${{ host }}"}}
   - id: result
     do: {plan.result: {text: "Turned off debug logging on ${{ hosts | map(attribute='name') | join(', ') }}"}}

@@ -69,11 +69,7 @@ steps:
             do: {service.restart: {}}
             expect: [{service: {running: true, runs_with: {log-level: debug}}}]
             within: 2m
-          - id: back
-            do: {wait: {}}
-            expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
-            within: 15m
-          - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
+          - {id: back, include: parts/await-member, with: {host: "${{ host }}"}}
   - id: result
     when: running | length > 0
     do: {plan.result: {text: "Turned on debug logging on ${{ running | join(', ') }}"}}

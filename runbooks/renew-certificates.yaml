@@ -71,12 +71,7 @@ steps:
             hold: {service.stop: {start_again_after: 3m}}
             steps:
               - {id: aside, do: {file.move_aside: {path: "${{ facts.found.made }}"}}}
-          - id: back
-            when: host.up
-            do: {wait: {}}
-            expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
-            within: 15m
-          - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
+          - {id: back, when: host.up, include: parts/await-member, with: {host: "${{ host }}"}}
   - id: result
     when: due | length > 0
     do: {plan.result: {text: "Renewed the certificates on ${{ due | join(', ') }}"}}
