@@ -8,7 +8,8 @@ use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::driver::Ending;
 use crate::observe::{Depth, observe};
-use crate::procedures::health::summary;
+use crate::procedures::health::examine::{Request, examine};
+use crate::procedures::health::{risk, summary};
 use crate::transport::Transport;
 use crate::ui::Ui;
 use crate::ui::closing::{self, Closing};
@@ -16,7 +17,10 @@ use crate::ui::closing::{self, Closing};
 /// The timeout of the health check after a run.
 const BRIEF: Span = Span::seconds(2);
 
-/// How long that check waits for members that respond but are not healthy yet.
+/// The timeout of the checks on hosts after a run.
+const ON_HOSTS: Span = Span::seconds(5);
+
+/// How long the health check waits for members that respond but are not healthy yet.
 const SETTLE_SECONDS: u32 = 3;
 
 /// The inventory that a run may have made out of date.
@@ -58,7 +62,11 @@ pub(crate) async fn conclude(
         return Err(failure);
     }
     let events = context.runs().load(&plan.run).map(|stored| stored.events).unwrap_or_default();
-    let health = observed.as_ref().map(|observed| closing::health(&plan.cluster.name, observed));
+    let at_risk = match &observed {
+        Some(observed) if summary::is_healthy(observed) => hidden_risk(plan, transport).await,
+        _ => None,
+    };
+    let health = at_risk.clone().or_else(|| Some(closing::health(&plan.cluster.name, observed.as_ref()?)));
     let screen = Closing { plan, took: closing::elapsed(&events), health: health.as_deref() };
     let is_full = !ui.is_json() && !ui.manner.quiet;
     if is_full {
@@ -70,7 +78,12 @@ pub(crate) async fn conclude(
             ui.data(&backup.name);
         }
     }
-    if let Some(observed) = &observed {
+    if let Some(sentence) = &at_risk {
+        if !is_full {
+            ui.warn(sentence);
+        }
+        ui.hint("etcdops health");
+    } else if let Some(observed) = &observed {
         warn_if_unhealthy(ui, observed, health.as_deref().filter(|_| !is_full));
     }
     let updated = inventory_change::after(context, inventory.settings, transport, plan, inventory.update).await;
@@ -101,6 +114,16 @@ pub async fn observe_after(plan: &Plan, transport: &dyn Transport) -> Observed {
         retries -= 1;
         transport.pause(Span::seconds(1).0).await;
     }
+}
+
+/// The headline of `health`, if the hosts show a fault that the running members do not notice.
+async fn hidden_risk(plan: &Plan, transport: &dyn Transport) -> Option<String> {
+    let request = Request { dead: &plan.dead, ..Request::new(ON_HOSTS, Depth::Brief) };
+    let found = examine(&plan.cluster, transport, request).await;
+    risk::is_at_risk(&found.health).then(|| {
+        let (state, counts) = summary::headline(&found.health, &found.evidence.observed);
+        format!("{} {state}: {counts}.", plan.cluster.name)
+    })
 }
 
 /// The run still counts as successful. `health` is the state of the cluster, if it has not been printed.

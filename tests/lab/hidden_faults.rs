@@ -110,7 +110,9 @@ fn deleted_files(lab: &Lab) {
     assert_eq!(cure.lines().next(), Some("etcdops backup"));
     assert_restart_refused(lab, &["etcd-2"]);
     lab.exec("etcd-3", "sed -i /MAX_TXN_OPS/d /etc/default/etcd");
-    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).good();
+    let replaced = lab.etcdops(&["replace-member", "etcd-3", "--yes"]);
+    assert_eq!(replaced.code, Some(0), "{replaced:#?}");
+    assert!(replaced.stdout.contains("degraded"), "etcd-2 still runs on a deleted file: {replaced:#?}");
     // A defragmentation writes the database again, which is faster than a second replacement.
     lab.etcdctl(&["defrag", "--cluster", "--command-timeout", "30s"]);
 }
