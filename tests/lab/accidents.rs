@@ -97,16 +97,16 @@ fn three_full_disks_are_one_problem_and_lose_nothing() {
     for host in HOSTS {
         lab.fill(host);
     }
-    // Small writes fit into what etcd has reserved.
-    lab.exec(
-        "etcd-1",
-        "export ETCDCTL_API=3
+    // Small writes fit into what etcd has reserved. A write may also time out before any disk is exhausted.
+    let write = "export ETCDCTL_API=3
          for i in $(seq 60); do
              head -c 200000 /dev/zero | tr '\\0' x | etcdctl --command-timeout=2s put big$i >/dev/null 2>&1 || break
-         done",
-    );
+         done";
     let ended = |host: &&str| lab.try_exec(host, "systemctl is-active etcd").stdout.trim() == "failed";
-    wait_until("etcd has ended everywhere", || HOSTS.iter().all(&ended));
+    wait_until("etcd has ended everywhere", || {
+        lab.exec("etcd-1", write);
+        HOSTS.iter().all(&ended)
+    });
     let seen = lab.etcdops(&["health", "-o", "json", "--timeout", "20s"]);
     let seen: Value = serde_json::from_str(&seen.stdout).unwrap();
     assert_eq!(seen["problems"].as_array().unwrap().len(), 1, "{seen:#}");
