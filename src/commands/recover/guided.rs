@@ -49,7 +49,7 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     let backups = backups(context, &settings, &found, &transport).await;
     context.ui.status(None);
     let record = last_record(&settings.cluster.name);
-    let fallen = found.revision_drop(record.as_ref()).filter(|_| !needs_recovery(&health));
+    let fallen = found.revision_drop(record.as_ref()).filter(|_| !needs_recovery(&health, &found));
     let mut choices = match fallen {
         Some(fallen) => found.ways_to_old_data(fallen, &settings.cluster, &backups),
         None => found.choices(&settings.cluster, &backups, record.as_ref()),
@@ -64,7 +64,7 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
             "{} is serving, but its revision fell from {} to {}. It was wiped or restored from a backup.",
             settings.cluster.name, fallen.highest, fallen.now
         ));
-    } else if !needs_recovery(&health) {
+    } else if !needs_recovery(&health, &found) {
         health.with_library(&found.evidence, &shelf_of(cluster).unwrap_or_default(), context.now());
         return Ok(report_no_recovery(context, &cluster.name, &health, &found));
     } else if !context.ui.is_json() {
@@ -130,9 +130,10 @@ async fn backups(
     BackupFound::of(&shelf, &settings.cluster, &known, context.now())
 }
 
-/// No read went through a quorum, and no leader is known.
-fn needs_recovery(health: &Health) -> bool {
-    health.may_need_recovery()
+/// A rejected login hides the leader, which is no sign that the quorum is lost.
+fn needs_recovery(health: &Health, found: &Findings) -> bool {
+    let is_locked_out = found.evidence.login_failure.is_some() && health.verdict == ClusterVerdict::Unknown;
+    health.may_need_recovery() && !is_locked_out
 }
 
 fn report_no_recovery(context: &Context, cluster: &str, health: &Health, found: &Findings) -> Exit {

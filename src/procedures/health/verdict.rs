@@ -79,7 +79,7 @@ impl Health {
         self.report.problems().any(|problem| problem.code == code)
     }
 
-    /// A cluster that has a leader, or that only denies access, needs no recovery.
+    /// A cluster that has a leader needs no recovery.
     pub fn may_need_recovery(&self) -> bool {
         let has_quorum = self.quorum.voters > 0 && self.quorum.healthy >= self.quorum.needed;
         self.verdict == ClusterVerdict::NoQuorum
