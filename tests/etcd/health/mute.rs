@@ -25,8 +25,9 @@ async fn is_mute(etcds: &mut Etcds, mut cluster: ClusterConfig) {
     let version = etcds.version.clone();
     etcds.kill(0);
     etcds.start_again(0);
-    let port = etcds.nodes[0].peer.number;
-    wait_until("its peer port", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
+    for url in [etcds.peer_url(0), etcds.url(0)] {
+        wait_until(&url, || std::net::TcpStream::connect(url.trim_start_matches("http://")).is_ok());
+    }
     // A random port number is no default: the inventory names the peer port.
     cluster.hosts = vec![host("h1", &etcds.url(0), &etcds.peer_url(0))];
     let (bound, started) = (Span::seconds(6), Instant::now());
