@@ -133,9 +133,16 @@ impl Peers {
         seen: &Observations,
         reached: &[(&PeerPath<'_>, &PeerSeen)],
     ) -> Option<Verdict> {
+        // A certificate for another host fails in both directions, and its error says more than a closed connection.
+        let has_error = reached.iter().any(|(_, result)| {
+            result.proof == PeerProof::Tls
+                && result.trouble.is_some()
+                && !result.refused
+                && result.after_handshake.is_none()
+        });
         for (path, result) in reached {
             let (from, to, url) = (path.from, &path.to, &path.url);
-            if let Some(LinkFault::SourceAddress(address)) = result.after_handshake {
+            if !has_error && let Some(LinkFault::SourceAddress(address)) = result.after_handshake {
                 let saw = format!("{from} cannot reach {to} at {url}. {}", closed_after_handshake(from, address));
                 return Some(refuse(saw.trim_end_matches('.'), source_address_hint(from)));
             }
