@@ -272,5 +272,6 @@ fn who_is_not_who_was_known_is_not_worked_on(lab: &Lab) {
     }
     write_private(&path, whole.as_bytes()).unwrap();
     let known = lab.etcdops(&["restart", "etcd-2", "--yes"]);
-    assert!(known.stderr.contains("Permission denied"), "it is asked in again, without a key: {known:#?}");
+    let said = known.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains("Permission denied"), "it is asked in again, without a key: {known:#?}");
 }
