@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use super::damage::Damage;
-use super::keys::{DatabasePart, entries};
-use super::summary::KUBERNETES;
+use crate::etcd_files::damage::Damage;
+use crate::etcd_files::keys::{DatabasePart, entries};
+use crate::etcd_files::summary::KUBERNETES;
 
 /// Reads until the first such key is found. `false` also if the file cannot be read.
 pub fn has_kubernetes(path: &Path) -> bool {

@@ -1,0 +1,19 @@
+//! Reads the keys and values that kube-apiserver stores, without the schemas of its kinds.
+//!
+//! Every object has the same envelope and metadata. Only a few other fields are known here. All text is untrusted.
+
+mod detect;
+mod key_path;
+mod message;
+mod metadata;
+mod object;
+mod value;
+
+#[cfg(test)]
+mod tests;
+
+pub use detect::has_kubernetes;
+pub use key_path::KeyPath;
+pub use metadata::{Metadata, OwnerReference};
+pub use object::{ClaimReference, CustomResource, Object};
+pub use value::{Encryption, Value};
