@@ -4,8 +4,9 @@ use std::collections::HashSet;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
 
 use super::bolt::Database;
+use super::client_data::ClientDataReader;
 use super::damage::Damage;
-use super::key_value::Revision;
+use super::key_value::{KeyValue, Revision};
 use super::manifest::BackupContent;
 use super::proto;
 use super::source::ReadAt;
@@ -48,6 +49,7 @@ struct ContentReading {
     /// The hashes of all keys that are not deleted.
     live: HashSet<u64, BuildHasherDefault<IdentityHasher>>,
     hasher: RandomState,
+    clients: ClientDataReader,
 }
 
 /// A hasher for numbers that are hashes themselves.
@@ -92,6 +94,9 @@ impl ContentReading {
         let user_key = proto::first_bytes(value, 1).ok_or("a value that is not a client's key")?;
         self.content.nameless |= user_key.is_empty() && !deleted;
         let hash = self.hasher.hash_one(user_key);
+        if let Some(entry) = KeyValue::read(value) {
+            self.clients.add(hash, &entry);
+        }
         if deleted {
             self.live.remove(&hash);
         } else {
@@ -118,6 +123,7 @@ impl ContentReading {
         self.content.members.sort_by_key(|member| member.id);
         self.content.alarms.sort();
         self.content.alarms.dedup();
+        self.content.clients = Some(self.clients.finish());
         BackupContent { keys: self.live.len() as u64, hash: format!("{:x}", self.crc), database_size, ..self.content }
     }
 }

@@ -8,6 +8,7 @@ use crate::base::id::RunId;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 
+use super::client_data::ClientData;
 use super::salvage::Salvaged;
 use super::suspect::Agreement;
 use super::wal::Position;
@@ -107,6 +108,9 @@ pub struct BackupContent {
     pub users: u64,
     /// Auth is enabled.
     pub auth: bool,
+    /// `None` in the manifests of older versions. `LibraryOp::Check` then reads it from the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients: Option<ClientData>,
 }
 
 impl BackupContent {

@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod bolt;
+pub mod client_data;
 pub mod content;
 mod crc;
 pub mod damage;
@@ -28,6 +29,7 @@ pub(crate) mod suspect;
 pub mod voters;
 pub mod wal;
 
+pub use client_data::ClientData;
 pub use damage::Damage;
 pub use digests::WantedDigests;
 pub use file::{Inspected, READER, blake3_of, inspect, inspect_any, inspect_archive};

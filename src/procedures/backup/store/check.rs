@@ -10,9 +10,13 @@ use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
 use crate::cluster::member::Id;
+use crate::etcd_files::file::content_of;
+use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::manifest::Encrypted;
 use crate::etcd_files::wal::Position;
-use crate::etcd_files::{Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, WantedDigests};
+use crate::etcd_files::{
+    ClientData, Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, WantedDigests,
+};
 use crate::op::{CallError, Fault, Watch};
 
 impl Library {
@@ -85,8 +89,20 @@ impl Library {
         if kept.manifest.damage.is_some() {
             // The caller learns of the damage in any case.
             let _ = replace_manifest(&self.folder.join(name), &kept.manifest);
+        } else if kept.manifest.content.clients.is_none() && kept.manifest.is_restorable() {
+            kept.manifest.content.clients = self.client_data(&kept).await;
         }
         Ok(Some(kept))
+    }
+
+    /// Reads the summary that the manifests of older versions lack. `None`: the backup cannot be decrypted here.
+    async fn client_data(&self, kept: &StoredBackup) -> Option<ClientData> {
+        let (library, kept) = (self.clone(), kept.clone());
+        let read = move || {
+            let plain = library.plain(&kept).ok()?;
+            content_of(&DatabasePart::open(plain.path()).ok()?).ok()?.clients
+        };
+        tokio::task::spawn_blocking(read).await.ok()?
     }
 
     /// Checks the file of an encrypted backup against its digest, and then its content, if there is a private key for it.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Library, SNAPSHOT};
 use crate::etcd_files::wal::Unapplied;
-use crate::etcd_files::{BackupContent, Form, How, Inspected, StoredBackup};
+use crate::etcd_files::{BackupContent, ClientData, Form, How, Inspected, StoredBackup};
 use crate::op::{Call, CopySeen, LibraryAnswer, LibraryOp, Reply, To, Watch};
 use crate::transport::{FutureReply, Transport};
 
@@ -17,6 +17,7 @@ impl Library {
             database_size: copy.db_size,
             members: copy.members.clone(),
             alarms: copy.alarms.clone(),
+            clients: Some(ClientData { kubernetes: copy.kubernetes, ..ClientData::default() }),
             ..BackupContent::default()
         };
         let found = Inspected {
