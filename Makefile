@@ -26,7 +26,7 @@ quick:
 test:
 	tests/all
 
-# What needs a real kubelet or a container engine. The kubelet is built the first time: 8 CPU minutes.
+# The tests with real Kubernetes, Patroni and container engines. Needs micromamba, which installs Kubernetes.
 test-pods:
 	tests/all pods
 

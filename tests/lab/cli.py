@@ -8,6 +8,7 @@ import sys
 
 import base
 import doors
+import kubeadm
 import lifecycle
 import network
 import options
@@ -163,6 +164,13 @@ def use(arguments):
     run(into_host(lab, host) + ["sh", "-c", script, "sh", version])
 
 
+def join(arguments):
+    lab = opened(arguments)
+    if not lab.kubeadm:
+        raise LabError("`join` needs a control plane: create the lab with `up --kubeadm`")
+    kubeadm.join(lab, lab.host(arguments.host))
+
+
 def status(arguments):
     lab = opened(arguments)
     pid = lifecycle.supervisor_of(lab)["pid"]
@@ -192,5 +200,5 @@ COMMANDS = {
     "up": lifecycle.up, "down": lifecycle.down, "supervise": lifecycle.supervise, "base": lambda _: base.ensure() and 0,
     "status": status, "ssh": ssh, "exec": exec_in_host, "bastion": exec_in_bastion, "etcdctl": etcdctl,
     "kill": kill, "start": start, "cut": cut, "heal": heal, "freeze": signal_etcd, "thaw": signal_etcd,
-    "fill": fill, "unfill": unfill, "use": use,
+    "fill": fill, "unfill": unfill, "use": use, "join": join,
 }

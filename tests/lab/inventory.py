@@ -65,7 +65,7 @@ def inventory(lab):
     if lab.auth:
         lines.append(f"    auth: {{user: root, password_file: {lab.path('password')}}}")
     lines.append(f"    ssh: {{config: {lab.path('ssh', 'config')}, user: {lab.ssh_user}, become: {become}}}")
-    if lab.pods or lab.engine:  # what the hosts lack, the operator lends
+    if (lab.pods and not lab.kubeadm) or lab.engine:  # what the hosts lack, the operator lends
         lines.append(f"    tools: {os.path.join(CACHE, 'etcd', lab.members[0].etcd)}")
     if lab.inventory == "smallest":
         return "\n".join(lines + spare_hosts(lab)) + "\n"

@@ -15,6 +15,7 @@ import base
 import containers
 import doors
 import inventory
+import kubeadm
 import pods
 import ready
 import rootfs
@@ -37,6 +38,8 @@ def up(arguments):
     base.ensure()
     if lab.pods:
         pods.make_images({host.etcd for host in lab.hosts})
+    if lab.kubeadm:
+        kubeadm.make_images()
     if lab.engine:
         containers.make_images({host.etcd for host in lab.hosts})
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the `finally` below is run
@@ -115,6 +118,8 @@ def wait_until_usable(lab, supervisor_pid, until_settled):
         ready.wait_all(lab, lab.hosts, ready.ssh_ready, 30, "sshd")
         if not lab.start:
             return
+        if lab.kubeadm:
+            kubeadm.create(lab)
         ready.wait_all(lab, lab.members, ready.etcd_ready, 60, "a healthy etcd")
         if lab.auth:
             enable_auth(lab)

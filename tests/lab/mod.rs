@@ -5,6 +5,7 @@ mod backup;
 mod care;
 mod causes;
 mod certs;
+mod clients;
 mod configure;
 mod containers;
 mod create;

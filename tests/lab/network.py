@@ -26,6 +26,8 @@ def make(lab):
     run(["ip", "-batch", "-"], input="\n".join(plan) + "\n")
     for host in lab.hosts:
         inside = f"link set lo up\naddr add {host.ip}/24 dev eth0\nlink set eth0 up\n"
+        if lab.kubeadm:  # kubeadm and kubelet need a default route. The bastion has no other network.
+            inside += f"route add default via {BASTION_IP}\n"
         run(["nsenter", f"--net={namespace(lab, host)}", "ip", "-batch", "-"], input=inside)
 
 

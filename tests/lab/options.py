@@ -10,6 +10,7 @@ examples:
   tests/lab/lab ssh etcd-2 sudo systemctl status etcd
   tests/lab/lab cut etcd-3 --from etcd-1 --port 2380;  tests/lab/lab heal etcd-3
   tests/lab/lab down
+  tests/lab/lab up --kubeadm --members 1;  tests/lab/lab exec etcd-1 kubectl get pods -A
 
 Several labs stand side by side: give each a --name. The hosts are etcd-1, etcd-2, …, spares last.
 """
@@ -72,6 +73,7 @@ def parser():
     fill = command("fill", "fill the disk that the data directory lies on (`up` with --disk-mb)", host=True)
     fill.add_argument("--leave-kb", type=int, default=0, help="how much stays free (default 0)")
     command("unfill", "take the filling away", host=True)
+    command("join", "run kubeadm join --control-plane on a spare or reset host (`up` with --kubeadm)", host=True)
     use = command("use", "change the host's etcd programs to another version (the service is not restarted)", host=True)
     use.add_argument("version")
     commands.add_parser("base", help="make the hosts' base image")
@@ -96,6 +98,8 @@ def add_up(commands):
     up.add_argument("--v2", action="store_true", help="the v2 API too (3.4, 3.5)")
     up.add_argument("--pods", action="store_true",
                     help="etcd in static pods of a real kubelet, as kubeadm makes them; where and how etcd runs is settled then")
+    up.add_argument("--kubeadm", action="store_true",
+                    help="like --pods, with a real control plane: kubeadm init on the first member, kubeadm join on the others")
     up.add_argument("--engine", choices=("podman", "docker"), help="etcd in containers, which its unit starts with this engine")
     up.add_argument("--unit", default="etcd", help="name of etcd's unit (default etcd)")
     up.add_argument("--unit-in-etc", action="store_true", help="unit file in /etc/systemd/system, not /lib")

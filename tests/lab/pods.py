@@ -15,6 +15,9 @@ from system import CACHE, LabError, caller_ids, locked, read, run, write
 
 ETCD = "/etc/kubernetes/pki/etcd"
 MANIFESTS = "/etc/kubernetes/manifests"
+# The files that the operator copies from the first host's /etc/kubernetes/pki, and their names in the lab's directory.
+OPERATOR_FILES = (("etcd/ca.crt", "ca.crt"), ("etcd/ca.key", "ca.key"),
+                  ("apiserver-etcd-client.crt", "client.crt"), ("apiserver-etcd-client.key", "client.key"))
 
 CONTAINERD = """\
 version = 2
@@ -111,15 +114,15 @@ touch /var/lib/containerd/imported
 
 def layer():
     """The folder with kubelet and containerd, which lies over the base image."""
-    folder = os.path.join(CACHE, "pods")
+    folder = os.path.join(CACHE, "nodes")
     found = sorted(name for name in (os.listdir(folder) if os.path.isdir(folder) else []) if name[0].isdigit())
     if not found:
-        raise LabError(f"there is no kubelet in {folder}; `tests/setup pods` builds it (8 CPU minutes)")
+        raise LabError(f"there is no kubelet in {folder}; `tests/setup pods` installs it")
     return os.path.join(folder, found[-1])
 
 
 def images():
-    return os.path.join(CACHE, "pods", "images-" + os.path.basename(layer()))
+    return os.path.join(CACHE, "nodes", "images-" + os.path.basename(layer()))
 
 
 def version():
@@ -127,16 +130,16 @@ def version():
     return "v" + os.path.basename(layer())
 
 
-def image_names():
-    """The images of etcd and of a pod's first container, as kubeadm names them."""
+def image_names(*components):
+    """The images of these components, as kubeadm names them."""
     listed = run([f"{layer()}/usr/bin/kubeadm", "config", "images", "list", "--kubernetes-version", version()]).split()
-    return [next(name for name in listed if f"/{wanted}:" in name) for wanted in ("etcd", "pause")]
+    return [next(name for name in listed if f"/{wanted}:" in name) for wanted in components]
 
 
 def make_images(versions):
     """Container images from the static programs at hand; like kubeadm's, etcd's has no etcdutl."""
     with locked(os.path.join(images(), "lock")):
-        etcd, pause = image_names()
+        etcd, pause = image_names("etcd", "pause")
         name = os.path.join(images(), "pause")
         if read(name) != pause:  # other labs read it without the lock
             write(name, pause)
@@ -146,7 +149,7 @@ def make_images(versions):
             make_image(images(), f"etcd-{number}.tar", f"{etcd.rpartition(':')[0]}:{number}-0", programs)
 
 
-def make_image(folder, file, name, programs):
+def make_image(folder, file, name, programs, libraries=()):
     """An archive as `docker save` writes it: one layer, its configuration, and a list of both. The caller locks the folder."""
     path = os.path.join(folder, file)
     if os.path.exists(path):
@@ -157,8 +160,10 @@ def make_image(folder, file, name, programs):
             entry = tarfile.TarInfo(folder)
             entry.type, entry.mode = tarfile.DIRTYPE, 0o755
             archive.addfile(entry)
-        for program, source in programs.items():
-            entry = archive.gettarinfo(source, f"usr/local/bin/{program}")
+        files = {f"usr/local/bin/{program}": source for program, source in programs.items()}
+        files.update({library.lstrip("/"): os.path.realpath(library) for library in libraries})
+        for target, source in files.items():
+            entry = archive.gettarinfo(source, target)
             entry.mode, entry.uid, entry.gid = 0o755, 0, 0
             with open(source, "rb") as data:
                 archive.addfile(entry, data)
@@ -175,18 +180,25 @@ def make_image(folder, file, name, programs):
     os.rename(path + ".new", path)
 
 
-def install(lab, host):
-    """Everything that makes this host one of a control plane, etcd's certificates and manifest too."""
+def install_kubelet(lab, host, more_images=()):
+    """Installs containerd and kubelet, without kubelet's configuration."""
     root = lab.root(host)
     write(f"{root}/etc/containerd/config.toml", CONTAINERD.format(pause=read(os.path.join(images(), "pause"))))
-    write(f"{root}/var/lib/kubelet/config.yaml", KUBELET)
-    write(f"{root}/usr/lib/etcdops-lab/prepare", PREPARE.format(images=f"pause.tar etcd-{host.etcd}.tar"), mode=0o755)
+    archives = " ".join(["pause.tar", f"etcd-{host.etcd}.tar", *more_images])
+    write(f"{root}/usr/lib/etcdops-lab/prepare", PREPARE.format(images=archives), mode=0o755)
     wants = f"{root}/etc/systemd/system/multi-user.target.wants"
     os.makedirs(wants, exist_ok=True)
     for unit, text in (("containerd", CONTAINERD_UNIT), ("kubelet", KUBELET_UNIT)):
         write(f"{root}/lib/systemd/system/{unit}.service", text)
         os.symlink(f"/lib/systemd/system/{unit}.service", f"{wants}/{unit}.service")
     os.makedirs(root + MANIFESTS)
+
+
+def install(lab, host):
+    """Everything that makes this host one of a control plane, etcd's certificates and manifest too."""
+    root = lab.root(host)
+    install_kubelet(lab, host)
+    write(f"{root}/var/lib/kubelet/config.yaml", KUBELET)
     write(f"{root}/root/kubeadm.yaml", kubeadm_config(lab, host))
     certificates(lab, host)
     if host.member and lab.start:
@@ -196,15 +208,20 @@ def install(lab, host):
 def kubeadm_config(lab, host):
     """A cluster that is new knows all its members; kubeadm itself adds one after the other, through the API server."""
     members = ",".join(f"{member.name}={lab.peer_url(member)}" for member in lab.members)
-    arguments = {"initial-cluster": members, "initial-cluster-state": "new", **{etcdconf.flag(name): value for name, value in lab.extra.items()}}
+    arguments = extra_arguments(lab, {"initial-cluster": members, "initial-cluster-state": "new"})
     parts = [
         {"kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": host.ip},
          "nodeRegistration": {"name": host.name, "criSocket": "unix:///run/containerd/containerd.sock"}},
         {"kind": "ClusterConfiguration", "kubernetesVersion": version(),
-         "etcd": {"local": {"imageTag": f"{host.etcd}-0",
-                            "extraArgs": [{"name": name, "value": value} for name, value in arguments.items()]}}},
+         "etcd": {"local": {"imageTag": f"{host.etcd}-0", "extraArgs": arguments}}},
     ]
     return "---\n".join(json.dumps({"apiVersion": "kubeadm.k8s.io/v1beta4", **part}, indent=1) + "\n" for part in parts)
+
+
+def extra_arguments(lab, defaults=None):
+    """The settings of `--set`, as kubeadm's `extraArgs`."""
+    arguments = {**(defaults or {}), **{etcdconf.flag(name): value for name, value in lab.extra.items()}}
+    return [{"name": name, "value": value} for name, value in arguments.items()]
 
 
 def kubeadm(lab, host, *phase):
@@ -225,7 +242,6 @@ def certificates(lab, host):
     for name in ("etcd-server", "etcd-peer", "etcd-healthcheck-client", "apiserver-etcd-client"):
         kubeadm(lab, host, "certs", name)
     if not os.path.isdir(shared):
-        for source, target in (("etcd/ca.crt", "ca.crt"), ("etcd/ca.key", "ca.key"),
-                               ("apiserver-etcd-client.crt", "client.crt"), ("apiserver-etcd-client.key", "client.key")):
+        for source, target in OPERATOR_FILES:
             text = read(f"{root}{os.path.dirname(ETCD)}/{source}")
             write(os.path.join(shared, target), text, mode=0o600 if target.endswith(".key") else 0o644, owner=caller_ids())

@@ -10,6 +10,7 @@ import uuid
 import base
 import containers
 import etcdconf
+import kubeadm
 import pods
 from system import run, write
 
@@ -27,7 +28,7 @@ def make(lab, host):
     run(["mount", "-t", "overlay", "-o", options, f"root-{host.name}", lab.root(host)])
     identity(lab, host)
     login(lab, host)
-    (pods.install if lab.pods else install_etcd)(lab, host)
+    (kubeadm.install if lab.kubeadm else pods.install if lab.pods else install_etcd)(lab, host)
     if lab.data_mount:
         run(["mount", "-t", "tmpfs", "-o", f"mode=700,size={lab.disk_mb}m", f"data-{host.name}", lab.data_disk(host)])
         os.chown(lab.data_disk(host), *base.ids_of(lab.image, "etcd"))

@@ -44,6 +44,7 @@ class Lab:
     inventory: str = "full"
     start: bool = True
     pods: bool = False
+    kubeadm: bool = False
     engine: str = ""
     extra: dict = field(default_factory=dict)  # ETCD_… settings of the test's own
 
@@ -135,6 +136,9 @@ def from_options(options):
     if options.client_cert_auth and not options.tls:
         raise LabError("--client-cert-auth needs --tls")
     per_host = dict(item.split("=", 1) for item in options.etcd_per_host)
+    if options.kubeadm and (options.auth or options.engine or per_host):
+        raise LabError("--kubeadm cannot be combined with --auth, --engine or --etcd-per-host")
+    options.pods = options.pods or options.kubeadm
     if options.pods:
         # kubeadm's choice. What lives and dies with etcd is kubelet.
         options.tls, options.client_cert_auth, options.data_dir = True, True, "/var/lib/etcd"
@@ -156,4 +160,4 @@ def from_options(options):
                unit_in_etc=options.unit_in_etc, data_dir=options.data_dir.rstrip("/"), data_mount=options.data_mount,
                disk_mb=options.disk_mb, config=options.config, ssh_user=options.ssh_user, sudo=options.sudo,
                inventory=options.inventory, start=not options.no_start, pods=options.pods, engine=options.engine or "",
-               extra=dict(item.split("=", 1) for item in options.set))
+               kubeadm=options.kubeadm, extra=dict(item.split("=", 1) for item in options.set))

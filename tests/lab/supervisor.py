@@ -62,8 +62,9 @@ class Supervisor:
         argv = ["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--boot", "--settings=no",
                 f"--directory={lab.root(host)}", f"--machine=etcdops-{lab.name}-{host.name}",
                 f"--hostname={host.name}", f"--network-namespace-path={network.namespace(lab, host)}",
-                "--resolv-conf=off", "--timezone=off", "--link-journal=no", "--console=pipe",
-                f"--bind-ro={rootfs.etcd_folder()}:/opt/etcd"]
+                "--resolv-conf=off", "--timezone=off", "--link-journal=no", "--console=pipe"]
+        if not lab.kubeadm:
+            argv.append(f"--bind-ro={rootfs.etcd_folder()}:/opt/etcd")
         if lab.pods:
             # containerd lays container upon container there, which an overlay does not bear; runc gives each a keyring.
             argv += [f"--bind={os.path.dirname(lab.root(host))}/containerd:/var/lib/containerd",

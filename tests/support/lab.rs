@@ -7,6 +7,7 @@
 
 mod bastion;
 mod hints;
+mod kubeadm;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

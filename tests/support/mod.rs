@@ -8,6 +8,7 @@ pub mod fakes;
 pub mod hints;
 pub mod hostile;
 pub mod keys;
+pub mod kubernetes;
 pub mod lab;
 pub mod membership;
 pub mod proxy;

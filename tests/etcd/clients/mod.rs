@@ -1,0 +1,1 @@
+//! Tests with real clients of etcd on loopback. They run in `make test-pods`.

@@ -1,0 +1,1 @@
+//! Tests with real clients of etcd on the lab. They run in `make test-pods`.
