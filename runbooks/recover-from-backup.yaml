@@ -20,7 +20,10 @@ parameters:
     default: none
     help: Move the old data to this host before the restore, if the disks cannot hold both old and new data.
   old_data_path: {type: text, default: none, help: The absolute path of an existing directory on that host.}
-  raise: {type: bool, default: false, help: "Bump the revision by 1000000000, or by twice the highest known revision if that is more."}
+  raise:
+    type: bool
+    default: none
+    help: "Bump the revision by 1000000000, or by twice the highest known revision if that is more (default: with keys under /registry/)."
   copy_of: {type: text, default: none, help: The host from whose data directory the backup was just made. `recover --from-copy` sets this.}
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}

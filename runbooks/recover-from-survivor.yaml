@@ -6,13 +6,20 @@ description: |
 parameters:
   survivor: {type: host, default: none, help: "The host to rebuild from (default: the one with the newest data)."}
   grow: {type: bool, default: true, help: Add the other reachable members back.}
+  raise: {type: bool, default: true, help: Raise the revision if the survivor has keys under /registry/ and may lack writes.}
   then: {type: text, default: "''", help: The command that finishes the recovery if this run is only its first part.}
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {}}}
   dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
   etcd: {hosts: "${{ inventory.alive }}", unreachable: skip, do: {service.inspect: {by_unit: true}}}
   rebuild:
-    do: {recovery.from_survivor: {survivor: "${{ survivor }}", grow: "${{ grow }}", then: "${{ then }}", known: "${{ cluster.known }}"}}
+    do:
+      recovery.from_survivor:
+        survivor: ${{ survivor }}
+        grow: ${{ grow }}
+        raise: ${{ raise }}
+        then: ${{ then }}
+        known: ${{ cluster.known }}
 let:
   chosen: ${{ facts.rebuild.survivor }}
   joiners: ${{ facts.rebuild.joiners }}
@@ -23,7 +30,8 @@ let:
   # cuts the log there, and a member that joins by it would silently lack the rest (seen up to 3.5.16). Behind a raft snapshot, which every
   # entry makes etcd write then, joining members get the database instead. Each waits 7 s in it (seen with 3.5.35), so only if necessary.
   snapped: "${{ {'force-new-cluster': 'true', 'heartbeat-interval': '10', 'election-timeout': '100', 'snapshot-count': '1'} }}"
-  forced: ${{ snapped if facts.rebuild.log_may_be_short else alone }}
+  # A raised revision is not in the log either.
+  forced: ${{ snapped if facts.rebuild.log_may_be_short or facts.rebuild.raise_to > 0 else alone }}
   # The members so far, and the step's host.
   with_host: ${{ (cluster.named_peers + [host.name ~ '=' ~ host.peer_url]) | sort | join(',') }}
   # The copy is fetched in the time that etcd makes the third member wait anyway. A large one would keep it waiting.
@@ -71,6 +79,9 @@ steps:
             hosts: ${{ chosen }}
             steps:
               - {id: copy, do: {backup.copy: {}}, timeout: 1h}
+              - id: raise
+                when: facts.rebuild.raise_to > 0 and not facts.rebuild.has_unapplied
+                do: {etcd.raise_revision: {data_dir: "${{ facts.copies.data_dir }}", to: "${{ facts.rebuild.raise_to }}"}}
               - id: forced
                 phase:
                   title: Start ${{ chosen }} as a single-member cluster
@@ -103,6 +114,10 @@ steps:
                     expect: [{cluster: {quorum: true}}, {members: {count: 1, voters: 1}}]
                     within: 5m
               - {id: unforced, include: parts/restart-unforced, with: {host: "${{ chosen }}"}}
+              - id: raised
+                when: facts.rebuild.raise_to > 0 and facts.rebuild.has_unapplied
+                include: parts/restart-raised
+                with: {host: "${{ chosen }}", data_dir: "${{ facts.copies.data_dir }}", to: "${{ facts.rebuild.raise_to }}"}
               # Now it waits a second or two for others who might lead: time to prepare the one that joins first.
               - id: first
                 when: joiners | length > 0

@@ -3,6 +3,7 @@ description: |
   Moves data directories that were set aside back into place, and starts etcd from them. Use it after a failed restore, or if the cluster
   restarted empty because `data-dir` changed. The current data directories are renamed, never deleted.
   If another cluster may have newer data, such as one that was restored since, the cluster of the old data must be named.
+  If Kubernetes data goes back in time, only the newest data directory is put back. Its revision is raised, and the other members rejoin it.
 parameters:
   hosts:
     type: host
@@ -13,16 +14,24 @@ parameters:
     type: text
     default: none
     help: "The ID of the cluster that the old data belongs to (default: the newest cluster, if that is certain)."
+  raise: {type: bool, default: true, help: Raise the revision if the old data has keys under /registry/ and lacks writes.}
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {old_data_of: "${{ of_cluster }}"}}}
   old:
-    do: {recovery.put_back: {on: "${{ hosts }}", among: "${{ inventory.alive }}", of_cluster: "${{ of_cluster }}", known: "${{ cluster.known }}"}}
+    do:
+      recovery.put_back:
+        on: ${{ hosts }}
+        among: ${{ inventory.alive }}
+        of_cluster: ${{ of_cluster }}
+        raise: ${{ raise }}
+        known: ${{ cluster.known }}
 let:
   named: ${{ hosts | map(attribute='name') | list }}
   found: ${{ facts.copies.all | selectattr('beside') | selectattr('host', 'in', named) | list }}
   back: ${{ found | map(attribute='host') | list }}
   replaced: ${{ found | rejectattr('empty') | map(attribute='host') | list }}
-  with_log: ${{ found | selectattr('beside_log') | map(attribute='host') | list }}
+  swapped: ${{ back | reject('in', facts.old.joiners) | list }}
+  with_log: ${{ found | selectattr('beside_log') | map(attribute='host') | select('in', swapped) | list }}
   usable: ${{ facts.copies.all | selectattr('intact') | selectattr('voter') | rejectattr('blank') | map(attribute='host') | list }}
   ready: ${{ usable | reject('in', back) | list }}
 requires:
@@ -34,6 +43,7 @@ requires:
   - disk: {of: "${{ back }}", own: 1048576}
 steps:
   - {id: impact, do: {plan.impact: {data_loss: "${{ facts.old.data_loss }}"}}}
+  - {id: warnings, do: {plan.warn: {text: "${{ facts.old.warnings }}"}}}
   - id: frozen
     hosts: ${{ back }}
     hold: {config.freeze: {at_most: 4h}}
@@ -52,12 +62,28 @@ steps:
           title: Move the old data directories back into place
           running: Moving the old data directories back into place
           done: Moved the old data directories back into place
+        hosts: ${{ swapped }}
         do: {file.swap: {path: "${{ facts.copies.beside_place }}", new: "${{ facts.copies.beside }}"}}
       - id: log
         when: with_log | length > 0
         hosts: "${{ with_log }}"
         do: {file.swap: {path: "${{ facts.copies.wal_dir }}", new: "${{ facts.copies.beside_log }}"}}
+      - id: raised
+        when: facts.old.raise_to > 0
+        include: parts/rebuild-raised
+        with:
+          host: ${{ swapped | first }}
+          joiners: ${{ facts.old.joiners }}
+          member: ${{ facts.old.member_id }}
+          cluster_id: ${{ facts.old.cluster_id }}
+          name: ${{ facts.old.name }}
+          peer_url: ${{ facts.old.peer_url }}
+          past: ${{ facts.old.commit }}
+          size: ${{ facts.old.size }}
+          to: ${{ facts.old.raise_to }}
+          has_unapplied: ${{ facts.old.has_unapplied }}
       - id: start
+        when: facts.old.raise_to == 0
         phase: {title: Start etcd and wait for a leader, running: Starting etcd and waiting for a leader, done: Started etcd}
         hosts: "${{ back + ready }}"
         at_once: 1
@@ -67,6 +93,9 @@ steps:
       - {id: verify, do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
   - {id: report, do: {cluster.report: {}}}
   - {id: result, do: {plan.result: {text: "Put the old data back on ${{ back | join(', ') }}"}}}
+  - id: next_steps
+    for_each: facts.old.next_steps
+    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}
   - {id: take_backup, do: {plan.next_step: {text: Take a backup, command: etcdops backup}}}
   - id: replaced
     when: replaced | length > 0

@@ -62,10 +62,15 @@ pub struct RecoverArgs {
     #[arg(help_heading = "Flags for --from-backup")]
     pub old_data_to: Option<String>,
     /// Raise the revision so that watchers such as Kubernetes resync (default: 1000000000, or twice the highest known
-    /// revision if greater). Automatic with --then-restore where supported
+    /// revision if greater). Automatic with keys under /registry/, and with --then-restore
     #[arg(long, visible_alias = "bump", value_name = "N", num_args = 0..=1, default_missing_value = "0")]
     #[arg(help_heading = "Flags for --from-backup")]
     pub bump_revision: Option<u64>,
+    /// Do not raise the revision of Kubernetes data. Every kube-apiserver must then be restarted. Also for
+    /// --from-survivor and --put-back
+    #[arg(long, conflicts_with_all = ["bump_revision", "start"])]
+    #[arg(help_heading = "Flags for --from-backup")]
+    pub no_bump_revision: bool,
     /// Rebuild from the surviving member on HOST, then rejoin the others (default: the member with the newest data)
     #[arg(long, visible_alias = "force-new-cluster", value_name = "HOST", num_args = 0..=1, default_missing_value = "")]
     #[arg(help_heading = "Recovery methods")]
@@ -104,6 +109,7 @@ impl RecoverArgs {
             Some(0) => words.push("--bump-revision".to_owned()),
             Some(by) => words.extend(["--bump-revision".to_owned(), by.to_string()]),
         }
+        words.extend(self.no_bump_revision.then(|| "--no-bump-revision".to_owned()));
         words.extend(self.disable_auth.then(|| "--disable-auth".to_owned()));
         for (flag, given) in [("--dead", &self.act.dead), ("--accept", &self.act.accept)] {
             words.extend(given.iter().flat_map(|word| [flag.to_owned(), word.clone()]));
@@ -134,7 +140,9 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         return salvage::run(context, args, hosts).await;
     }
     if let Some(hosts) = &args.put_back {
-        return act(context, &args.act, "recover-put-back", parameter("hosts", &hosts.join(","))).await;
+        let mut parameters = bump_parameters(args);
+        parameters.extend(parameter("hosts", &hosts.join(",")));
+        return act(context, &args.act, "recover-put-back", parameters).await;
     }
     if args.start {
         return act(context, &args.act, "recover-start", Parameters::new()).await;
@@ -146,7 +154,13 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         if args.then_restore {
             return survivor_then_restore::run(context, args, host).await;
         }
-        return act(context, &args.act, "recover-from-survivor", parameter("survivor", host)).await;
+        let mut parameters = bump_parameters(args);
+        parameters.extend(parameter("survivor", host));
+        return act(context, &args.act, "recover-from-survivor", parameters).await;
+    }
+    if args.no_bump_revision {
+        return Err(Failure::usage("--no-bump-revision needs a recovery method, such as --from-backup")
+            .hint("list the methods with: etcdops recover --plan"));
     }
     guided(context, &args.act).await
 }
@@ -324,9 +338,10 @@ fn mapped_hosts(cluster: &ClusterConfig, moves: &[String]) -> Result<Vec<String>
         .collect())
 }
 
-/// The parameter that raises the revision; without a number the runbook chooses one.
+/// The parameter that raises the revision, or keeps it. Without one the runbook decides.
 fn bump_parameters(args: &RecoverArgs) -> Parameters {
     match args.bump_revision {
+        None if args.no_bump_revision => given([("raise", json!(false))]),
         None => Parameters::new(),
         Some(0) => given([("raise", json!(true))]),
         Some(by) => given([("bump", json!(by))]),

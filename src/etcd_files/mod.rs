@@ -20,6 +20,7 @@ pub mod manifest;
 pub mod off_site;
 pub mod packing;
 mod proto;
+pub mod raise_in_place;
 pub mod ranges;
 pub mod salvage;
 pub(crate) mod shelf;

@@ -91,6 +91,15 @@ pub struct SetAsideData {
     pub log: Option<String>,
     /// It is only the folder `member` of a data directory.
     pub only_member: bool,
+    pub members: Vec<Member>,
+    /// The size of the database file in bytes.
+    pub db_size: u64,
+    /// It contains keys of Kubernetes.
+    pub kubernetes: bool,
+    /// Its WAL has committed requests that its database has not applied.
+    pub has_unapplied: bool,
+    /// It has an alarm or authentication, either of which can keep etcdops from changing its membership.
+    pub is_restricted: bool,
 }
 
 impl SetAsideData {
@@ -187,6 +196,11 @@ impl CopySeen {
     pub fn reaches(&self) -> u64 {
         let behind = self.committed().saturating_sub(self.consistent_index);
         self.revision + self.unapplied.min(behind)
+    }
+
+    /// Whether etcd has committed requests to apply at its next start.
+    pub fn has_unapplied(&self) -> bool {
+        self.reaches() > self.revision
     }
 
     /// The revision of the database as etcd reports it. An empty database stores 0, and etcd starts it at 1. `None`: it is not known,

@@ -38,6 +38,7 @@ mod peer_probe;
 pub mod peer_reach;
 pub mod put_back;
 pub mod put_file;
+pub mod raise_revision;
 pub mod read_config;
 pub mod read_copy;
 pub mod read_journal;
@@ -274,6 +275,7 @@ operations! {
         own::Own,
         put_back::PutBack,
         put_file::PutFile,
+        raise_revision::RaiseRevision,
         reboot::Reboot,
         reload::Reload,
         remove_copies::RemoveCopies,

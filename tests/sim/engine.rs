@@ -14,6 +14,7 @@ mod meanwhile;
 mod moving;
 mod next_start;
 mod peer_links;
+mod raised;
 mod records;
 mod recovery;
 mod refusals;

@@ -186,6 +186,7 @@ impl Builder {
             history: 0,
             free_pages: BTreeMap::new(),
             v2_data: false,
+            kubernetes: false,
             snapshots: Shared::default(),
             archives: Shared::default(),
             unpacked: BTreeSet::new(),

@@ -37,6 +37,8 @@ impl State {
                 last_term: copy.last_term(),
                 last_index: copy.entries.len() as u64,
                 revision: copy.applied.revision(),
+                members: copy.applied.members.values().cloned().collect(),
+                kubernetes: self.kubernetes,
                 ..SetAsideData::default()
             })
             .collect();
@@ -85,6 +87,7 @@ impl State {
             seen.damage.push("member/wal: crc mismatch".to_owned());
         }
         seen.v2_data = self.v2_data;
+        seen.kubernetes = self.kubernetes;
         seen.alarms = self.alarm_names();
         seen.wrongly_removed = copy.forgot.then_some(Id(copy.member)).into_iter().collect();
         seen.part = match own {

@@ -9,7 +9,8 @@ use etcdops::cluster::version::Version;
 use etcdops::etcd_files::off_site::SentTo;
 use etcdops::etcd_files::wal::Position;
 use etcdops::etcd_files::{
-    BackupContent, BackupSource, Extracted, Forced, Form, How, Manifest, Proof, Shelf, StoredBackup, Verified, manifest,
+    BackupContent, BackupSource, ClientData, Extracted, Forced, Form, How, Manifest, Proof, Shelf, StoredBackup,
+    Verified, manifest,
 };
 use etcdops::op::library::{Fetch, Salvage, TakeSnapshot};
 use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer, LibraryOp};
@@ -161,9 +162,10 @@ impl State {
         }
     }
 
-    /// Alarms are in the database of every member.
+    /// Alarms and the keys of Kubernetes are in the database of every member.
     fn with_alarms(&self, content: BackupContent) -> BackupContent {
-        BackupContent { alarms: self.alarm_names(), ..content }
+        let clients = self.kubernetes.then(|| ClientData { kubernetes: true, ..ClientData::default() });
+        BackupContent { alarms: self.alarm_names(), clients, ..content }
     }
 
     /// One name, one backup: the same one again replaces it.

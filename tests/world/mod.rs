@@ -31,6 +31,7 @@ mod peer_links;
 mod pod;
 mod promises;
 mod raft;
+mod raise;
 mod restore;
 mod service;
 mod shared;

@@ -82,6 +82,8 @@ pub(super) struct State {
     pub(super) free_pages: BTreeMap<usize, u64>,
     /// Every data directory holds keys of the v2 API.
     pub(super) v2_data: bool,
+    /// Every database holds keys under `/registry/`.
+    pub(super) kubernetes: bool,
     /// The content of each snapshot file, by its digest.
     pub(super) snapshots: Shared<BTreeMap<String, Snapshot>>,
     /// The content of each archive of a data directory in the library, by its digest.

@@ -33,7 +33,6 @@ pub(super) async fn back_up(
     args: &RecoverArgs,
     chosen: &ChosenCopy,
 ) -> Result<Option<String>, Failure> {
-    let args = &chosen.with_bump(args);
     let lost = if chosen.loss.is_nothing() { String::new() } else { format!(" It loses {}.", chosen.loss.summary()) };
     // With `--disable-auth`, an earlier plan has announced the restore.
     let announced = if args.disable_auth { String::new() } else { announce_restore(args) + &lost };
@@ -68,7 +67,7 @@ pub(super) async fn restore(
     }
     let done = if args.disable_auth { STOPPED.to_owned() } else { format!("backup {name} was taken") };
     let restore = Restore { backup: name, hosts: &chosen.members, copy_of: Some(&chosen.host) };
-    restore_hosts(context, &chosen.with_bump(args), restore, &done).await
+    restore_hosts(context, args, restore, &done).await
 }
 
 pub(super) struct ChosenCopy {
@@ -83,15 +82,7 @@ pub(super) struct ChosenCopy {
     pub(super) with_data: Vec<String>,
     /// The hosts on which etcd runs.
     pub(super) running: Vec<String>,
-    /// Clients that watch would miss something.
-    raise: bool,
     loss: Loss,
-}
-
-impl ChosenCopy {
-    fn with_bump(&self, args: &RecoverArgs) -> RecoverArgs {
-        RecoverArgs { bump_revision: args.bump_revision.or(self.raise.then_some(0)), ..args.clone() }
-    }
 }
 
 /// Chooses the copy on `host`, or else the newest. `shut_down`: the hosts on which this command has stopped etcd.
@@ -120,7 +111,6 @@ pub(super) async fn choose(
         };
         return Err(Failure::refused(format!("{place} an intact database; nothing was changed")).hint(MENU_HINT));
     };
-    let highest = assessment.highest_revision_for(copy.cluster);
     let is_complete = complete.is_some_and(|(newest, _)| newest == host);
     let alive = |wanted: fn(&CopySeen) -> bool| -> Vec<String> {
         let hosts = copies.hosts(|host, copy| wanted(copy) && !args.act.dead.iter().any(|dead| dead == host));
@@ -133,7 +123,6 @@ pub(super) async fn choose(
         members: members(&copies, copy, &settings.cluster, &args.act.dead),
         with_data: alive(|copy| copy.unit && (copy.there || copy.running)),
         running: alive(|copy| copy.running),
-        raise: copy.kubernetes && (highest > copy.revision || copy.unapplied > 0 && !is_complete),
         loss: assessment.restore_loss(copy),
     })
 }

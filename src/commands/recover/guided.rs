@@ -215,14 +215,13 @@ async fn carry_out(context: &Context, options: &ActOptions, choice: &Choice) -> 
         }
         Way::FromSurvivor => act(context, &options, "recover-from-survivor", parameter("survivor", &from)).await,
         Way::FromBackup => {
-            let parameters = given([("backup", json!(from)), ("raise", json!(choice.raise.then_some(true)))]);
+            let parameters = given([("backup", json!(from))]);
             let runbook = if choice.v2 { "recover-from-v2-backup" } else { "recover-from-backup" };
             let (settings, transport) = context.connected().await?;
             let found = shelf_of(&settings.cluster)?;
             if found.find(&from).is_none() {
                 drop(transport);
-                let args = RecoverArgs { bump_revision: choice.raise.then_some(0), ..with_options(options) };
-                return from_backup(context, &args, &from).await;
+                return from_backup(context, &with_options(options), &from).await;
             }
             context.ensure_key(&settings, &transport, found.find(&from)).await?;
             act_on(context, &options, &settings, &transport, (runbook, &parameters)).await?;

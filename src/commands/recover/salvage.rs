@@ -10,7 +10,6 @@ use super::survivor_then_restore::{Restore, announce_restore, restore_hosts, tak
 use super::{RecoverArgs, assess, shelf_of};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
-use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::procedures::recovery::menu;
 use crate::session::act::given;
@@ -33,12 +32,9 @@ pub(super) async fn run(context: &Context, args: &RecoverArgs, from: &[String]) 
     let Some(name) = take_backup(context, args, ("salvage", &from), &chosen.members).await? else {
         return Ok(Exit::Done);
     };
-    let mut raise = false;
     if let Some(kept) = shelf_of(&settings.cluster)?.find(&name) {
         context.ui.say(&backups_view::proved(kept));
-        raise = chosen.can_raise && has_kubernetes(Path::new(&kept.path));
     }
-    let args = &RecoverArgs { bump_revision: args.bump_revision.or(raise.then_some(0)), ..args.clone() };
     let done = format!("backup {name} has the salvaged data");
     restore_hosts(context, args, Restore { backup: &name, hosts: &chosen.members, copy_of: None }, &done).await
 }
@@ -47,7 +43,6 @@ struct ChosenHosts {
     hosts: Vec<String>,
     /// The hosts that come back.
     members: Vec<String>,
-    can_raise: bool,
 }
 
 /// Refused if there is a whole copy, unless the operator names the hosts.
@@ -74,6 +69,5 @@ async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<C
     Ok(ChosenHosts {
         hosts: ours.map(|(host, _)| (*host).to_owned()).collect(),
         members: members(&copies, first, &settings.cluster, &args.act.dead),
-        can_raise: found.can_raise,
     })
 }

@@ -5,12 +5,7 @@ use serde_json::json;
 
 use super::{Parameters, RecoverArgs, assess, bump_parameters, parameter, shelf_of};
 use crate::base::quote::join;
-use crate::cluster::host::{Host, Keep};
-use crate::engine::plan::types::CALL_BOUND;
-use crate::host::service::ServiceSeen;
-use crate::op::library::LocalTool;
-use crate::procedures::health::next_start::ask as ask_for_units;
-use crate::procedures::recovery::checks::restorable::why_not_restorable;
+use crate::cluster::host::Keep;
 use crate::procedures::recovery::menu;
 use crate::session::act::{act, act_on};
 use crate::session::{Context, Exit, Failure};
@@ -22,7 +17,9 @@ const SURVIVES: &str = "the survivor is the only member, and is serving";
 pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Result<Exit, Failure> {
     context.ensure_key_for_new_backups(&context.settings().await?).await?;
     let hosts = surviving_hosts(context, args, host).await?;
-    let args = &RecoverArgs { bump_revision: revision_bump(context, args, &hosts).await?, ..args.clone() };
+    // Clients may have seen revisions that the survivor lacks.
+    let bump_revision = args.bump_revision.or((!args.no_bump_revision).then_some(0));
+    let args = &RecoverArgs { bump_revision, ..args.clone() };
     let restore = restore_command(args, &hosts, None);
     let then = format!("etcdops backup && {restore}");
     let mut alone = parameter("survivor", host);
@@ -94,41 +91,6 @@ pub(super) fn restore_parameters(args: &RecoverArgs, backup: &str, hosts: &[Stri
     parameters
 }
 
-/// How much the last of the three runs raises the revision, in the form of `--bump-revision`. Refuses before any change if that run would be
-/// refused: no tool can restore, or none can raise the revision as requested. Hosts that do not answer are ignored.
-async fn revision_bump(context: &Context, args: &RecoverArgs, hosts: &[String]) -> Result<Option<u64>, Failure> {
-    let (settings, transport) = context.connected().await?;
-    let hosts: Vec<&Host> = hosts.iter().filter_map(|host| settings.cluster.host(host)).collect();
-    let seen = ask_for_units(&hosts, &transport, CALL_BOUND.0).await;
-    let lent = menu::lent(&settings.cluster, &transport).await;
-    let (by, why_not) = choose_bump(args.bump_revision, &seen, lent.as_ref()).map_err(|why| {
-        Failure::refused("refused; nothing was changed")
-            .cause(format!("the final restore would fail: {why}"))
-            .hint("fix this first, or recover without a restore: etcdops recover --from-survivor")
-    })?;
-    if let Some(why) = why_not {
-        context
-            .ui
-            .warn(&format!("the revision cannot be bumped, so watchers such as Kubernetes will need a restart: {why}"));
-    }
-    Ok(by)
-}
-
-/// Raises the revision also without a request if the tools support it: clients have seen revisions that the survivor lacks. `Some(0)`: the
-/// runbook chooses the amount. `None` comes with the reason why it is not raised. `Err`: why nothing can be restored as requested.
-fn choose_bump(
-    asked: Option<u64>,
-    seen: &[(String, ServiceSeen)],
-    lent: Option<&LocalTool>,
-) -> Result<(Option<u64>, Option<String>), String> {
-    let by = asked.unwrap_or(0);
-    match (why_not_restorable(seen, lent, by.max(1)), asked) {
-        (None, _) => Ok((Some(by), None)),
-        (Some(why), Some(_)) => Err(why),
-        (Some(why), None) => why_not_restorable(seen, lent, 0).map_or(Ok((None, Some(why))), Err),
-    }
-}
-
 /// Runs a runbook that takes the backup from which these hosts are restored. Returns its name; `None`: the plan was only shown.
 pub(super) async fn take_backup(
     context: &Context,
@@ -197,24 +159,6 @@ async fn surviving_hosts(context: &Context, args: &RecoverArgs, host: &str) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_revision_is_raised_if_the_tools_support_it() {
-        let host = |tool: &str| {
-            let service = ServiceSeen {
-                exists: true,
-                tools: [("etcdutl".to_owned(), tool.parse().unwrap())].into(),
-                ..ServiceSeen::default()
-            };
-            [("etcd-1".to_owned(), service)]
-        };
-        assert_eq!(choose_bump(None, &host("3.5.35"), None), Ok((Some(0), None)));
-        assert_eq!(choose_bump(Some(7), &host("3.5.35"), None), Ok((Some(7), None)));
-        let (by, why) = choose_bump(None, &host("3.5.9"), None).unwrap();
-        assert!(by.is_none() && why.unwrap().contains("cannot raise the revision"));
-        assert!(choose_bump(Some(0), &host("3.5.9"), None).is_err(), "it was asked for");
-        assert!(choose_bump(None, &[("etcd-1".to_owned(), ServiceSeen::default())], None).is_err());
-    }
 
     #[test]
     fn the_runbook_chooses_the_hosts_if_none_are_known() {

@@ -79,6 +79,7 @@ pub static ACTIONS: &[ActionKind] = &[
     etcd_swap::KIND,
     etcd_prove::KIND,
     etcd_force_new_cluster::KIND,
+    steps::etcd_raise_revision::KIND,
     etcd_survey::KIND,
     steps::recovery_dead::KIND,
     steps::recovery_start::KIND,

@@ -7,6 +7,8 @@
 mod damaged;
 mod meta;
 mod page;
+#[cfg(not(etcdops_reader))]
+mod patch;
 mod walk;
 #[cfg(not(etcdops_reader))]
 mod writer;
@@ -18,6 +20,8 @@ use super::source::ReadAt;
 pub use damaged::{DamagedDatabase, Gap, Item};
 pub use meta::Meta;
 use page::{Page, PageKind};
+#[cfg(not(etcdops_reader))]
+pub use patch::Patch;
 pub use walk::Visited;
 #[cfg(not(etcdops_reader))]
 pub use writer::Writer;

@@ -11,6 +11,7 @@ pub mod manual;
 mod old_copies;
 mod old_data;
 mod programs;
+mod raise_revision;
 mod received;
 mod request;
 mod script;
@@ -175,6 +176,7 @@ impl Hosts {
                 old_data::is_whole(&there, kept, sha256, *size).await?;
                 request.perform(op, tag).await
             }
+            HostOp::RaiseRevision(raise) => request.raise_revision(raise).await,
             HostOp::OldCopies(op::OldCopies { whole: true }) => old_copies::with_content(&request, op).await,
             _ => request.perform(op, tag).await,
         }

@@ -2,6 +2,9 @@
 
 use crate::cluster::member::Id;
 
+/// The least amount by which a recovery raises the revision if it is given no number.
+pub const LEAST_BUMP: u64 = 1_000_000_000;
+
 /// Everything that a recovery loses or may lose. The default is no loss.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Loss {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::loss::{BackupGap, Loss, OtherLoss};
+use super::loss::{BackupGap, LEAST_BUMP, Loss, OtherLoss};
 use super::text::list;
 use crate::base::counted::counted;
 
@@ -11,7 +11,7 @@ impl Loss {
     pub fn summary(&self) -> String {
         let mut parts = Vec::new();
         if self.revisions > 0 && !self.is_of_backup() {
-            parts.push(format!("at least {}", self.counted_revisions()));
+            parts.push(self.lost_revisions());
         }
         if self.entries > 0 {
             parts.push(format!("{} (possibly acknowledged)", counted(self.entries, "log entry", "log entries")));
@@ -39,7 +39,7 @@ impl Loss {
     /// The largest part of the loss, short enough for a row of a menu.
     pub fn headline(&self) -> String {
         if self.revisions > 0 {
-            return format!("loses at least {}", self.counted_revisions());
+            return format!("loses {}", self.lost_revisions());
         }
         let text = match self.other.first() {
             _ if self.other.contains(&OtherLoss::V2Data) => "loses all data of the v2 API",
@@ -52,8 +52,12 @@ impl Loss {
         text.to_owned()
     }
 
-    fn counted_revisions(&self) -> String {
-        counted(self.revisions, "revision", "revisions")
+    /// The revisions that an earlier recovery has skipped are no writes, so a difference that may contain them is not shown.
+    fn lost_revisions(&self) -> String {
+        if self.revisions >= LEAST_BUMP {
+            return "all later writes".to_owned();
+        }
+        format!("at least {}", counted(self.revisions, "revision", "revisions"))
     }
 
     fn is_of_backup(&self) -> bool {
@@ -86,7 +90,8 @@ impl Loss {
                 BackupGap::AllData => format!("all writes since the cluster restarted empty (the backup is {age} old)"),
                 BackupGap::Unknown => format!("writes since the backup, {age} ago"),
                 BackupGap::Counted if self.revisions == 0 => format!("writes since the backup, {age} ago (none known)"),
-                BackupGap::Counted => format!("at least {} since the backup, {age} ago", self.counted_revisions()),
+                BackupGap::Counted if self.revisions >= LEAST_BUMP => format!("all writes since the backup, {age} ago"),
+                BackupGap::Counted => format!("{} since the backup, {age} ago", self.lost_revisions()),
             },
             OtherLoss::V2Data => "all data of the v2 API".to_owned(),
         })

@@ -19,7 +19,7 @@ pub mod text;
 pub use self::backups::{BackupCandidate, BackupRevision, BackupStanding};
 pub use self::copies::{Absent, ClusterCopies, Copies, Unfit, Unread};
 pub use self::history::History;
-pub use self::loss::{BackupGap, Loss, OtherLoss};
+pub use self::loss::{BackupGap, LEAST_BUMP, Loss, OtherLoss};
 pub use self::restore::{RestoreReason, RestoredBackup, RevisionsLost};
 pub use self::set_aside::OldData;
 pub use self::start::{Shortfall, Start, StartObstacle, StartedQuorum};

@@ -1,7 +1,5 @@
 //! The options that restore a backup.
 
-use std::path::Path;
-
 use jiff::Timestamp;
 
 use super::ways::silent;
@@ -12,7 +10,6 @@ use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::Shelf;
-use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::op::Fault;
 use crate::procedures::recovery::assess::text::{dead_flags, list};
 use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, Copies, RestoredBackup};
@@ -36,8 +33,6 @@ pub struct BackupFound {
     pub lacks: Option<String>,
     /// The members that it contains.
     pub members: Vec<Member>,
-    /// It holds objects of Kubernetes.
-    pub kubernetes: bool,
 }
 
 impl BackupFound {
@@ -55,10 +50,6 @@ impl BackupFound {
                 fell: shelf.key_loss_warning(kept),
                 lacks: kept.manifest.lacks(),
                 members: kept.manifest.content.members.clone(),
-                kubernetes: match &kept.manifest.encrypted {
-                    Some(encrypted) => encrypted.kubernetes,
-                    None => has_kubernetes(Path::new(&kept.path)),
-                },
             }
         });
         found.collect()
@@ -127,9 +118,6 @@ impl Findings {
                 self.unusable_host(&copies, |host| backup.returns_to(host, cluster, &known.members, &dead));
             if choice.refused.is_none() {
                 refuse_if_doubtful(&mut choice, backup, unmanaged);
-            }
-            if backup.kubernetes && self.can_raise && !backup.v2 {
-                choice.raise_revision();
             }
             choice
         };

@@ -65,9 +65,6 @@ pub struct Choice {
     /// It starts from a backup with v2 data.
     #[serde(skip)]
     pub v2: bool,
-    /// The revision is raised, so that Kubernetes notices.
-    #[serde(skip)]
-    pub raise: bool,
 }
 
 impl Choice {
@@ -89,7 +86,6 @@ impl Choice {
             dead: Vec::new(),
             accept: Vec::new(),
             v2: false,
-            raise: false,
         }
     }
 
@@ -101,13 +97,6 @@ impl Choice {
     /// The key that orders options: those that can be chosen first, each group by its loss.
     pub(super) fn order(&self) -> (bool, (u64, u64, bool)) {
         (self.refused.is_some(), self.loss.size())
-    }
-
-    pub(super) fn raise_revision(&mut self) {
-        self.raise = true;
-        for command in std::iter::once(&mut self.command).chain(&mut self.anyway) {
-            command.push_str(" --bump-revision");
-        }
     }
 }
 

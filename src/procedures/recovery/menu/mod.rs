@@ -19,12 +19,10 @@ use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Remembered;
 use crate::observe::record::LastKnown;
-use crate::observe::{Depth, Evidence, READING_BOUND, observe_with_evidence, see};
+use crate::observe::{Depth, Evidence, READING_BOUND, observe_with_evidence};
 use crate::op::copy::CopySeen;
-use crate::op::library::LocalTool;
-use crate::op::{self, CallError, Look};
+use crate::op::{self, CallError};
 use crate::procedures::recovery::assess::{Assessment, History};
-use crate::procedures::recovery::checks::restorable::why_not_restorable;
 use crate::transport::{Transport, ask_host};
 
 /// A host, and the copy on it.
@@ -36,35 +34,17 @@ pub struct Findings {
     pub evidence: Evidence,
     /// By host, in the inventory's order.
     pub copies: Vec<CopyOnHost>,
-    /// The tools on all hosts that answer can raise the revision in a restore.
-    pub can_raise: bool,
 }
 
 /// Looks at all copies and members in parallel.
 pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Findings {
-    let read = cluster.hosts.iter().map(async |host| {
-        let copy = ask_host(&host.name, op::ReadCopy, transport, READING_BOUND);
-        // If both run at the same time, the host is asked for its unit only once.
-        let service = ask_host(&host.name, op::InspectService, transport, bound);
-        let (copy, service) = join(copy, service).await;
-        let service = service.ok().filter(|service| service.exists);
-        ((host.name.clone(), copy), service.map(|service| (host.name.clone(), service)))
-    });
+    let read = cluster
+        .hosts
+        .iter()
+        .map(async |host| (host.name.clone(), ask_host(&host.name, op::ReadCopy, transport, READING_BOUND).await));
     let members = observe_with_evidence(cluster, transport, bound, Depth::Thorough);
-    let ((evidence, read), lent) = join(join(members, join_all(read)), lent(cluster, transport)).await;
-    let (copies, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
-    let services: Vec<_> = services.into_iter().flatten().collect();
-    Findings {
-        evidence,
-        copies,
-        can_raise: !services.is_empty() && why_not_restorable(&services, lent.as_ref(), 1).is_none(),
-    }
-}
-
-/// The program for restores that this machine can send to hosts without one.
-pub async fn lent(cluster: &ClusterConfig, transport: &dyn Transport) -> Option<LocalTool> {
-    let seen = see(&Look::tool("etcdutl"), cluster, transport, Span::seconds(10)).await;
-    seen.read::<Option<LocalTool>>().ok().cloned().flatten()
+    let (evidence, copies) = join(members, join_all(read)).await;
+    Findings { evidence, copies }
 }
 
 impl Findings {

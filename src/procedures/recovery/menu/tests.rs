@@ -78,7 +78,6 @@ fn backup(revision: u64) -> BackupFound {
         fell: None,
         lacks: None,
         members: Vec::new(),
-        kubernetes: false,
     }
 }
 

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::remains::{HostRemains, Remains};
-use crate::base::counted::counted;
+use crate::base::counted::{counted, grouped};
 use crate::base::quote::quote;
-use crate::etcd_files::StoredBackup;
+use crate::etcd_files::{ClientData, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
 use crate::step::{Output, Site};
@@ -95,6 +95,37 @@ impl<'a> Briefing<'a> {
         }
         let they_are = if single { "it is" } else { "they are" };
         self.next(format!("Keep {names} off the network until {they_are} wiped."), "");
+    }
+
+    /// Names the keys without which kube-apiserver cannot read the restored data, and does not become ready.
+    pub(super) fn encryption_keys(&mut self, clients: &ClientData) {
+        let keys: Vec<String> = clients.encryption_keys.iter().map(ToString::to_string).collect();
+        if !keys.is_empty() {
+            self.warn(format!(
+                "The backup has encrypted values. kube-apiserver needs {} in its EncryptionConfiguration to read them.",
+                list(&keys)
+            ));
+        }
+    }
+
+    /// What becomes of the caches of Kubernetes when its data goes back in time. `raised`: the new revision.
+    pub(super) fn kubernetes_caches(&mut self, raised: Option<u64>) {
+        self.warn(match raised {
+            Some(revision) => {
+                format!("The revision is raised to {}, so Kubernetes reloads its caches.", grouped(revision))
+            }
+            None => "The revision is not raised. A kube-apiserver that keeps running serves stale data.".to_owned(),
+        });
+    }
+
+    /// These controllers exit when they cannot renew their leases. In static pods, kubelet starts them again.
+    pub(super) fn check_controllers(&mut self) {
+        if !self.remains.has_static_pods() {
+            self.next(
+                "Check that kube-controller-manager and kube-scheduler are running. They exit when etcd is down.",
+                "",
+            );
+        }
     }
 
     pub(super) fn restart_clients(&mut self) {

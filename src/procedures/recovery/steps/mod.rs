@@ -6,6 +6,7 @@ mod enable_auth;
 pub mod etcd_delete_data;
 pub mod etcd_force_new_cluster;
 pub mod etcd_prove;
+pub mod etcd_raise_revision;
 pub mod etcd_restore;
 pub mod etcd_restore_for;
 pub mod etcd_send_data;

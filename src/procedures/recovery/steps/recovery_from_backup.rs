@@ -9,7 +9,7 @@ use super::revisions::Revisions;
 use super::{enable_auth, recovery_dead};
 use crate::base::counted::{counted, grouped};
 use crate::cluster::observed::Remembered;
-use crate::etcd_files::StoredBackup;
+use crate::etcd_files::{ClientData, StoredBackup};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
@@ -32,8 +32,9 @@ pub struct RecoveryFromBackup {
     #[serde(default)]
     pub bump: u64,
     /// Without `bump`, bump the revision by 1000000000 or by twice the highest known revision, whichever is more.
+    /// Default: if the backup has keys under `/registry/`.
     #[serde(default)]
-    pub raise: bool,
+    pub raise: Option<bool>,
     /// The host to which old data moves.
     #[serde(default)]
     pub old_data_on: Option<String>,
@@ -85,9 +86,17 @@ impl Action for RecoveryFromBackup {
         }
         let remains = Remains::ask(site, seen)?;
         let backup = remains.backup(&self.backup)?;
-        let revisions = Revisions::of(self, site, &remains, backup);
-        Ok(Restoration { wanted: self, site, remains, backup, revisions }.output())
+        let clients = client_data(backup, seen);
+        let revisions = Revisions::of(self, site, &remains, backup, clients.kubernetes);
+        Ok(Restoration { wanted: self, site, remains, backup, clients, revisions }.output())
     }
+}
+
+/// The manifests of older versions lack the summary, which the check of the backup then reads from its file.
+fn client_data(backup: &StoredBackup, seen: &Observations) -> ClientData {
+    let manifest = &backup.manifest;
+    let checked = manifest.content.clients.is_none().then(|| seen.checked_backup(&manifest.name));
+    checked.and_then(Result::ok).flatten().unwrap_or(backup).manifest.client_data()
 }
 
 struct Restoration<'a> {
@@ -95,6 +104,7 @@ struct Restoration<'a> {
     site: &'a Site<'a>,
     remains: Remains<'a>,
     backup: &'a StoredBackup,
+    clients: ClientData,
     revisions: Revisions,
 }
 
@@ -228,7 +238,10 @@ impl Restoration<'_> {
         if let Some(v2) = self.remains.v2_backup(self.site, &self.wanted.known) {
             briefing.warn(format!("Data of the v2 API is not restored. Backup {} has such data.", v2.manifest.name));
         }
-        if let Some(warning) = self.watching_clients(lent) {
+        briefing.encryption_keys(&self.clients);
+        if self.clients.kubernetes && (self.revisions.bump == 0 || self.revisions.passes_clients()) {
+            briefing.kubernetes_caches(self.revisions.passes_clients().then_some(self.revisions.after));
+        } else if let Some(warning) = self.watching_clients(lent) {
             briefing.warn(warning);
         }
         let (leaving, [keeper, folder]) = (self.leaving(), self.old_data_place());
@@ -268,6 +281,8 @@ impl Restoration<'_> {
         briefing.unfenced_hosts(recovery_dead::have_quorum(self.site, known, Some(self.backup), self.remains.copies()));
         if !self.revisions.passes_clients() {
             briefing.restart_clients();
+        } else if self.clients.kubernetes {
+            briefing.check_controllers();
         }
         let former = if known.members.is_empty() { &self.backup.manifest.content.members } else { &known.members };
         briefing.grow_back(&members, former.iter().filter(|member| !member.learner).count(), &others);

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
-use super::recovery_dead;
 use super::remains::{HostRemains, Remains};
+use super::{recovery_dead, revisions};
 use crate::cluster::observed::Remembered;
 use crate::host::service::cold_copy;
 use crate::op::{CopySeen, Observations};
@@ -25,6 +25,9 @@ pub struct RecoveryFromSurvivor {
     /// Add the other members again afterwards.
     #[serde(default = "crate::step::yes")]
     pub grow: bool,
+    /// Raise the revision if the survivor has keys under `/registry/` and may lack writes.
+    #[serde(default)]
+    pub raise: bool,
     /// The command that continues afterwards, if this is the first part of a recovery.
     #[serde(default)]
     pub then: String,
@@ -46,6 +49,8 @@ const OUTPUT: &[Output] = &[
     Output::number("size", "The size of the survivor's database in bytes."),
     Output::number("copy_size", "The bytes that an offline backup of the survivor needs."),
     Output::bool("log_may_be_short", "The database may have entries that the WAL does not mark as committed."),
+    Output::number("raise_to", "The revision to which the survivor is raised. 0: it is not raised."),
+    Output::bool("has_unapplied", "The WAL has committed requests that the database has not applied."),
     DATA_LOSS,
     WARNINGS,
     NEXT_STEPS,
@@ -119,6 +124,18 @@ impl<'a> Rebuild<'a> {
         if self.wanted.grow { &self.members } else { &[] }
     }
 
+    /// Whether Kubernetes may have cached writes that the survivor lacks. A restore that follows deals with them itself.
+    fn has_stale_caches(&self) -> bool {
+        let is_unread = self.copy.unread.is_some();
+        let is_kubernetes = self.copy.kubernetes || is_unread && self.remains.suggests_kubernetes();
+        is_kubernetes && !self.loss.is_nothing() && self.wanted.then.is_empty()
+    }
+
+    fn raise_to(&self) -> Option<u64> {
+        let raised = || revisions::raised(self.copy.reaches(), self.highest, self.remains, &self.wanted.known);
+        (self.wanted.raise && self.has_stale_caches()).then(raised)
+    }
+
     fn output(&self) -> Value {
         let joiners = self.joiners();
         let next = joiners
@@ -137,6 +154,8 @@ impl<'a> Rebuild<'a> {
             "copy_size": self.survivor.service.map_or(0, cold_copy::needed_space) + NOTES,
             // A member that runs may still be killed.
             "log_may_be_short": self.copy.log_short() || self.copy.running,
+            "raise_to": self.raise_to().unwrap_or_default(),
+            "has_unapplied": self.copy.has_unapplied(),
         }))
     }
 
@@ -156,7 +175,12 @@ impl<'a> Rebuild<'a> {
             briefing.next("Finish the recovery, unless it continues below", then);
             return briefing;
         }
-        if !self.loss.is_nothing() {
+        if self.has_stale_caches() {
+            briefing.kubernetes_caches(self.raise_to());
+        }
+        if self.raise_to().is_some() {
+            briefing.check_controllers();
+        } else if !self.loss.is_nothing() {
             briefing.restart_clients();
         }
         let members = [&[name], self.joiners()].concat();

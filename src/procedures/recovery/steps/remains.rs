@@ -127,6 +127,11 @@ impl<'a> Remains<'a> {
         host.peer_url.as_ref().or_else(listed).is_some_and(|url| urls.contains(&url))
     }
 
+    /// Whether data that could not be read in full is probably that of Kubernetes.
+    pub(super) fn suggests_kubernetes(&self) -> bool {
+        self.has_static_pods() || self.backups().iter().any(|kept| kept.manifest.client_data().kubernetes)
+    }
+
     pub(super) fn has_static_pods(&self) -> bool {
         self.hosts.iter().filter_map(|host| host.service).any(|service| service.kind == ServiceKind::StaticPod)
     }

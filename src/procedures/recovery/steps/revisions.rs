@@ -1,19 +1,37 @@
 //! The revisions that a restore loses, and the one at which the cluster begins again.
 
+use crate::cluster::observed::Remembered;
 use crate::etcd_files::StoredBackup;
 use crate::op::CopySeen;
+use crate::procedures::recovery::assess::LEAST_BUMP;
 use crate::step::Site;
 
 use super::recovery_from_backup::RecoveryFromBackup;
 use super::remains::Remains;
 
-/// The least amount by which `--bump-revision` raises the revision if it is given no number.
-const LEAST_BUMP: u64 = 1_000_000_000;
+/// The most by which a bump exceeds the highest known revision. Doubling alone would overflow after 20 recoveries.
+const MOST_HEADROOM: u64 = 1000 * LEAST_BUMP;
+
+/// The highest revision under any cluster ID. Each restore changes the ID, but clients have seen all of them.
+fn highest_ever(remains: &Remains<'_>, known: &Remembered, at_least: u64) -> u64 {
+    let in_backups = remains.backups().iter().map(|other| other.manifest.content.store_revision());
+    remains.copies().map(|copy| copy.revision).chain(in_backups).fold(at_least.max(known.revision), u64::max)
+}
+
+/// The bump if the operator gives no number. `ever`: the highest known revision.
+fn default_bump(ever: u64) -> u64 {
+    LEAST_BUMP.max(ever.saturating_add(ever.min(MOST_HEADROOM)))
+}
+
+/// The revision to which a data directory at `revision` is raised. `highest`: the highest known one of its cluster.
+pub(super) fn raised(revision: u64, highest: u64, remains: &Remains<'_>, known: &Remembered) -> u64 {
+    revision.saturating_add(default_bump(highest_ever(remains, known, highest.max(revision))))
+}
 
 pub(super) struct Revisions {
     /// The number of later revisions that logs may contain.
     pub(super) in_logs: u64,
-    /// The highest one under any cluster ID. Each restore changes the ID, but clients have seen all of them.
+    /// The highest one under any cluster ID.
     ever: u64,
     /// The amount by which the restore raises the revision.
     pub(super) bump: u64,
@@ -22,7 +40,14 @@ pub(super) struct Revisions {
 }
 
 impl Revisions {
-    pub(super) fn of(wanted: &RecoveryFromBackup, site: &Site<'_>, remains: &Remains<'_>, kept: &StoredBackup) -> Self {
+    /// `kubernetes`: the backup has keys of Kubernetes.
+    pub(super) fn of(
+        wanted: &RecoveryFromBackup,
+        site: &Site<'_>,
+        remains: &Remains<'_>,
+        kept: &StoredBackup,
+        kubernetes: bool,
+    ) -> Self {
         let (known, backup) = (&wanted.known, &kept.manifest);
         let revision = remains.revision_of(site, known, kept);
         let lost = remains.assess(site, known).revisions_lost_by(revision);
@@ -37,10 +62,9 @@ impl Revisions {
         let copies = copies.filter(|copy| cluster.is_none() || copy.cluster == cluster);
         // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
         let reached = copies.map(CopySeen::reaches).fold(lost.highest, u64::max);
-        let in_backups = remains.backups().iter().map(|other| other.manifest.content.store_revision());
-        let all = remains.copies().map(|copy| copy.revision).chain(in_backups);
-        let ever = all.fold(lost.highest.max(known.revision), u64::max);
-        let bump = if wanted.bump == 0 && wanted.raise { LEAST_BUMP.max(ever.saturating_mul(2)) } else { wanted.bump };
+        let ever = highest_ever(remains, known, lost.highest);
+        let raise = wanted.raise.unwrap_or(kubernetes);
+        let bump = if wanted.bump == 0 && raise { default_bump(ever) } else { wanted.bump };
         Self {
             in_logs: if remains.model.has_quorum() { 0 } else { reached - lost.highest },
             ever,
@@ -50,8 +74,23 @@ impl Revisions {
         }
     }
 
-    /// Watching clients start over automatically, because the cluster begins above all that they have seen.
+    /// The cluster begins above every revision that clients have seen, so etcd cancels their watches.
     pub(super) fn passes_clients(&self) -> bool {
         self.bump > 0 && self.after > self.ever
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_restores_pass_the_last_revision_and_do_not_overflow() {
+        let (mut ever, mut count) = (3000, 0);
+        while count < 1000 {
+            let after = 3000 + default_bump(ever);
+            assert!(after >= ever + LEAST_BUMP && i64::try_from(after).is_ok(), "restore {count}: {after}");
+            (ever, count) = (after, count + 1);
+        }
     }
 }

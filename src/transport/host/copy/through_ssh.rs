@@ -1,6 +1,7 @@
 //! Reads a data directory in parts through ssh, if our reader cannot run on the host: a few pages of the database, and the log.
 
 use super::{HostCall, MemberFolder};
+use crate::etcd_files::Damage;
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::ranges::Ranges;
 use crate::etcd_files::summary::{self, ReadingDepth, Summary};
@@ -83,17 +84,24 @@ impl HostCall<'_> {
     }
 
     async fn database(&self, path: &str, size: u64, live: bool) -> Result<Result<Summary, String>, CallError> {
-        let mut found = self.pages(path, size).await?;
+        let read = |pages: &Ranges| summary::read(pages, ReadingDepth::Few);
+        let mut found = self.pages(path, size, read).await?;
         for _ in 1..TRIES {
             if found.is_ok() || !live {
                 break;
             }
-            found = self.pages(path, size).await?;
+            found = self.pages(path, size, read).await?;
         }
         Ok(found)
     }
 
-    async fn pages(&self, path: &str, size: u64) -> Result<Result<Summary, String>, CallError> {
+    /// Fetches pages of a database until `read` has all that it needs. `size`: that of the file, or 0 if it is unknown.
+    pub(in super::super) async fn pages<T>(
+        &self,
+        path: &str,
+        size: u64,
+        read: impl Fn(&Ranges) -> Result<T, Damage>,
+    ) -> Result<Result<T, String>, CallError> {
         let mut ranges = Ranges::of(size);
         let (mut offset, mut length) = (0, FIRST);
         loop {
@@ -102,7 +110,7 @@ impl HostCall<'_> {
                 return Ok(Err("it ends before its pages do".to_owned()));
             }
             ranges.add(offset, bytes, size);
-            let found = summary::read(&ranges, ReadingDepth::Few);
+            let found = read(&ranges);
             let Some((wanted, least)) = ranges.wanted() else {
                 return Ok(found.map_err(|damage| damage.to_string()));
             };

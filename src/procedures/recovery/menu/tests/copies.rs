@@ -153,19 +153,6 @@ fn a_way_that_has_just_failed_is_not_recommended_again() {
     assert!(choices.all[0].failed.is_some());
 }
 
-#[test]
-fn with_objects_of_kubernetes_the_revision_is_raised() {
-    let mut all = found(&[Some(empty()), Some(empty()), Some(empty())]);
-    let of_kubernetes = BackupFound { kubernetes: true, ..backup(5) };
-    let command = |all: &Findings| {
-        let choices = all.choices(&cluster(), std::slice::from_ref(&of_kubernetes), None);
-        choices.all[1].command.clone()
-    };
-    assert_eq!(command(&all), "etcdops recover --from-backup b1", "the tools there cannot");
-    all.can_raise = true;
-    assert_eq!(command(&all), "etcdops recover --from-backup b1 --bump-revision");
-}
-
 /// Two began again with empty data, or their disks were rolled back, while the third was away.
 #[test]
 fn a_majority_that_has_forgotten_is_not_started() {

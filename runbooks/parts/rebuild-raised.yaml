@@ -1,0 +1,73 @@
+title: Start ${{ host.name }} alone with a raised revision, and add the other members
+description: |
+  The old data directory is in place on the host, and etcd is stopped and fenced on all hosts. The revision is raised in the database, which
+  the other members receive when they join.
+parameters:
+  host: {type: host, help: The host with the newest data.}
+  joiners: {type: host, many: true, help: The hosts of the other members.}
+  member: {type: text, help: The ID of its member in hex.}
+  cluster_id: {type: text, help: The cluster ID in hex.}
+  name: {type: text, help: The name of its member.}
+  peer_url: {type: text, help: The peer URL of its member.}
+  past: {type: number, help: Its commit index.}
+  size: {type: number, help: The size of its database in bytes.}
+  to: {type: number, help: The new revision.}
+  has_unapplied: {type: bool, help: Its WAL has committed requests that its database has not applied.}
+facts:
+  copies: {hosts: "${{ host }}", do: {etcd.survey: {}}}
+let:
+  # The raised revision is not in the WAL. After a Raft snapshot, members that join receive the database instead.
+  forced: "${{ {'force-new-cluster': 'true', 'heartbeat-interval': '10', 'election-timeout': '100', 'snapshot-count': '1'} }}"
+  others: ${{ joiners | map(attribute='name') | list }}
+steps:
+  - id: alone
+    phase:
+      title: Raise the revision and start ${{ host.name }} as a single-member cluster
+      running: Starting ${{ host.name }} with a raised revision
+      done: Started ${{ host.name }} with a raised revision
+    hosts: ${{ host }}
+    steps:
+      - id: raise
+        when: not has_unapplied
+        do: {etcd.raise_revision: {data_dir: "${{ facts.copies.data_dir }}", to: "${{ to }}"}}
+      - id: forced
+        hold: {service.override: {name: force-new-cluster, settings: "${{ forced }}"}}
+        steps:
+          - id: start
+            do:
+              etcd.force_new_cluster:
+                member: ${{ member }}
+                cluster: ${{ cluster_id }}
+                name: ${{ name }}
+                peer_url: ${{ peer_url }}
+                client_url: ${{ host.client_url }}
+                past: ${{ past }}
+                settings: ${{ forced }}
+                version: ${{ facts.copies.version }}
+            expect: [{cluster: {quorum: true}}, {members: {count: 1, voters: 1}}]
+            within: 5m
+      - {id: unforced, include: parts/restart-unforced, with: {host: "${{ host }}"}}
+      - id: raised
+        when: has_unapplied
+        include: parts/restart-raised
+        with: {host: "${{ host }}", data_dir: "${{ facts.copies.data_dir }}", to: "${{ to }}"}
+      - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
+      - {id: prove, do: {etcd.prove: {}}, within: 1m}
+  - id: grow
+    phase:
+      title: Add ${{ others | join(', ') }} back to the cluster
+      running: Adding ${{ others | join(', ') }} back to the cluster
+      done: Added ${{ others | join(', ') }} back to the cluster
+    for_each: others
+    as: joiner
+    steps:
+      - id: join
+        include: join-member
+        with: {host: "${{ joiner }}", recovering: true, dialled: true, size: "${{ size }}"}
+        if_stuck: >-
+          to continue without ${{ joiner }}: etcdops runs abandon ${{ run.id }}, then etcdops remove-member ${{ joiner }}, then
+          etcdops add-member for each host that has not joined yet
+  - id: members
+    phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
+    include: parts/prove-members
+    with: {hosts: "${{ [host.name] + others }}"}

@@ -1,0 +1,55 @@
+//! The action `etcd.raise_revision`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::counted::grouped;
+use crate::base::duration::Span;
+use crate::op::{self, Call, CallError, Observations, Reply};
+use crate::step::{Action, ActionKind, Probe, Site, conflict, not_yet, observation};
+
+/// Raises the revision in the database of a stopped and fenced member, so that all watchers resync. No other member may
+/// keep its data, and the member must write a Raft snapshot before others join it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdRaiseRevision {
+    /// The data directory.
+    pub data_dir: String,
+    /// The new revision. All earlier revisions are marked as compacted.
+    pub to: u64,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRaiseRevision>("etcd.raise_revision");
+
+impl Action for EtcdRaiseRevision {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        format!("raise the revision to {}", grouped(self.to))
+    }
+
+    /// The call reads the revision before and after its change, so the probe need not read the whole database.
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(site, seen)?;
+        match service.why_not_stopped() {
+            Some(why) => conflict(format!("etcd must be stopped first ({why})")),
+            None if !service.fenced => conflict("etcd must be fenced first"),
+            None => not_yet("not raised yet"),
+        }
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        let raise = op::RaiseRevision { data_dir: self.data_dir.clone(), to: self.to };
+        Some(observation::slow_on_host(site, raise, Span::seconds(120)))
+    }
+
+    fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
+        matches!(reply, Reply::Host(_)).then(|| json!({}))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    fn is_temporary(&self, error: &CallError) -> bool {
+        error.is_connection_fault()
+    }
+}

@@ -1,0 +1,33 @@
+//! Data of Kubernetes, and a revision that is raised in a database but not in its WAL.
+
+use etcdops::op::Fault;
+
+use super::World;
+use super::state::State;
+
+impl World {
+    /// Kubernetes stores its objects in this cluster.
+    pub fn hold_kubernetes_data(&self) {
+        self.state().kubernetes = true;
+    }
+
+    /// The revision of the data directory on the host.
+    pub fn revision_on(&self, host: &str) -> u64 {
+        let state = self.state();
+        let copy = state.find(host).and_then(|host| state.copy_in_place(host));
+        state.copies[copy.expect("the host has data")].applied.revision()
+    }
+}
+
+impl State {
+    pub(super) fn raise_revision(&mut self, host: usize, to: u64) -> Result<(), (Fault, String)> {
+        if self.hosts[host].process.is_some() || !self.hosts[host].unit.fenced {
+            return Err((Fault::Refused, "etcd runs or is not fenced: nothing was changed".to_owned()));
+        }
+        let copy =
+            self.copy_in_place(host).ok_or_else(|| (Fault::Missing, "the database does not exist".to_owned()))?;
+        let applied = &mut self.copies[copy].applied;
+        applied.bumped += to.saturating_sub(applied.revision());
+        Ok(())
+    }
+}
