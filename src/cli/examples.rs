@@ -117,12 +117,13 @@ Examples:
   etcdops backups copy BACKUP /mnt/usb
   etcdops backups add snapshot.db
   etcdops backups keys --namespace shop
-  etcdops backups get /registry/secrets/shop/token";
+  etcdops backups get /registry/secrets/shop/token
+  etcdops backups get configmap/conf -n shop -o yaml | kubectl apply -f -";
 
 pub(super) const TOP: &str = "\
 Examples:
   etcdops top
-  etcdops top --prefix /registry/events
+  etcdops top --prefix /registry/events    # also list the largest keys
   etcdops top --since BACKUP               # show growth since a backup";
 
 pub(super) const RESTORE_KEYS: &str = "\

@@ -23,6 +23,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::base::quote;
 use crate::commands;
+use crate::commands::backups::BackupsCommand;
 use crate::commands::home::FollowUp;
 use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
@@ -115,7 +116,7 @@ enum ProgramCommand {
     Rehearse(commands::rehearse::RehearseArgs),
     /// List, verify, prune, sync and inspect existing backups
     #[command(subcommand, after_help = examples::BACKUPS)]
-    Backups(commands::backups::BackupsCommand),
+    Backups(BackupsCommand),
     /// Show which key prefixes use the most space
     #[command(after_help = examples::TOP)]
     Top(commands::top::TopArgs),
@@ -298,8 +299,8 @@ fn parse_and_run(mut words: Vec<OsString>, for_monitoring: bool) -> Exit {
         Err(rejected) => return handle_rejected(&words, rejected, for_monitoring),
     };
     let context = Context::new(GlobalOptions { subcommands: subcommands(), ..cli.global });
-    if context.ui.manner.format == Format::Prometheus && !matches!(cli.command, Some(ProgramCommand::Health(_))) {
-        show(&context.ui, &Failure::usage("only `health` supports -o prometheus").hint("etcdops health -o prometheus"));
+    if let Some(failure) = unsupported_format(context.ui.manner.format, cli.command.as_ref()) {
+        show(&context.ui, &failure);
         return Exit::Usage;
     }
     let result = execute(&context, cli.command.as_ref());
@@ -319,6 +320,19 @@ fn parse_and_run(mut words: Vec<OsString>, for_monitoring: bool) -> Exit {
             }
             failure.exit
         }
+    }
+}
+
+/// The error for an output format that only another command has.
+fn unsupported_format(format: Format, command: Option<&ProgramCommand>) -> Option<Failure> {
+    match format {
+        Format::Prometheus if !matches!(command, Some(ProgramCommand::Health(_))) => {
+            Some(Failure::usage("only `health` supports -o prometheus").hint("etcdops health -o prometheus"))
+        }
+        Format::Yaml if !matches!(command, Some(ProgramCommand::Backups(BackupsCommand::Get(_)))) => {
+            Some(Failure::usage("only `backups get` supports -o yaml").hint("use -o json"))
+        }
+        _ => None,
     }
 }
 

@@ -1,7 +1,9 @@
 //! `etcdops backups list|show|verify|prune|remove|copy|sync|fetch|add|extract|salvage`: the library. It is on this machine; no member is asked for anything.
 
 pub(super) mod add;
+mod changes;
 mod derived;
+mod get;
 pub(super) mod keys;
 mod off_site;
 mod removal;
@@ -21,6 +23,7 @@ use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::backups_view;
 
+pub use get::GetArgs;
 pub(super) use off_site::TransferProgress;
 
 /// The time limit for operations on this machine.
@@ -112,17 +115,7 @@ pub enum BackupsCommand {
         keys: keys::SelectionArgs,
     },
     /// Print the value of a key in a backup
-    Get {
-        /// Key to print
-        #[arg(id = "wanted_key", value_name = "KEY", value_parser = keys::key_parser())]
-        key: String,
-        /// Read this backup (default: the newest)
-        #[arg(long, value_name = "BACKUP")]
-        from: Option<String>,
-        /// Print raw bytes, even on a terminal
-        #[arg(long)]
-        raw: bool,
-    },
+    Get(GetArgs),
     /// List the keys that differ between two backups
     Diff {
         /// Older backup
@@ -211,7 +204,7 @@ pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failu
         BackupsCommand::Fetch { backup } => commands.fetch(backup.as_deref()).await,
         BackupsCommand::Add(args) => commands.add(args).await,
         BackupsCommand::Keys { backup, keys } => commands.keys(backup.as_deref(), keys).await,
-        BackupsCommand::Get { key, from, raw } => commands.get(key, from.as_deref(), *raw).await,
+        BackupsCommand::Get(args) => commands.get(args).await,
         BackupsCommand::Diff { old, new, keys } => commands.diff([old, new], keys).await,
         BackupsCommand::Salvage { path, wal_dir, name } => {
             commands.salvage(path, wal_dir.as_deref(), name.as_deref()).await

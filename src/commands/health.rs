@@ -177,7 +177,7 @@ fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &He
             let when = crate::base::clock::rfc3339(context.now());
             ui.data(&format!("{when}\n{}\n", health_view::health_text(ui, cluster, observed, &health)));
         }
-        Format::Table => {
+        Format::Table | Format::Yaml => {
             let text = health_view::health_text(ui, cluster, observed, &health);
             ui.data(&format!("{text}{}", health_view::notes_text(ui, notes)));
         }

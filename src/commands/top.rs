@@ -7,7 +7,7 @@ use super::backups::keys::{SelectionArgs, open, unreadable};
 use crate::base::draft::{self, FolderDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
-use crate::etcd_files::keys::{DatabasePart, Weight, Weights, weigh};
+use crate::etcd_files::keys::{DatabasePart, SpaceUsage, Weight, Weights, weigh};
 use crate::op::{Call, EtcdOp, To, Unwatched};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -20,6 +20,8 @@ const SCHEMA: &str = "etcdops/top/v1";
 const BOUND: Span = Span::seconds(30);
 /// The file of the cluster's data.
 const FILE: &str = "snapshot.db";
+/// A key that uses this many bytes is listed even in the overview.
+const LARGE_KEY: u64 = 1 << 20;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct TopArgs {
@@ -53,12 +55,12 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         context.ui.status(None);
         weights
     };
-    let of = |name: &str| -> Result<Weights, Failure> {
+    let of = |name: &str| -> Result<SpaceUsage, Failure> {
         let kept = backups::find(&settings.cluster.name, &shelf, name)?;
         let name = &kept.manifest.name;
         weighed(name, &open(&settings.cluster, kept)?).map_err(|damage| unreadable(name, &damage))
     };
-    let weights = match &args.backup {
+    let usage = match &args.backup {
         Some(name) => of(name)?,
         None => {
             let folder = snapshot(context, &settings).await?;
@@ -70,7 +72,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         }
     };
     let before = args.since.as_deref().map(of).transpose()?;
-    show(context, args, &weights, before.as_ref());
+    show(context, args, &usage, before.as_ref().map(|before| &before.prefixes));
     Ok(Exit::Done)
 }
 
@@ -100,9 +102,9 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<FolderDraft,
     Err(failure)
 }
 
-fn show(context: &Context, args: &TopArgs, weights: &Weights, before: Option<&Weights>) {
+fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&Weights>) {
     let ui = &context.ui;
-    let mut rows: Vec<(&Vec<u8>, Weight)> = weights.iter().map(|(prefix, weight)| (prefix, *weight)).collect();
+    let mut rows: Vec<(&Vec<u8>, Weight)> = usage.prefixes.iter().map(|(prefix, weight)| (prefix, *weight)).collect();
     rows.sort_by_key(|(_, weight)| std::cmp::Reverse(weight.total()));
     let growth = |prefix: &Vec<u8>, weight: Weight| {
         let earlier = before?.get(prefix).copied().unwrap_or_default();
@@ -122,7 +124,7 @@ fn show(context: &Context, args: &TopArgs, weights: &Weights, before: Option<&We
                 })
             })
             .collect();
-        ui.json(&json!({ "schema": SCHEMA, "prefixes": rows }));
+        ui.json(&json!({ "schema": SCHEMA, "prefixes": rows, "largest_keys": largest_json(usage) }));
         return;
     }
     let mut columns = vec![
@@ -149,6 +151,10 @@ fn show(context: &Context, args: &TopArgs, weights: &Weights, before: Option<&We
         table.row(cells);
     }
     ui.data(&table.render(ui.paint(), ui.screen.data_columns));
+    let largest = largest_table(args, usage);
+    if !largest.is_empty() {
+        ui.data(&format!("\n{}", largest.render(ui.paint(), ui.screen.data_columns)));
+    }
     let mut all = Weight::default();
     for (_, weight) in rows {
         all += weight;
@@ -159,6 +165,38 @@ fn show(context: &Context, args: &TopArgs, weights: &Weights, before: Option<&We
         text::bytes(all.bytes),
         text::bytes(all.old_bytes)
     ));
+}
+
+fn largest_json(usage: &SpaceUsage) -> Vec<Value> {
+    let row = |(key, weight): &(Vec<u8>, Weight)| {
+        json!({
+            "key": visible_bytes(key),
+            "bytes": weight.bytes,
+            "old_revisions": weight.old,
+            "old_bytes": weight.old_bytes,
+        })
+    };
+    usage.largest_keys.iter().map(row).collect()
+}
+
+fn largest_table(args: &TopArgs, usage: &SpaceUsage) -> Table {
+    let is_overview = args.depth.is_none() && args.keys.prefix.is_none() && args.keys.namespace.is_none();
+    let mut table = Table::new([
+        Column::Name("LARGEST KEYS"),
+        Column::Number("SIZE"),
+        Column::Number("OLD REVISIONS"),
+        Column::Number("OLD SIZE"),
+    ]);
+    let listed = usage.largest_keys.iter().filter(|(_, weight)| !is_overview || weight.total() >= LARGE_KEY);
+    for (key, weight) in listed.take(args.rows) {
+        table.row([
+            visible_bytes(key),
+            text::bytes(weight.bytes),
+            weight.old.to_string(),
+            text::bytes(weight.old_bytes),
+        ]);
+    }
+    table
 }
 
 fn signed(bytes: i128) -> String {

@@ -75,7 +75,7 @@ pub struct GlobalOptions {
     #[arg(long, global = true, value_name = "DURATION")]
     pub timeout: Option<Span>,
 
-    /// Print results as table or json. health also supports nagios and prometheus
+    /// Print results as table or json. health also supports nagios and prometheus, and backups get supports yaml
     #[arg(short, long, global = true, value_name = "FORMAT", value_enum, default_value_t)]
     #[arg(hide_possible_values = true, help_heading = "Output")]
     pub output: Format,

@@ -18,6 +18,7 @@ pub mod json_events;
 pub mod keys;
 pub mod lines;
 pub mod live;
+pub mod object_view;
 mod page;
 pub mod paint;
 pub mod plan_view;
@@ -60,6 +61,8 @@ pub enum Format {
     Nagios,
     /// Metrics for a textfile collector.
     Prometheus,
+    /// A Kubernetes object for `kubectl apply`.
+    Yaml,
 }
 
 /// The amount and form of output.

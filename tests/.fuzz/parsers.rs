@@ -9,18 +9,20 @@ use std::time::{Duration, Instant};
 use etcdops::base::yaml::SourceFile;
 use etcdops::cluster::inventory::Inventory;
 use etcdops::engine::{run, runbook};
+use etcdops::etcd_files::kubernetes::{KeyPath, Value, to_yaml};
 use etcdops::etcd_files::summary::{self, ReadingDepth};
 use etcdops::etcd_files::wal::{Demand, SegmentName, SegmentReader, read_snap};
 use etcdops::etcd_files::{archive, data_dir, file};
 use etcdops::host::systemd::{env_file, unit_file, words};
 use etcdops::transport;
+use etcdops::ui::object_view;
 
 static EMBEDDED: LazyLock<runbook::Catalogue> = LazyLock::new(runbook::Catalogue::embedded);
 
 pub type Parser = fn(&[u8]);
 
 /// All of them by name.
-pub const ALL: [(&str, Parser); 8] = [
+pub const ALL: [(&str, Parser); 9] = [
     ("snapshot", snapshot),
     ("wal", wal),
     ("unit", unit),
@@ -29,6 +31,7 @@ pub const ALL: [(&str, Parser); 8] = [
     ("runbook", runbook),
     ("journal", journal),
     ("answer", answer),
+    ("kubernetes", kubernetes),
 ];
 
 pub fn snapshot(bytes: &[u8]) {
@@ -51,6 +54,14 @@ pub fn wal(bytes: &[u8]) {
     }
     let _ = reader.close();
     let _ = reader.finish();
+}
+
+pub fn kubernetes(bytes: &[u8]) {
+    let _ = KeyPath::parse(bytes);
+    if let Value::Object(object) = Value::parse(bytes) {
+        let _ = object_view::object(&object, 80);
+        let _ = object.manifest().map(|manifest| to_yaml(&manifest));
+    }
 }
 
 pub fn unit(bytes: &[u8]) {

@@ -51,6 +51,10 @@ const ANSWER: &str = "show\0FragmentPath=/lib/systemd/system/etcd.service\nDropI
     copy\x002026-11-20-1304-k3f9 no 100 1700000000 -\n/var/lib/etcd.etcdops-2026-11-20-1304-k3f9.old\n\0\
     log\x002026-01-01T00:00:00+00:00 h etcd[1]: {\"level\":\"info\",\"msg\":\"x\"}\n\0now\x001700000000\0";
 
+/// The ConfigMap `conf` with `a: b`, as kube-apiserver stores it.
+const CONFIG_MAP: &[u8] =
+    b"k8s\0\x0a\x0f\x0a\x02v1\x12\x09ConfigMap\x12\x10\x0a\x06\x0a\x04conf\x12\x06\x0a\x01a\x12\x01b";
+
 const UNIT: &str = "[Service]\nEnvironment=\"ETCD_NAME=a b\" X=1\nEnvironmentFile=-/etc/default/etcd\nExecStart=/usr/bin/etcd \\\n  --name $ETCD_NAME\n";
 const ENVIRONMENT: &str = "ETCD_NAME='a b'\n# x\nETCD_DATA_DIR=\"/var/lib/etcd\"\\\n\n";
 
@@ -82,6 +86,7 @@ fn changed_files_are_refused_without_a_panic() {
         ("runbook", read("runbooks/restart.yaml")),
         ("journal", read("tests/released/journal.jsonl")),
         ("answer", ANSWER.into()),
+        ("kubernetes", CONFIG_MAP.into()),
     ];
     let mut dice = Dice(7);
     for ((name, parse), (seed_of, seed)) in all::ALL.iter().zip(&seeds) {

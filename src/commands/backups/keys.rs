@@ -1,17 +1,16 @@
-//! `etcdops backups keys|get|diff`: single keys of backups, read without any etcd.
+//! `etcdops backups keys|diff`: single keys of backups, read without any etcd.
 
 use std::cell::RefCell;
-use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use serde_json::json;
 
 use super::BackupCommands;
-use crate::base::printable::shown_bytes;
+use super::changes::ResourceChanges;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::keys::{
-    DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted, value_of,
+    DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted,
 };
 use crate::etcd_files::{Damage, StoredBackup};
 use crate::procedures::backup::store::Library;
@@ -20,7 +19,7 @@ use crate::ui::Ui;
 use crate::ui::text::{self, visible_bytes};
 
 /// The schema of `backups keys -o json`.
-const KEYS: &str = "etcdops/keys/v1";
+pub(super) const KEYS: &str = "etcdops/keys/v1";
 const DIFFERENCE: &str = "etcdops/key-difference/v1";
 /// The number of lines that are printed at once.
 const AT_ONCE: usize = 1000;
@@ -152,30 +151,6 @@ impl BackupCommands<'_> {
         Ok(Exit::Done)
     }
 
-    /// Prints the value as it is, unless a terminal would interpret it.
-    pub(super) async fn get(&self, key: &str, name: Option<&str>, raw: bool) -> Result<Exit, Failure> {
-        let found = self.shelf().await?;
-        let kept = self.find(&found, name)?;
-        let name = kept.manifest.name.as_str();
-        let ui = &self.context.ui;
-        let source = open(&self.settings.cluster, kept)?;
-        ui.status(Some(&format!("Reading {name}")));
-        let value = value_of(&source, &shown_bytes(key)).map_err(|damage| unreadable(name, &damage))?;
-        ui.status(None);
-        let Some(value) = value else {
-            return Err(Failure::refused(format!("key {key} not found in backup {name}"))
-                .hint(format!("etcdops backups keys {name}")));
-        };
-        if ui.is_json() {
-            ui.json(&json!({ "schema": KEYS, "backup": name, "key": key, "value": visible_bytes(&value) }));
-        } else if raw || !std::io::stdout().is_terminal() {
-            ui.raw(&value);
-        } else {
-            ui.data(&visible_bytes(&value));
-        }
-        Ok(Exit::Done)
-    }
-
     pub(super) async fn diff(&self, names: [&str; 2], selection: &SelectionArgs) -> Result<Exit, Failure> {
         let found = self.shelf().await?;
         let old = self.find(&found, Some(names[0]))?;
@@ -187,6 +162,8 @@ impl BackupCommands<'_> {
         let damaged = |damage: Damage| unreadable(&both, &damage);
         let (mut counts, mut by_kind) = ([0; KINDS.len()], Sorter::default());
         let mut lines = Lines::new(|lines| ui.data(lines));
+        // A program that reads the list gets every key.
+        let mut resources = ResourceChanges::new(ui.shows_data() && selection.prefix.is_none() && !ui.manner.quiet);
         let compared = difference(&one, &other, &selection.selection(), |change, key| {
             let kind = KINDS.iter().position(|(kind, ..)| *kind == change).unwrap_or_default();
             counts[kind] += 1;
@@ -194,7 +171,9 @@ impl BackupCommands<'_> {
                 let marked = [&[u8::try_from(kind).unwrap_or_default()], key].concat();
                 return by_kind.push(&marked, Mark::default()).map_err(|error| unsorted(&error));
             }
-            lines.push(format!("{} {}", KINDS[kind].2, readable(key)));
+            if resources.count(key, kind) {
+                lines.push(format!("{} {}", KINDS[kind].2, readable(key)));
+            }
             Ok(())
         });
         ui.status(None);
@@ -207,7 +186,9 @@ impl BackupCommands<'_> {
             return Ok(Exit::Done);
         }
         let [added, changed, removed] = counts;
+        resources.show(ui);
         ui.say(&format!("{added} added, {changed} changed, {removed} removed."));
+        resources.show_hint(ui);
         Ok(Exit::Done)
     }
 }

@@ -51,7 +51,7 @@ pub(super) async fn run(context: &Context, try_write: bool) -> Result<Exit, Fail
     let ui = &context.ui;
     let format = ui.manner.format;
     match format {
-        Format::Table => ui.data(&fleet_view::text(ui, &rows)),
+        Format::Table | Format::Yaml => ui.data(&fleet_view::text(ui, &rows)),
         Format::Json => fleet_view::json(ui, &rows),
         Format::Nagios => {
             let codes: Vec<u8> = rows.iter().map(|row| nagios(&row.health)).collect();

@@ -28,7 +28,7 @@ pub use selection::{Selection, namespace_of};
 pub use sorter::{Mark, Sorted, Sorter};
 pub use stored::DatabasePart;
 pub use values::KeyValues;
-pub use weight::{Weight, Weights, weigh};
+pub use weight::{SpaceUsage, Weight, Weights, weigh};
 
 /// A key with its history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -84,7 +84,7 @@ fn a_difference_compares_values_not_revisions() {
 
 #[test]
 fn the_size_of_a_prefix_includes_its_history() {
-    let weights = weigh(&database(OLD), &Selection::default(), 1).unwrap();
+    let weights = weigh(&database(OLD), &Selection::default(), 1).unwrap().prefixes;
     let below = weights[&b"/a/"[..]];
     assert_eq!((below.keys, below.old, weights[&b"/b/"[..]].keys), (3, 2, 1));
     assert!(below.bytes > 3 * 17 && below.old_bytes > 0);

@@ -1,5 +1,6 @@
-//! Measures how much space each prefix takes in a database.
+//! Measures how much space each prefix and the largest keys take in a database.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
@@ -9,8 +10,10 @@ use crate::etcd_files::source::ReadAt;
 
 /// The most prefixes that are counted separately. Further ones are counted together.
 const MAX_PREFIXES: usize = 100_000;
+/// The number of single keys that are kept.
+const LARGEST: usize = 10;
 
-/// The size of one prefix.
+/// The size of one prefix or key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Weight {
     pub keys: u64,
@@ -39,9 +42,18 @@ impl AddAssign for Weight {
 /// By prefix.
 pub type Weights = BTreeMap<Vec<u8>, Weight>;
 
+/// What uses the space of a database.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SpaceUsage {
+    pub prefixes: Weights,
+    /// The keys that use the most space with their old revisions, largest first.
+    pub largest_keys: Vec<(Vec<u8>, Weight)>,
+}
+
 /// Adds up the entries of a database. `depth`: the number of parts of a key, each ended by `/`, that are its prefix.
-pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, depth: usize) -> Result<Weights, Damage> {
+pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, depth: usize) -> Result<SpaceUsage, Damage> {
     let mut weights = Weights::new();
+    let mut largest_keys: Vec<(Vec<u8>, Weight)> = Vec::new();
     for known in Keys::read(source, selection)? {
         let known = known?;
         let new = Weight {
@@ -58,8 +70,13 @@ pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, depth: usize
                 *weights.entry(prefix.to_vec()).or_default() += new;
             }
         }
+        if largest_keys.get(LARGEST - 1).is_none_or(|(_, smallest)| smallest.total() < new.total()) {
+            largest_keys.push((known.key, new));
+            largest_keys.sort_by_key(|(_, weight)| Reverse(weight.total()));
+            largest_keys.truncate(LARGEST);
+        }
     }
-    Ok(weights)
+    Ok(SpaceUsage { prefixes: weights, largest_keys })
 }
 
 /// A slash at the beginning does not end a part.

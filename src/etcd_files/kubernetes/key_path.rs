@@ -1,6 +1,7 @@
 //! The parts of the key under which kube-apiserver stores an object.
 
-const REGISTRY: &str = "/registry/";
+/// The prefix of all keys of kube-apiserver.
+pub const REGISTRY: &str = "/registry/";
 
 /// The resources that are not stored under their own name, each with its path.
 const IRREGULAR: [(&str, &str); 6] = [

@@ -4,16 +4,21 @@
 
 mod detect;
 mod key_path;
+mod lookup;
+mod manifest;
 mod message;
 mod metadata;
 mod object;
 mod value;
+mod yaml;
 
 #[cfg(test)]
 mod tests;
 
 pub use detect::has_kubernetes;
-pub use key_path::KeyPath;
+pub use key_path::{KeyPath, REGISTRY};
+pub use lookup::{Likeness, ObjectName};
 pub use metadata::{Metadata, OwnerReference};
 pub use object::{ClaimReference, CustomResource, Object};
 pub use value::{Encryption, Value};
+pub use yaml::to_yaml;

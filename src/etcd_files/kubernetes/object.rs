@@ -131,6 +131,11 @@ impl Object {
         })
     }
 
+    /// The reclaim policy of a PersistentVolume, such as `Retain` or `Delete`.
+    pub fn reclaim_policy(&self) -> Option<String> {
+        Some(self.spec_of("", "PersistentVolume")?.text((5, "persistentVolumeReclaimPolicy")))
+    }
+
     /// What a CustomResourceDefinition defines.
     pub fn custom_resource(&self) -> Option<CustomResource> {
         let spec = self.spec_of("apiextensions.k8s.io", "CustomResourceDefinition")?;

@@ -101,6 +101,26 @@ fn volumes_claims_and_definitions_name_their_counterparts() {
 }
 
 #[test]
+fn a_manifest_keeps_the_data_and_drops_what_the_server_assigned() {
+    let entry = |field, key: &str, value: &[u8]| nested(field, &[bytes(1, key), bytes(2, value)]);
+    let manifest = |kind, fields: &[Vec<u8>]| {
+        Object::parse(&stored("v1", kind, &[full_metadata(), fields.concat()])).unwrap().manifest()
+    };
+    let metadata = json!({"name": "web-1", "namespace": "shop", "labels": {"app": "web"}, "annotations": {"note": ""}});
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": "Opaque", "data": {"a": "/w=="},
+    });
+    assert_eq!(manifest("Secret", &[entry(2, "a", b"\xff"), bytes(3, "Opaque")]), Some(secret));
+    let config_map = json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata,
+        "immutable": true, "data": {"a": "yes"}, "binaryData": {"b": "/w==", "c": "AA=="},
+    });
+    let fields = [entry(2, "a", b"yes"), entry(2, "b", b"\xff"), entry(3, "c", b"\0"), number(4, 1)];
+    assert_eq!(manifest("ConfigMap", &fields), Some(config_map));
+    assert_eq!(manifest("Pod", &[]), None);
+}
+
+#[test]
 fn an_encrypted_value_names_its_key() {
     for (prefix, provider, key_name) in [
         ("aescbc:v1:key1", "aescbc", "key1"),
@@ -146,6 +166,7 @@ fn read_everything(value: &[u8]) {
     if let Value::Object(object) = Value::parse(value) {
         let _service = (object.cluster_ips(), object.node_ports(), object.health_check_node_port());
         let _references = (object.volume_name(), object.claim_reference(), object.custom_resource());
+        let _content = (object.data_sizes(), object.manifest().map(|manifest| to_yaml(&manifest)));
     }
 }
 

@@ -1,1 +1,3 @@
 //! Tests with real clients of etcd on loopback. They run in `make test-pods`.
+
+mod values;
