@@ -139,7 +139,9 @@ impl Entry<'_> {
     }
 
     fn decode_hint(&self) -> String {
-        format!("read all fields with github.com/etcd-io/auger: {} | auger decode", self.command("backups get"))
+        // auger lacks the schemas of CRDs and APIServices, but it passes their JSON through.
+        let decode = if self.value.starts_with(b"{") { "auger decode -o json" } else { "auger decode" };
+        format!("read all fields with github.com/etcd-io/auger: {} | {decode}", self.command("backups get"))
     }
 
     fn restore_hint(&self) -> String {

@@ -91,6 +91,7 @@ fn objects_are_readable_and_kubectl_applies_their_yaml() {
 
     let objects = ["configmap/conf", "secret/token", "widget/pg"];
     let originals = objects.map(|object| live(&kubernetes, object));
+    assert_eq!(originals[2]["spec"]["strings"], json!(STRINGS));
     kubernetes.kubectl(&[&["delete", "-n", "shop"][..], &objects[..]].concat());
     for (object, original) in objects.into_iter().zip(originals) {
         let yaml = cli.run(["backups", "get", object, "--namespace", "shop", "-o", "yaml"]).code(0).stdout;
