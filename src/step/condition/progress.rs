@@ -152,7 +152,11 @@ impl Watch<'_> {
         let Some(observed) = logged.as_ref().and_then(|_| self.observed()) else {
             return (ending, logged);
         };
-        let logged = explain::specific_cause(unit, observed.is_new_on(host));
+        let mut logged = explain::specific_cause(unit, observed.is_new_on(host));
+        // The only member has no peer to get its data from.
+        if let Some(cause) = logged.as_mut().filter(|cause| cause.reason.is_lost() && observed.members.len() == 1) {
+            cause.hint = etcdops("recover").into();
+        }
         let in_cluster = || Case::ask(self.site.cluster, observed, (host, unit), self.watched).cause();
         match unit.could_not_join().then(in_cluster).flatten() {
             Some(found) if logged.as_ref() != Some(&found) => {

@@ -196,6 +196,8 @@ fn remedy(
                 Hint::when("Once the other members have quorum", why.hint)
             }
             ClusterVerdict::NoQuorum if why.reason.is_lost() => etcdops("recover").into(),
+            // A crash loop does not prove that quorum is lost, but the only voter has no peer to get its data from.
+            ClusterVerdict::Unknown if why.reason.is_lost() && quorum.voters == 1 => etcdops("recover").into(),
             _ => lost_host::without_refused_replacement(evidence, seen, why.hint),
         };
     }
@@ -252,6 +254,9 @@ fn remedy(
             _ => etcdops("recover").into(),
         },
         Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Shell) => match &seen.host {
+            Some(_) if quorum.voters == 1 && verdict == ClusterVerdict::Unknown => {
+                Hint::from(start).line(if_host_is_lost(etcdops("recover")))
+            }
             Some(_) => Hint::from(start).line(if_host_is_lost(replace)),
             None => Hint::text("Start etcd on the member's host.")
                 .line(if_host_is_lost(replace.arg("--host").placeholder("HOST"))),

@@ -281,6 +281,18 @@ fn the_sick_are_explained_from_their_unit() {
 }
 
 #[test]
+fn the_only_member_is_recovered_and_never_replaced() {
+    let log = ["panic: assertion failed: Page expected to be: 8, but self identifies as 0"];
+    let crash_loop = ServiceSeen { sub: "auto-restart".to_owned(), ..service("activating", &log) };
+    for unit in [service("failed", &log), crash_loop] {
+        let mut evidence = evidence(false, vec![refused(1)]);
+        evidence.services.insert("h1".to_owned(), Ok(unit));
+        let said = hints(&judge(&evidence));
+        assert!(said.contains("etcdops recover") && !said.contains("replace-member"), "{said}");
+    }
+}
+
+#[test]
 fn lag_degrades_and_warnings_do_not() {
     let mut behind = row(2);
     behind.raft_applied_index = Some(1000);
