@@ -1,7 +1,9 @@
 //! The playground with real etcd processes on loopback.
 
+mod clients;
 mod corrupt;
 mod lost;
+mod raised;
 mod recovery;
 
 use std::fs;
