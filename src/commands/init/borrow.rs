@@ -46,7 +46,7 @@ pub(super) async fn certificates(
         let seen = see(&Look::on_host(host, op), &cluster, &transport, HOST_LOOK_BOUND).await;
         seen.read::<FilePart>().ok().map(|part| part.bytes.clone()).filter(|bytes| !bytes.is_empty())
     };
-    let Some(files) = client_files(&service.settings, read).await else {
+    let Some(files) = client_files(&service.settings, &service.config.variables, read).await else {
         return Ok(false);
     };
     let folder = free_directory(&folders::config().join("pki"), &safe_name(&draft.name), &files);
@@ -75,23 +75,37 @@ struct ClientFile {
 }
 
 /// Reads the CA, and a client certificate with its key. `None` if a file that etcd requires is not found.
+///
+/// `variables` is the environment of etcd's unit, in which kubespray also configures etcdctl.
 async fn client_files(
     settings: &BTreeMap<String, Setting>,
+    variables: &BTreeMap<String, String>,
     read: impl AsyncFn(&str) -> Option<Vec<u8>>,
 ) -> Option<Vec<ClientFile>> {
     let file = async |name, source: String| Some(ClientFile { name, content: read(&source).await?, source });
-    let ca_path = tls_file(settings, "", "trusted-ca-file").or_else(|| tls_file(settings, "", "ca-file"))?;
-    let ca = file(CA, ca_path.to_owned()).await?;
-    let trusted = all(&String::from_utf8_lossy(&ca.content));
+    let variable = |names: [&str; 2]| {
+        names.iter().filter_map(|name| variables.get(*name)).find(|path| path.starts_with('/')).cloned()
+    };
+    let of_clients = tls_file(settings, "", "trusted-ca-file").or_else(|| tls_file(settings, "", "ca-file"));
+    let mut authorities = Vec::new();
+    for path in variable(["ETCDCTL_CACERT", "ETCDCTL_CA_FILE"]).into_iter().chain(of_clients.map(str::to_owned)) {
+        authorities.extend(file(CA, path).await);
+    }
+    // etcdctl's CA verifies the server, and etcd's own CA verifies the clients.
+    let trusted = all(&String::from_utf8_lossy(&authorities.last()?.content));
+    let directory = Path::new(&authorities.last()?.source).parent()?.to_owned();
+    let ca = authorities.into_iter().next()?;
     let is_trusted = |certificate: &ClientFile| {
         let chain = String::from_utf8_lossy(&certificate.content);
         trusted.iter().any(|authority| chains_to(&chain, authority, &[]))
     };
     // etcd asks for a client certificate as soon as it has a trusted CA, even without `client-cert-auth`.
-    for stem in CLIENT_CERTIFICATES {
-        let stem = Path::new(ca_path).parent()?.join(stem).display().to_string();
-        if let Some(certificate) = file(CERTIFICATE, format!("{stem}.crt")).await.filter(is_trusted)
-            && let Some(key) = file(KEY, format!("{stem}.key")).await
+    let of_etcdctl = variable(["ETCDCTL_CERT", "ETCDCTL_CERT_FILE"]).zip(variable(["ETCDCTL_KEY", "ETCDCTL_KEY_FILE"]));
+    let stems = CLIENT_CERTIFICATES.map(|stem| directory.join(stem).display().to_string());
+    let usual = stems.map(|stem| (format!("{stem}.crt"), format!("{stem}.key")));
+    for (certificate, key) in of_etcdctl.into_iter().chain(usual) {
+        if let Some(certificate) = file(CERTIFICATE, certificate).await.filter(is_trusted)
+            && let Some(key) = file(KEY, key).await
         {
             return Some(vec![ca, certificate, key]);
         }
@@ -129,7 +143,7 @@ mod tests {
         (ca.certificate, client.unwrap().certificate)
     }
 
-    /// The paths that are copied from a host with these settings and files.
+    /// The paths that are copied from a host with these settings or variables, and these files.
     async fn copied(settings: &[(&str, &str)], files: &[(&str, &str)]) -> Option<Vec<String>> {
         let setting = |(key, value): &(&str, &str)| {
             ((*key).to_owned(), Setting { value: (*value).to_owned(), from: SettingFrom::Flag })
@@ -137,7 +151,8 @@ mod tests {
         let read = async |path: &str| {
             files.iter().find(|(known, _)| *known == path).map(|(_, content)| content.as_bytes().to_vec())
         };
-        let found = client_files(&settings.iter().map(setting).collect(), read).await?;
+        let variables = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let found = client_files(&settings.iter().map(setting).collect(), &variables, read).await?;
         Some(found.into_iter().map(|file| file.source).collect())
     }
 
@@ -152,6 +167,26 @@ mod tests {
             [("/tls/server-ca.crt", ca.as_str()), ("/tls/client.crt", client.as_str()), ("/tls/client.key", "key")];
         assert_eq!(copied(&settings, &files).await.unwrap(), files.map(|(path, _)| path));
         assert_eq!(copied(&settings, &files[..2]).await, None);
+    }
+
+    #[tokio::test]
+    async fn the_files_of_etcdctl_are_found_in_the_environment_as_kubespray_writes_it() {
+        let (ca, client) = ca_and_client();
+        let settings = [
+            ("trusted-ca-file", "/ssl/ca.pem"),
+            ("client-cert-auth", "true"),
+            ("ETCDCTL_CACERT", "/ssl/ca.pem"),
+            ("ETCDCTL_CERT", "/ssl/admin-etcd1.pem"),
+            ("ETCDCTL_KEY", "/ssl/admin-etcd1-key.pem"),
+        ];
+        let files = [
+            ("/ssl/ca.pem", ca.as_str()),
+            ("/ssl/admin-etcd1.pem", client.as_str()),
+            ("/ssl/admin-etcd1-key.pem", "key"),
+        ];
+        assert_eq!(copied(&settings, &files).await.unwrap(), files.map(|(path, _)| path));
+        assert_eq!(copied(&settings[2..], &files).await.unwrap(), files.map(|(path, _)| path));
+        assert_eq!(copied(&settings[..2], &files).await, None);
     }
 
     #[tokio::test]
