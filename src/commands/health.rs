@@ -130,7 +130,7 @@ async fn once(
 /// The notes about a cluster of the inventory. The playground is temporary and needs none.
 fn advice(settings: &Settings, evidence: &Evidence, health: &Health, rounds: &Rounds) -> Vec<Note> {
     let cluster = &settings.cluster;
-    if settings.file.is_none() || cluster.name == PLAYGROUND {
+    if !settings.knows_hosts || cluster.name == PLAYGROUND {
         return Vec::new();
     }
     let single = notes::single_member(cluster, &evidence.observed, health, &unfenced::hosts(&cluster.name));

@@ -2,6 +2,7 @@
 
 mod ask;
 mod borrow;
+mod control_plane;
 mod draft;
 mod hosts;
 mod problems;
@@ -10,7 +11,7 @@ mod start;
 mod write;
 
 use self::ask::Questions;
-use self::draft::{ClusterDraft, common_name};
+use self::draft::{ClusterDraft, HostLine, common_name};
 use self::hosts::FoundHost;
 use super::health;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
@@ -61,8 +62,13 @@ fn refused(why: String) -> Failure {
 pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
     let place = write::InventoryFile::of(context, args.yes)?;
     let questions = Questions::new(context, args);
-    let (mut draft, secrets, host) = start::begin(context, args).await?;
-    let observed = reach::members(context, args, &mut draft, &secrets, host).await?;
+    let (mut draft, secrets, observed) = if let Some(node) = Box::pin(control_plane::begin(context, args)).await? {
+        node
+    } else {
+        let (mut draft, secrets, host) = start::begin(context, args).await?;
+        let observed = reach::members(context, args, &mut draft, &secrets, host).await?;
+        (draft, secrets, observed)
+    };
     let policy = UrlPolicy::of(&draft.cluster().map_err(refused)?);
     draft.take_advertised_endpoints(&observed, &policy);
     set_name(context, &mut draft, &observed, &place);
@@ -85,9 +91,13 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
         found.extend(hosts::find(&mut draft, &secrets, &Observed::default(), &spares).await?);
     }
     draft.hosts = hosts::lines(&found, &draft.units, &policy);
+    let local = draft.local.as_ref().map(|local| local.name.clone());
+    if let Some(name) = local.clone().filter(|name| draft.hosts.iter().all(|host| host.name != *name)) {
+        draft.hosts.insert(0, HostLine { name, ..HostLine::default() });
+    }
     draft.comments = problems::of_ssh(&found).iter().map(problems::SharedFailure::text).collect();
     draft.cluster().map_err(refused)?;
-    show(context, &found);
+    show(context, &found, local.as_deref());
     let text = place.text(&draft)?;
     context.ui.data(&format!("\n{text}"));
     confirm_yes_no(context, place.question(&draft), Vec::new(), args.yes, "nothing was written").await?;
@@ -102,6 +112,8 @@ fn set_name(context: &Context, draft: &mut ClusterDraft, observed: &Observed, pl
     if context.global.cluster.is_none() {
         let names: Vec<String> = members.map(|member| member.name.clone()).collect();
         let found = draft.discovery.as_ref().and_then(|found| found.name.clone());
+        // The backups that were taken on this node without an inventory stay with their cluster.
+        let found = found.or_else(|| draft.local.as_ref().map(|_| draft.name.clone()));
         let name = found.or_else(|| common_name(&names)).unwrap_or_else(|| FALLBACK_NAME.to_owned());
         draft.name = place.free_name(name);
     }
@@ -146,7 +158,7 @@ async fn ask_for_spares(questions: &Questions<'_>) -> Result<Option<Vec<String>>
 }
 
 /// What was found, and what was not.
-fn show(context: &Context, found: &[FoundHost]) {
+fn show(context: &Context, found: &[FoundHost], local: Option<&str>) {
     let mut table = Table::new([
         Column::Name("HOST"),
         Column::Name("MEMBER"),
@@ -174,6 +186,7 @@ fn show(context: &Context, found: &[FoundHost]) {
             Cell::new(&one.name),
             Cell::new(member),
             match &one.ssh {
+                Ok(_) if local == Some(one.name.as_str()) => Cell::toned("local", Tone::Good),
                 Ok(_) => Cell::toned("yes", Tone::Good),
                 Err(_) => Cell::toned("no", Tone::Bad),
             },

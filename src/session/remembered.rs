@@ -123,5 +123,5 @@ pub(crate) fn is_explained(
     lost: &Lost,
 ) -> bool {
     // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
-    settings.file.is_none() || explained::is_explained(context, seen, before, lost)
+    !settings.knows_hosts || explained::is_explained(context, seen, before, lost)
 }

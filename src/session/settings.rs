@@ -143,6 +143,7 @@ pub const DEFAULT_LOOK: Span = Span::seconds(10);
 const LONGEST_DISCOVERY: Duration = Duration::from_secs(5);
 
 mod choose;
+pub mod control_plane;
 mod credentials;
 mod env_precedence;
 mod inventory_trust;
@@ -161,6 +162,8 @@ pub struct Settings {
     pub origins: Origins,
     /// The inventory with the cluster; none: it comes from flags or variables.
     pub file: Option<String>,
+    /// The hosts come from an inventory or from this control-plane node. Otherwise they are guessed from endpoints.
+    pub knows_hosts: bool,
     /// `--timeout` or its variable.
     pub timeout: Option<Span>,
     pub password: PasswordSource,
@@ -222,6 +225,7 @@ pub(crate) async fn resolve_in(
     let password = credentials::source(inputs, &mut entry)?;
     entry.config.backups.store.get_or_insert_with(|| surroundings.backups.clone());
     Ok(Settings {
+        knows_hosts: !entry.file.is_empty() || !entry.listed.is_empty(),
         file: (!entry.file.is_empty()).then_some(entry.file),
         keep_runs: entry.keep_runs,
         want_members: entry.want_members,
@@ -282,9 +286,14 @@ impl Context {
         let loaded = load(&self.global, &surroundings)?;
         let mut global = self.global.clone();
         if global.cluster.is_none() && global.endpoints.is_empty() && global.discovery_srv.is_none() {
-            match loaded.inventory.cluster(&cluster.name) {
-                Some(_) => global.cluster = Some(cluster.name.clone()),
-                None => global.endpoints.clone_from(&cluster.endpoints),
+            let is_of_this_node = || {
+                let has_name = loaded.file.is_none() && cluster.name == control_plane::NAME;
+                has_name && matches!(surroundings.control_plane(), Ok(Some(_)))
+            };
+            if loaded.inventory.cluster(&cluster.name).is_some() || is_of_this_node() {
+                global.cluster = Some(cluster.name.clone());
+            } else {
+                global.endpoints.clone_from(&cluster.endpoints);
             }
         }
         let mut settings = resolve_in(&global, &surroundings, &loaded).await?;

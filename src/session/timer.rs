@@ -185,7 +185,7 @@ fn job(
     let flags = GlobalOptions {
         config: path(settings.file.as_deref().map(Path::new))?,
         // The library and the records are found by this name.
-        cluster: (settings.file.is_some() || global.cluster.is_some()).then(|| settings.cluster.name.clone()),
+        cluster: (settings.knows_hosts || global.cluster.is_some()).then(|| settings.cluster.name.clone()),
         cacert: path(global.cacert.as_deref())?,
         cert: path(global.cert.as_deref())?,
         key: path(global.key.as_deref())?,

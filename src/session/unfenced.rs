@@ -131,7 +131,7 @@ pub(crate) fn problems(settings: &Settings, observed: &Observed, left: &[LeftOnH
     if open != before {
         write(cluster, &open);
     }
-    if settings.file.is_some() {
+    if settings.knows_hosts {
         open.retain(|host, _| settings.cluster.host(host).is_some());
     }
     warnings(&open, observed)

@@ -189,6 +189,7 @@ clusters:
             cluster: entry.config,
             origins: entry.origins,
             file: Some(entry.file),
+            knows_hosts: true,
             timeout: Some(Span::seconds(3)),
             password: PasswordSource::Known(
                 Secret::new("hunter2".into()),

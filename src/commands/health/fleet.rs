@@ -14,7 +14,7 @@ use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::verdict::{ClusterVerdict, Health, Quorum};
 use crate::procedures::health::writes::Writes;
-use crate::session::settings::{GlobalOptions, Loaded, Surroundings, load, resolve_in};
+use crate::session::settings::{GlobalOptions, Loaded, Surroundings, control_plane, load, resolve_in};
 use crate::session::{Context, Exit, Failure};
 use crate::transport::process;
 use crate::ui::Format;
@@ -33,7 +33,7 @@ pub(super) async fn run(context: &Context, try_write: bool) -> Result<Exit, Fail
     }
     let surroundings = context.surroundings();
     let loaded = load(global, &surroundings)?;
-    let names = names(&loaded)?;
+    let names = names(&loaded, &surroundings)?;
     // Three members of each of a hundred clusters take more connections than a shell allows by default.
     process::allow_many_files();
     let turns = Semaphore::new(AT_ONCE);
@@ -66,12 +66,13 @@ pub(super) async fn run(context: &Context, try_write: bool) -> Result<Exit, Fail
 }
 
 /// The clusters of the file; the playground only if there is no other.
-fn names(loaded: &Loaded) -> Result<Vec<&str>, Failure> {
+fn names<'a>(loaded: &'a Loaded, surroundings: &Surroundings) -> Result<Vec<&'a str>, Failure> {
     let all = loaded.inventory.names();
     let own: Vec<&str> = all.iter().copied().filter(|name| *name != PLAYGROUND).collect();
     match (own.is_empty(), all.is_empty()) {
         (false, _) => Ok(own),
         (true, false) => Ok(all),
+        (true, true) if surroundings.control_plane()?.is_some() => Ok(vec![control_plane::NAME]),
         (true, true) => Err(Failure::usage("no cluster is configured").hint("etcdops init")),
     }
 }

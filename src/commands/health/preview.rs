@@ -53,8 +53,7 @@ impl<'a> Preview<'a> {
         if !self.has_verdict.get() {
             let cluster = &self.settings.cluster;
             let evidence = observe_with_evidence(cluster, transport, Span(LATE * 2), Depth::Brief).await;
-            let around =
-                Circumstances { now: self.context.now(), inventory: self.settings.file.is_some(), voters: None };
+            let around = Circumstances { now: self.context.now(), inventory: self.settings.knows_hosts, voters: None };
             // The causes are not known yet, so no hint is shown.
             let health = Health { report: Report::default(), ..verdict(&evidence, cluster, around) };
             if !self.has_verdict.get() && health.verdict == ClusterVerdict::Degraded {

@@ -69,7 +69,7 @@ pub(super) async fn examine(
     };
     let recent = rounds.inspected.take().filter(|(at, _)| at.elapsed() < INSPECT_EVERY);
     let request = Request {
-        inventory: settings.file.is_some(),
+        inventory: settings.knows_hosts,
         no_hosts: (!asked).then_some("--all"),
         inspected: recent.as_ref().map_or(&[][..], |(_, hosts)| hosts),
         deep: mode == Mode::Deep,
@@ -151,7 +151,7 @@ fn hosts_by_suspicion(settings: &Settings, asked: bool, verbose: bool) -> (Vec<&
     let cluster = &settings.cluster;
     let mut visited = visited_hosts::hosts(&cluster.name);
     visited.extend(unfenced::hosts(&cluster.name));
-    let hosts = cluster.hosts.iter().filter(|_| asked && settings.file.is_some());
+    let hosts = cluster.hosts.iter().filter(|_| asked && settings.knows_hosts);
     hosts.partition(|host| verbose || visited.contains(&host.name))
 }
 

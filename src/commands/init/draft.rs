@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use crate::base::yaml::SourceFile;
-use crate::cluster::host::{AuthUser, ClusterConfig, Discovery, TlsFiles};
+use crate::cluster::host::{AuthUser, Become, ClusterConfig, Discovery, TlsFiles};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::inventory::{Inventory, Origin};
 use crate::cluster::observed::Observed;
@@ -35,8 +35,17 @@ pub(super) struct ClusterDraft {
     /// Those of hosts with another one, by the names under which ssh knows them.
     pub(super) units: BTreeMap<String, String>,
     pub(super) hosts: Vec<HostLine>,
+    /// The host that is this machine.
+    pub(super) local: Option<LocalHost>,
     /// Problems that were found, written as comments.
     pub(super) comments: Vec<String>,
+}
+
+/// A host that is reached without SSH.
+#[derive(Clone, Debug)]
+pub(super) struct LocalHost {
+    pub(super) name: String,
+    pub(super) elevate: Become,
 }
 
 /// A host with keys of its own.
@@ -97,7 +106,13 @@ impl ClusterDraft {
             out.push_str("    hosts:\n");
         }
         for host in &self.hosts {
-            let keys = host.keys.iter().map(|(key, value)| format!("{key}: {}", scalar(value)));
+            let local = self.local.as_ref().filter(|local| local.name == host.name);
+            let shell = local.map(|local| match local.elevate {
+                Become::None => "ssh: {local: true}".to_owned(),
+                Become::Sudo => "ssh: {local: true, become: sudo}".to_owned(),
+            });
+            let keys = host.keys.iter().filter(|(key, _)| local.is_none() || *key != "ssh");
+            let keys = shell.into_iter().chain(keys.map(|(key, value)| format!("{key}: {}", scalar(value))));
             let unit = host.unit.iter().map(|unit| format!("service: {{unit: {}}}", scalar(unit)));
             let keys: Vec<String> = keys.chain(unit).collect();
             let unsure = host.unsure.as_ref();
@@ -204,6 +219,25 @@ mod tests {
         assert_eq!(cluster.host("etcd-9").unwrap().peer_url.as_deref(), Some("https://etcd-9:2380"));
         assert_eq!(cluster.host("etcd-1").unwrap().service.unit, "etcd3");
         assert_eq!(cluster.host("etcd-9").unwrap().service.unit, "etcd-events");
+    }
+
+    #[test]
+    fn this_machine_is_written_as_a_local_host() {
+        let draft = ClusterDraft {
+            name: "kubernetes".to_owned(),
+            endpoints: vec!["https://10.0.0.1:2379".to_owned()],
+            ssh_user: Some("ops".to_owned()),
+            local: Some(LocalHost { name: "cp".to_owned(), elevate: Become::None }),
+            hosts: vec![HostLine {
+                name: "cp".to_owned(),
+                keys: vec![("ssh", "cp".to_owned())],
+                ..HostLine::default()
+            }],
+            ..ClusterDraft::default()
+        };
+        let cluster = draft.cluster().unwrap();
+        let host = cluster.host("cp").unwrap();
+        assert_eq!((&host.shell, host.elevate), (&crate::cluster::host::Shell::Local, Become::None));
     }
 
     #[test]

@@ -46,21 +46,24 @@ pub(super) async fn begin(
     for note in &settings.notes {
         context.ui.say(note);
     }
-    let cluster = settings.cluster;
+    Ok((draft_of(settings.cluster, args), secrets, host))
+}
+
+/// The draft of a cluster as flags and variables describe it.
+pub(super) fn draft_of(cluster: ClusterConfig, args: &InitArgs) -> ClusterDraft {
     let absolute = |path: Option<std::path::PathBuf>| path.map(|path| std::path::absolute(&path).unwrap_or(path));
     let mut tls = cluster.tls;
     (tls.ca, tls.cert, tls.key) = (absolute(tls.ca), absolute(tls.cert), absolute(tls.key));
     let mut auth = cluster.auth;
     auth.password_file = absolute(auth.password_file);
-    let draft = ClusterDraft {
+    ClusterDraft {
         name: cluster.name,
         endpoints: cluster.endpoints,
         discovery: cluster.discovery,
         tls,
         auth,
         ..of_args(args)
-    };
-    Ok((draft, secrets, host))
+    }
 }
 
 fn of_args(args: &InitArgs) -> ClusterDraft {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::inventory_trust::Trusted;
 use super::overrides::GivenEndpoints;
-use super::{ClusterEntry, GlobalOptions, Inventory, Surroundings};
+use super::{ClusterEntry, GlobalOptions, Inventory, Surroundings, control_plane};
 use crate::base::text::plain;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::cluster::inventory::address;
@@ -124,7 +124,7 @@ fn add_playground(loaded: &mut Loaded, surroundings: &Surroundings) {
     }
 }
 
-/// The cluster that is meant: the named one; the one that the given endpoints belong to; the only one.
+/// The cluster that is meant: the named one; the one that the given endpoints belong to; the only one; that of this control-plane node.
 pub(super) fn cluster(
     global: &GlobalOptions,
     surroundings: &Surroundings,
@@ -138,7 +138,10 @@ pub(super) fn cluster(
         let name = &unescape_name_part(name);
         let is_free = loaded.file.is_none() && given.is_some();
         let named = || is_free.then(|| ClusterEntry::empty(name));
-        let found = loaded.inventory.cluster(name).cloned().or_else(named);
+        let found = match loaded.inventory.cluster(name).cloned().or_else(named) {
+            None if loaded.file.is_none() && name == control_plane::NAME => surroundings.control_plane()?,
+            found => found,
+        };
         return found.map(|entry| (entry, notes)).ok_or_else(|| no_such(name, loaded));
     }
     if let Some(given) = given {
@@ -156,7 +159,7 @@ pub(super) fn cluster(
     match (own.as_slice(), clusters.first()) {
         ([only], _) => Ok(((*only).clone(), notes)),
         ([], Some(playground)) => Ok((playground.clone(), notes)),
-        ([], None) => Err(none_configured(surroundings)),
+        ([], None) => Ok((surroundings.control_plane()?.ok_or_else(|| none_configured(surroundings))?, notes)),
         _ => Err(several(loaded)),
     }
 }

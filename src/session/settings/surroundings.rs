@@ -6,6 +6,8 @@ use std::path::PathBuf;
 
 use etcetera::BaseStrategy;
 
+use super::{ClusterEntry, control_plane};
+use crate::observe::record::LastKnown;
 use crate::playground::{layout, root_in};
 use crate::session::{Failure, folders};
 
@@ -53,6 +55,10 @@ pub struct Surroundings {
     pub places: Vec<PathBuf>,
     /// The inventory of the playground, if there is one.
     pub playground: Option<PathBuf>,
+    /// The directory below which kubelet and kubeadm keep their files.
+    pub root: PathBuf,
+    /// The last known state of each cluster.
+    pub records: PathBuf,
     /// The default place for backups.
     pub backups: PathBuf,
     /// Mistakes in files are shown in colour.
@@ -72,10 +78,18 @@ impl Surroundings {
             home: folders.as_ref().map(|folders| folders.home_dir().to_owned()),
             places: places.into_iter().flatten().collect(),
             playground: folders.map(|folders| layout::inventory_path(&root_in(&folders.data_dir()))),
+            root: "/".into(),
+            records: folders::records(),
             backups: folders::backups(),
             colour,
             columns,
         }
+    }
+
+    /// The cluster of this machine, if it is a control-plane node.
+    pub fn control_plane(&self) -> Result<Option<ClusterEntry>, Failure> {
+        let remembered = LastKnown::read(&self.records, control_plane::NAME).map(|record| record.members);
+        control_plane::find(&self.root, &remembered.unwrap_or_default())
     }
 
     /// `ETCDOPS_RESOLVER=ADDRESS:PORT`: the DNS server to ask instead of the system's, for split DNS and tests.

@@ -27,6 +27,8 @@ impl World {
             home: Some(folder.path().to_owned()),
             places: vec![folder.path().join("none.yaml"), folder.path().join("etcdops.yaml")],
             playground: Some(folder.path().join("playground/inventory.yaml")),
+            root: folder.path().to_owned(),
+            records: folder.path().join("records"),
             backups: folder.path().join("backups"),
             colour: false,
             columns: None,
@@ -38,7 +40,7 @@ impl World {
         world
     }
 
-    fn write(&self, name: &str, text: &str) -> PathBuf {
+    pub(super) fn write(&self, name: &str, text: &str) -> PathBuf {
         let path = self.folder.path().join(name);
         crate::base::files::create_private_dir(path.parent().unwrap()).unwrap();
         write_private(&path, text.as_bytes()).unwrap();
