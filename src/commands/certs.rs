@@ -155,6 +155,9 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
         let soon = now.saturating_add(within).unwrap_or(jiff::Timestamp::MAX);
         let table = certs_view::table(&overview, now, soon, context.global.verbose > 0);
         ui.data(&table.render(ui.paint(), ui.screen.data_columns));
+        if overview.has_clients_on_hosts() {
+            ui.say("For the other Kubernetes certificates, run: kubeadm certs check-expiration");
+        }
     }
     for trouble in &overview.troubles {
         ui.warn(trouble);

@@ -10,6 +10,7 @@ mod off_site;
 mod recent_failures;
 mod salvage;
 mod survivor_then_restore;
+mod upgrade_backup;
 
 use std::path::Path;
 
@@ -169,6 +170,8 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
 async fn from_backup(context: &Context, args: &RecoverArgs, backup: &str) -> Result<Exit, Failure> {
     let (settings, transport) = context.connected().await?;
     let cluster = &settings.cluster;
+    let fetched = Box::pin(upgrade_backup::fetch(context, cluster, &transport, backup)).await?;
+    let backup = fetched.as_deref().unwrap_or(backup);
     let file = Path::new(backup);
     // `Err`: a backup that the library does not have, because the plan is only shown.
     let found = match off_site::fetch(context, (&settings, &transport), backup, &args.act).await? {

@@ -74,6 +74,7 @@ impl Check {
             | Code::MemberCrashLoop
             | Code::MemberDatabaseCorrupt
             | Code::MemberDataLost
+            | Code::MemberNotInstalled
             | Code::MemberRemoved
             | Code::MemberUnstarted
             | Code::MemberBehind => Self::Members,
@@ -108,7 +109,10 @@ impl Check {
             | Code::InventoryMismatch
             | Code::MemberOutsideUnit
             | Code::SettingsDiffer => Self::Configuration,
-            Code::CertificateExpiring | Code::CertificateExpired | Code::CertificateNotYetValid => Self::Certificates,
+            Code::CertificateExpiring
+            | Code::CertificateExpired
+            | Code::CertificateNotYetValid
+            | Code::ClientCertificateExpired => Self::Certificates,
             Code::DataFilesLost => Self::DataFiles,
             Code::DiskNearlyFull | Code::DefragLeftover => Self::DiskSpace,
             Code::HostUnreachable

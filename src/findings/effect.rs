@@ -111,6 +111,7 @@ impl Code {
             | Self::MemberCrashLoop
             | Self::MemberDatabaseCorrupt
             | Self::MemberDataLost
+            | Self::MemberNotInstalled
             | Self::MemberRemoved
             | Self::MemberUnstarted
             // The planner or the affected action has its own check.
@@ -144,6 +145,7 @@ impl Code {
             | Self::DefragLeftover
             | Self::OldData
             | Self::CertificateExpiring
+            | Self::ClientCertificateExpired
             | Self::RunMarkerStale
             | Self::HostFrozen
             | Self::OverrideActive

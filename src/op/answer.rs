@@ -137,6 +137,7 @@ host_answers! {
     ServiceRecords(Vec<String>),
     ShownCertificates(Vec<ShownSeen>),
     Stat(StatSeen),
+    UpgradeBackups(Vec<super::host::upgrade_backups::UpgradeBackup>),
 }
 
 impl From<RunOutput> for HostAnswer {

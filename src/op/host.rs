@@ -67,6 +67,7 @@ pub mod swap;
 pub mod tag;
 pub mod thaw;
 pub mod upgrade;
+pub mod upgrade_backups;
 pub mod write_file;
 pub mod write_marker;
 
@@ -256,6 +257,7 @@ operations! {
         service_records::ServiceRecords,
         shown_certificates::ShownCertificates,
         stat::Stat,
+        upgrade_backups::UpgradeBackups,
     }
     changes {
         append_journal::AppendJournal,

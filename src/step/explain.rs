@@ -8,10 +8,10 @@ mod schemes;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::findings::Check;
-use crate::host::service::ServiceSeen;
 use crate::host::service::signs::{
     self, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
 };
+use crate::host::service::{Absence, ServiceSeen};
 use crate::host::settings::next_start::SharedPort;
 
 pub use self::case::{Case, Party};
@@ -166,6 +166,10 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
         };
         return Some(because(Reason::Fenced, "etcd is fenced and cannot start", hint));
     }
+    if let Some(absence) = service.absence() {
+        let reason = if absence == Absence::ManifestMissing { Reason::CannotStart } else { Reason::NotInstalled };
+        return Some(because(reason, absence.text(), absence.hint()));
+    }
     if let Some(cause) = specific_cause(service, is_new) {
         return Some(cause);
     }
@@ -212,6 +216,11 @@ fn found_on_disk(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
     if let Some(trouble) = unusable {
         let hint = Hint::text(format!("On {HOST}: {}", trouble.remedy)).line(Hint::when("Then run", start()));
         return Some(because(Reason::CannotStart, format!("etcd cannot start: {trouble}"), hint));
+    }
+    if let Some(address) = service.lost_listen_address() {
+        let text = format!("etcd is set to listen on {address}, but the host does not have that address");
+        let hint = service.replace_address(address, None).line(Hint::when("Then run", start()));
+        return Some(because(Reason::CannotStart, text, hint));
     }
     // Every failed start in an empty directory leaves a database, so another cause in the log comes first.
     if is_new || logged_cause(service, is_new).is_some_and(|cause| cause.reason != Reason::DataLost) {

@@ -178,7 +178,10 @@ fn certificate_problem(error: &CertificateError, name: &str) -> String {
             "server certificate is not valid for any names (reissue it with {name} among its subject alternative names)"
         ),
         CertificateError::NotValidForNameContext { presented, .. } => {
-            format!("server certificate is not valid for {name}, only for {}", presented.join(", "))
+            // rustls lists them as `DnsName("a")` and `IpAddress(10.0.0.1)`.
+            let bare = presented.iter().map(|one| one.split_once('(').map_or(one.as_str(), |(_, rest)| rest));
+            let names: Vec<&str> = bare.map(|one| one.trim_matches(['"', ')'])).collect();
+            format!("server certificate is not valid for {name}, only for {}", names.join(", "))
         }
         CertificateError::NotValidForName => format!("server certificate is not valid for {name}"),
         CertificateError::ExpiredContext { not_after, .. } => match moment(not_after.as_secs()) {

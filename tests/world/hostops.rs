@@ -175,6 +175,7 @@ impl State {
                 Some(hidden) => return Err(hidden),
                 None => HostAnswer::Copy(Box::new(self.read_copy(host))),
             },
+            HostOp::UpgradeBackups(_) => HostAnswer::UpgradeBackups(Vec::new()),
             HostOp::RunLook(op::RunLook { command, .. }) => HostAnswer::Ran(self.run_command(host, command)),
             other => return Err((Fault::Unsupported, format!("{} is no look", other.what()))),
         })

@@ -10,7 +10,7 @@ use super::upgrade::PROGRAM_SIZE;
 use etcdops::base::clock::rfc3339;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::version::Version;
-use etcdops::host::service::ServiceSeen;
+use etcdops::host::service::{ServiceSeen, Traces};
 use etcdops::host::settings::next_start::{Ground, ResolvedFolder};
 use etcdops::host::settings::overriding::{OverridePath, draft};
 use etcdops::host::settings::reader::{self, Sources};
@@ -31,6 +31,7 @@ impl SimHost {
             masked: self.unit.masked.then(|| format!("{}.service", self.unit.name)),
             active: "inactive".to_owned(),
             sub: "dead".to_owned(),
+            traces: Traces { kubeadm: self.unit.kind == ServiceKind::StaticPod, ..Traces::default() },
             // As the inventory names it.
             data_dir: Some(DATA_DIR.to_owned()),
             data_dir_exists: left.is_some(),

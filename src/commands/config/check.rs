@@ -17,13 +17,14 @@ use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::cluster::tls;
 use crate::host::misplaced::{self, Homes, Misplaced};
-use crate::host::service::ServiceSeen;
+use crate::host::service::{Absence, ServiceSeen};
 use crate::observe::{self, Depth};
 use crate::op::{CallError, Look};
 use crate::procedures::health::examine::{Request, examine};
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure, find_unit};
 use crate::step::checks::next_start::around;
+use crate::step::explain::for_member;
 use crate::transport::Transport;
 
 pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
@@ -204,8 +205,7 @@ fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> 
         return found;
     }
     if !seen.exists {
-        let text = format!("unit `{}` not found; set `service: {{unit: NAME}}` in the inventory", host.service.unit);
-        found.push(finding(name, "unit", CheckVerdict::Wrong, text));
+        found.push(finding(name, "unit", CheckVerdict::Wrong, missing_etcd(host, seen, is_new)));
         return found;
     }
     let state = format!("{} is {}", host.service.unit, seen.active);
@@ -221,6 +221,26 @@ fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> 
         found.push(finding(name, "tools", CheckVerdict::Warning, text));
     }
     found
+}
+
+/// Why the host has no etcd, and the remedy.
+fn missing_etcd(host: &Host, seen: &ServiceSeen, is_new: bool) -> String {
+    let name = &host.name;
+    let unnamed = format!("unit `{}` not found; set `service: {{unit: NAME}}` in the inventory", host.service.unit);
+    match seen.absence() {
+        Some(Absence::Reset) if is_new => format!("{}; to add it: kubeadm join --control-plane", Absence::Reset.text()),
+        Some(Absence::NotInstalled) if !is_new => {
+            format!("{unnamed}. If the host was rebuilt: etcdops remove-member {name}")
+        }
+        Some(absence @ (Absence::Reset | Absence::ManifestMissing)) => {
+            // A hint must not name this command itself.
+            let hint = for_member(&absence.hint(), name, name);
+            let lines = hint.lines().filter(|line| line.commands().all(|command| command.name() != "config check"));
+            let lines: Vec<String> = lines.map(|line| line.to_string()).collect();
+            format!("{}; {}", absence.text(), lines.join(". "))
+        }
+        _ => unnamed,
+    }
 }
 
 fn check_data_dir(host: &Host, seen: &ServiceSeen) -> Finding {
@@ -327,6 +347,16 @@ mod tests {
         let wrong = found.iter().find(|one| one.what == "unit" && one.verdict == CheckVerdict::Wrong);
         let line = wrong.and_then(|one| one.line.as_deref());
         assert_eq!(line, Some("etcd-1: {service: {unit: etcd-events}}"), "{found:#?}");
+    }
+
+    #[test]
+    fn a_host_without_etcd_gets_the_removal_of_its_member() {
+        let mut seen = ServiceSeen::default();
+        assert!(missing_etcd(&Host::named("cp"), &seen, false).ends_with("etcdops remove-member cp"));
+        assert!(!missing_etcd(&Host::named("cp"), &seen, true).contains("remove-member"));
+        seen.traces.kubeadm = true;
+        let text = missing_etcd(&Host::named("cp"), &seen, false);
+        assert!(text.contains("etcdops remove-member cp. Then, on cp: kubeadm join --control-plane"), "{text}");
     }
 
     #[tokio::test]

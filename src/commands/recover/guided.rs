@@ -43,7 +43,7 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
     }
     let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
     let voters = found.evidence.recall(cluster, &members);
-    let around = Circumstances { now: context.now(), inventory: settings.file.is_some(), voters };
+    let around = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
     found.evidence.lost = remembered::compare(context, &settings, &found.evidence.observed, found.evidence.keys());
     let mut health = verdict(&found.evidence, &settings.cluster, around);
     let backups = backups(context, &settings, &found, &transport).await;
@@ -54,6 +54,14 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
         Some(fallen) => found.ways_to_old_data(fallen, &settings.cluster, &backups),
         None => found.choices(&settings.cluster, &backups, record.as_ref()),
     };
+    if fallen.is_some() || needs_recovery(&health, &found) {
+        let least = fallen.map_or(0, |fallen| fallen.now);
+        if let Some(backup) = found.upgrade_backup(&transport).await.filter(|(_, backup)| backup.copy.revision > least)
+        {
+            let (known, store) = (found.known(record.as_ref()), shelf_of(cluster).unwrap_or_default());
+            found.offer_upgrade_backup(&mut choices, &backup, cluster, (&known, &store), context.now());
+        }
+    }
     choices.leave_out(&recent_failures(context, &settings.cluster.name));
     add_cluster_flags(context, &mut choices);
     if context.ui.is_json() {

@@ -70,8 +70,10 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     if !missing.is_empty() {
         return Built::Missing(missing);
     }
+    let causes: Vec<Refusal> = builder.refusals.iter().filter(|one| one.detail.causes_others).cloned().collect();
     let mut refusals = match &builder.without_peer_url {
         _ if !misplaced.is_empty() => misplaced,
+        _ if !causes.is_empty() => causes,
         Some(host) => vec![hosts::missing_peer_url(request.cluster, host)],
         None => std::mem::take(&mut builder.refusals),
     };

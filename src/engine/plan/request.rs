@@ -64,6 +64,8 @@ pub struct Detail {
     pub check: Option<FailedCheck>,
     /// The step would cost the quorum. The planner skips it, so later refusals may only be its consequences.
     pub loses_quorum: bool,
+    /// The other refusals of the plan follow from this one.
+    pub causes_others: bool,
     /// A condition was not checked because these hosts did not respond.
     pub silent_hosts: Vec<String>,
     /// The title that the plan would have had. It is empty if the parameters are invalid.

@@ -49,6 +49,7 @@ codes! {
     MemberCrashLoop,
     MemberDatabaseCorrupt,
     MemberDataLost,
+    MemberNotInstalled,
     MemberRemoved,
     MemberUnstarted,
     MemberBehind,
@@ -92,6 +93,7 @@ codes! {
     CertificateExpiring,
     CertificateExpired,
     CertificateNotYetValid,
+    ClientCertificateExpired,
     // Runs
     RunUnfinished,
     RunMarkerStale,

@@ -7,12 +7,14 @@ mod facts;
 mod files;
 mod k3s;
 pub mod log_level;
+mod moved;
 mod peer_link;
 mod process;
 mod seen;
 pub mod signs;
 pub mod static_pod;
 mod systemd;
+mod traces;
 
 use std::collections::BTreeMap;
 
@@ -24,8 +26,10 @@ use crate::host::settings::overriding::OverridePath;
 
 pub use facts::{leases, titled};
 pub use files::Files;
+pub use moved::AddressChange;
 pub use peer_link::{LinkFault, PeerLinkSeen, PeerReply};
 pub use seen::{DiskSeen, NO_UNIT, ServiceSeen, inside, override_conflict};
+pub use traces::{Absence, ClientCertificate, Traces};
 
 /// What a person may want of the service. Each kind has its own commands for it.
 #[derive(Clone, Copy, Debug)]

@@ -98,6 +98,8 @@ pub struct ServiceSeen {
     pub previous_log: Vec<String>,
     /// The exit status of the last process, if none is running.
     pub exit_status: Option<i32>,
+    /// What installers have left on the host.
+    pub traces: super::Traces,
     /// New connections from this host to other members. Only `InspectWithLinks` tests them.
     pub peer_links: Vec<super::PeerLinkSeen>,
 }

@@ -40,12 +40,14 @@ pub enum Reason {
     /// The data directory is empty, or unusable for another reason than a corrupt database.
     DataLost,
     Removed,
+    /// The host has neither etcd nor its data.
+    NotInstalled,
 }
 
 impl Reason {
     /// Whether a restart cannot help, because the data or the membership is lost.
     pub fn is_lost(self) -> bool {
-        matches!(self, Self::DatabaseCorrupt | Self::DataLost | Self::Removed)
+        matches!(self, Self::DatabaseCorrupt | Self::DataLost | Self::Removed | Self::NotInstalled)
     }
 }
 

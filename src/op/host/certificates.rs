@@ -62,6 +62,30 @@ pub struct CertificateSeen {
     pub key: Option<String>,
 }
 
+/// In place of a setting: etcd's CA issued the certificate, but etcd itself does not use it.
+pub const OF_CLIENT: &str = "client";
+
+impl CertificateSeen {
+    /// Whether a client on the host uses it, such as the API server.
+    pub fn is_of_client(&self) -> bool {
+        self.setting == OF_CLIENT
+    }
+}
+
+/// The certificates of etcd's CA for clients on the host. Their key is named only if it is in the same file.
+pub fn of_clients(seen: &ServiceSeen) -> Vec<CertificateSeen> {
+    let files = seen.client_certificates().into_iter().map(|found| CertificateSeen {
+        setting: OF_CLIENT.to_owned(),
+        path: found.path.to_owned(),
+        not_before: found.certificate.not_before,
+        not_after: found.certificate.not_after,
+        trouble: None,
+        pem: found.file.certificates.clone(),
+        key: found.file.has_key.then(|| found.path.to_owned()),
+    });
+    files.collect()
+}
+
 /// Settings that name a file of certificates: the flag, and the key in etcd's own config file.
 const SETTINGS: [(&str, &str); 6] = [
     ("peer-cert-file", "peer-transport-security.cert-file"),

@@ -4,8 +4,12 @@ use super::{HostPrompt, Op, Query};
 use crate::host::service::{Intent, ServiceSeen};
 use crate::op::Fault;
 
-pub const FUNCTIONS: &str =
-    concat!(include_str!("log_search.sh"), include_str!("inspect_service.sh"), include_str!("inspect_start.sh"));
+pub const FUNCTIONS: &str = concat!(
+    include_str!("log_search.sh"),
+    include_str!("inspect_service.sh"),
+    include_str!("inspect_start.sh"),
+    include_str!("inspect_traces.sh")
+);
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectService;

@@ -199,6 +199,7 @@ $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/
   listen=$(cat <&6)
   put listen "$listen"
   start_needs
+  traces
   versions "$binary"
   v2_entries
   for f in curl openssl bash; do ! command -v "$f" >/dev/null || put program "$f"; done

@@ -9,6 +9,7 @@ use crate::base::hint::{Command, etcdops};
 use crate::cluster::certificate::Certificate;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
+use crate::op::host::certificates::OF_CLIENT;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
 
 /// The name of this machine in lists of hosts.
@@ -50,6 +51,7 @@ fn used_as(setting: &str) -> &'static str {
         "auto-tls" => "server, made by etcd",
         "peer-auto-tls" => "peer, made by etcd",
         "cert" => "client",
+        OF_CLIENT => "client on the host",
         _ => "CA of the client",
     }
 }
@@ -59,8 +61,13 @@ impl FoundCertificate {
         self.places.values().flatten()
     }
 
+    fn is_on_a_host(&self) -> bool {
+        self.hosts().any(|host| host != HERE)
+    }
+
+    /// Whether this machine has a file of its own, which a renewal on the hosts does not change.
     fn is_here(&self) -> bool {
-        self.hosts().all(|host| host == HERE)
+        self.places.values().any(|hosts| hosts.iter().all(|host| host == HERE))
     }
 }
 
@@ -126,6 +133,11 @@ impl Overview {
         }
     }
 
+    /// Whether the hosts have certificates for clients, as Kubernetes nodes do.
+    pub fn has_clients_on_hosts(&self) -> bool {
+        self.found.iter().any(|found| found.uses.contains(&used_as(OF_CLIENT)))
+    }
+
     /// Whether a certificate ends soon or cannot be used. A host that was not looked at proves neither.
     pub fn needs_care(&self, now: Timestamp, within: SignedDuration) -> bool {
         self.has_unusable || !self.due(now, within).is_empty()
@@ -136,7 +148,9 @@ impl Overview {
         let soon = now.saturating_add(within).unwrap_or(Timestamp::MAX);
         let ending = || self.found.iter().filter(|found| found.certificate.not_after <= soon);
         let names = |of: &[&FoundCertificate]| -> Vec<String> {
-            of.iter().map(|found| found.certificate.subject.clone()).collect()
+            // Every node has its own certificate with the name of the API server.
+            let mut known = std::collections::BTreeSet::new();
+            of.iter().map(|found| found.certificate.subject.clone()).filter(|name| known.insert(name.clone())).collect()
         };
         let early: Vec<&FoundCertificate> =
             self.found.iter().filter(|found| found.certificate.not_before > now).collect();
@@ -161,8 +175,10 @@ impl Overview {
             let has_expired = first.certificate.not_after < now;
             Some(warning(if has_expired { Code::CertificateExpired } else { Code::CertificateExpiring }, text, hint))
         };
-        let own: Vec<&FoundCertificate> = ending().filter(|found| !found.is_authority && !found.is_here()).collect();
+        let own: Vec<&FoundCertificate> =
+            ending().filter(|found| !found.is_authority && found.is_on_a_host()).collect();
         let mut hosts: Vec<&str> = own.iter().flat_map(|found| found.hosts()).map(String::as_str).collect();
+        hosts.retain(|host| *host != HERE);
         hosts.sort_unstable();
         hosts.dedup();
         let mut renew = etcdops("certs renew").args(hosts);
@@ -243,6 +259,23 @@ mod tests {
         let early = overview.due(before, SignedDuration::ZERO);
         assert!(early[0].text.starts_with("etcd-1, me, etcd-2, ca: not valid before 1975-01-01"), "{early:?}");
         assert!(overview.needs_care(before, SignedDuration::ZERO));
+    }
+
+    #[test]
+    fn a_client_certificate_is_renewed_on_its_host_and_separately_as_a_copy() {
+        let pem = made("kube-apiserver-etcd-client", 2025);
+        let hints = |own: &str| {
+            let seen = |file| Ok(CertificatesSeen { files: vec![file], ..CertificatesSeen::default() });
+            let overview = Overview::of(&[
+                ("cp-1".to_owned(), seen(file(OF_CLIENT, "/pki/client.crt", &pem))),
+                (HERE.to_owned(), seen(file("cert", own, &pem))),
+            ]);
+            let due = overview.due("2025-12-20T00:00:00Z".parse().unwrap(), SignedDuration::ZERO);
+            assert!(overview.has_clients_on_hosts() && due[0].text.starts_with("kube-apiserver-etcd-client: expired"));
+            due.iter().map(|due| due.hint.to_string()).collect::<Vec<_>>()
+        };
+        assert_eq!(hints("/pki/client.crt"), ["etcdops certs renew cp-1"]);
+        assert_eq!(hints("/home/copy.crt"), ["etcdops certs renew cp-1", "etcdops certs renew --client"]);
     }
 
     #[test]

@@ -13,6 +13,7 @@ pub enum Alert {
     DataLost,
     MembersLost,
     DataDiffers,
+    ClientCertificateExpired,
 }
 
 impl Alert {
@@ -26,6 +27,7 @@ impl Alert {
             Self::DataLost => "has lost data".to_owned(),
             Self::MembersLost => "has lost members".to_owned(),
             Self::DataDiffers => "has inconsistent data".to_owned(),
+            Self::ClientCertificateExpired => "has an expired client certificate".to_owned(),
         }
     }
 
@@ -39,6 +41,7 @@ impl Alert {
             Self::DataLost => "data lost".to_owned(),
             Self::MembersLost => "members lost".to_owned(),
             Self::DataDiffers => "members hold different data".to_owned(),
+            Self::ClientCertificateExpired => "client certificate expired".to_owned(),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::cluster::certificate::{Certificate, all, chains_to};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::findings::problem::{Code, Problem, warning};
+use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::findings::{Check, CheckResult};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::tls_files;
@@ -30,7 +30,7 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
     });
     let peers: Vec<Peer<'_>> = healthy.collect();
     for peer in &peers {
-        let problems = peer.validity().into_iter().chain(peer.rejected_by(&peers));
+        let problems = peer.validity().into_iter().chain(peer.rejected_by(&peers)).chain(peer.of_clients());
         let result = |problem| CheckResult {
             check: Check::Certificates,
             ..CheckResult::failed(vec![peer.host.to_owned()], problem)
@@ -77,10 +77,40 @@ impl Peer<'_> {
         self.seen.member.iter().flat_map(|member| &member.peer_urls).any(|url| url.starts_with("https:"))
     }
 
+    /// The time of the host's clock.
+    fn now(&self) -> Option<Timestamp> {
+        let now = self.service.started_at?.checked_add(self.service.age?)?;
+        Timestamp::from_second(i64::try_from(now).ok()?).ok()
+    }
+
+    /// The certificates for clients on the host that have expired, or else those that expire soon.
+    fn of_clients(&self) -> Option<Problem> {
+        let (now, found) = (self.now()?, self.service.client_certificates());
+        let first = found.iter().map(|one| one.certificate.not_after).min()?;
+        let has_expired = first < now;
+        let latest = if has_expired { now } else { now.checked_add(SOON).ok()? };
+        let paths: Vec<&str> =
+            found.iter().filter(|one| one.certificate.not_after < latest).map(|one| one.path).collect();
+        let (host, at) = (self.host, rfc3339(first));
+        let (what, expire) = match paths.as_slice() {
+            [] => return None,
+            [path] => (format!("certificate {path}"), "expires"),
+            paths => (format!("certificates {}", and_list(paths)), "expire"),
+        };
+        let hint = Hint::from(etcdops("certs renew").arg(host))
+            .line("For the other Kubernetes certificates, run on the node: kubeadm certs check-expiration");
+        Some(if has_expired {
+            let text =
+                format!("The client {what} on {host} expired at {at}. etcd rejects new connections of that client.");
+            critical(Code::ClientCertificateExpired, text, hint)
+        } else {
+            warning(Code::CertificateExpiring, format!("The client {what} on {host} {expire} at {at}."), hint)
+        })
+    }
+
     /// The file that expires first, by the host's clock, unless the check of the client port reports it.
     fn validity(&self) -> Option<Problem> {
-        let now = self.service.started_at?.checked_add(self.service.age?)?;
-        let now = Timestamp::from_second(i64::try_from(now).ok()?).ok()?;
+        let now = self.now()?;
         let used = tls_files(&self.service.config).filter(|(key, _)| self.uses_peer_tls() || !key.starts_with("peer-"));
         let files = used.filter(|(key, _)| !key.ends_with("key-file")).filter_map(|(key, path)| {
             let is_ca = key.ends_with("ca-file");
@@ -177,6 +207,33 @@ mod tests {
         }
         let results = check(&ClusterEntry::empty("lab").config, &observed, &hosts);
         Report { results, ..Report::default() }.problems().cloned().collect()
+    }
+
+    #[test]
+    fn the_certificate_of_the_api_server_is_named_when_it_expires() {
+        let mut params = rcgen::CertificateParams::default();
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let ca = rcgen::CertifiedIssuer::self_signed(params, rcgen::KeyPair::generate().unwrap()).unwrap();
+        let found = |(year, month)| {
+            let mut params = rcgen::CertificateParams::default();
+            params.not_after = rcgen::date_time_ymd(year, month, 1);
+            let client = params.signed_by(&rcgen::KeyPair::generate().unwrap(), &ca).unwrap().pem();
+            let file = |certificates| PemFile { certificates, ..PemFile::default() };
+            let mut config = ConfigSeen::default();
+            let trusted = Setting { value: "/ca.crt".to_owned(), from: SettingFrom::Flag };
+            config.settings.insert("peer-trusted-ca-file".to_owned(), trusted);
+            let mut service = ServiceSeen { started_at: Some(2_000_000_000), age: Some(0), ..ServiceSeen::default() };
+            service.config = config.into();
+            service.ground.needs.pem.insert("/ca.crt".to_owned(), file(ca.pem()));
+            let nearby = [("/apiserver-etcd-client.crt", client), ("/apiserver.crt", self_signed(2020))];
+            service.traces.certificates = nearby.map(|(path, pem)| (path.to_owned(), file(pem))).into();
+            let problem = Peer { host: "cp", service: &service, seen: &MemberSeen::default() }.of_clients()?;
+            assert!(problem.text.contains("certificate /apiserver-etcd-client.crt on cp"), "{}", problem.text);
+            Some(problem.code)
+        };
+        assert_eq!(found((2030, 1)), Some(Code::ClientCertificateExpired));
+        assert_eq!(found((2033, 6)), Some(Code::CertificateExpiring));
+        assert_eq!(found((2040, 1)), None);
     }
 
     #[test]

@@ -17,7 +17,7 @@ use self::member_list::MemberListTap;
 use super::problems::lost_host::spares;
 use super::risk;
 use super::verdict::{Circumstances, Health, verdict};
-use super::{certificates, data_disks, data_files, next_start, package_defaults, peer_links};
+use super::{addresses, certificates, data_disks, data_files, next_start, package_defaults, peer_links};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -190,6 +190,7 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> 
     health.report.add(data_files::check(cluster, observed, &hosts));
     health.report.add(certificates::check(cluster, observed, &hosts));
     health.report.add(data_disks::check(cluster, observed, &hosts));
+    health.report.add(addresses::check(cluster, observed, &hosts, &links));
     health.report.links = links;
     health.report.add(results);
     health.report.add(package_defaults::check(&evidence, &hosts));

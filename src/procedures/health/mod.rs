@@ -4,6 +4,7 @@
 //!
 //! Health checks change nothing, so they have no runbooks or steps.
 
+mod addresses;
 mod alert;
 mod certificates;
 pub mod data_disks;

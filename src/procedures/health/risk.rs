@@ -1,8 +1,10 @@
 //! How many voters the cluster can really lose. Open connections and open files hide damage until a member restarts.
 
+use super::alert::Alert;
 use super::verdict::{ClusterVerdict, Health};
 use crate::cluster::observed::{Observed, Standing};
 
+use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Effect, Gap, Outcome};
 use crate::op::comparison::{place_of, votes};
 
@@ -36,6 +38,11 @@ pub(super) fn apply(health: &mut Health, observed: &Observed) {
     let loses_data = results.iter().any(|result| effect(result) == Effect::StopLosesData);
     if loses_data && health.verdict == ClusterVerdict::Healthy {
         health.verdict = ClusterVerdict::Degraded;
+    }
+    // etcd serves, but the API server cannot connect to it.
+    if health.has(Code::ClientCertificateExpired) && health.verdict == ClusterVerdict::Healthy {
+        health.verdict = ClusterVerdict::Degraded;
+        health.alert.get_or_insert(Alert::ClientCertificateExpired);
     }
 }
 

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::model::Model;
-use crate::host::service::{ServiceSeen, override_conflict};
+use crate::host::service::{Absence, ServiceSeen, override_conflict};
 use crate::host::settings::ConfigSeen;
 use crate::op::Observations;
 use crate::step::Site;
 use crate::step::condition::progress::{WaitProgress, Watch};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
+use crate::step::explain::for_member;
 
 /// Checks the state of etcd's unit on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -85,7 +86,8 @@ impl Condition for ServiceIs {
         }
         match self.exists {
             Some(true) if !service.exists => {
-                return with_kubeadm(no_unit(site, host, &service.config), host, &service.config);
+                let unnamed = || with_kubeadm(no_unit(site, host, &service.config), host, &service.config);
+                return not_installed(host, seen).unwrap_or_else(unnamed);
             }
             Some(false) if service.exists => return not("the unit is there".to_owned()),
             _ if self.may_begin && !service.exists => return no_unit(site, host, &service.config),
@@ -140,6 +142,10 @@ impl Condition for ServiceIs {
         Ok(format!("{host}: unit is {}", service.active))
     }
 
+    fn causes_other_refusals(&self, site: &Site<'_>, seen: &Observations) -> bool {
+        self.exists == Some(true) && not_installed(self.host(site), seen).is_some()
+    }
+
     /// If the unit has ended and systemd does not start it again, the wait ends early.
     fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
         let unit = seen.service(self.host(site)).ok().filter(|_| self.running == Some(true))?;
@@ -161,6 +167,23 @@ const KUBEADM: &str = "while the API server works, `kubeadm join … --control-p
     and ca.key from /etc/kubernetes/pki/etcd of a member to the same folder there, and type on HOST: kubeadm init phase certs etcd-server && \
     kubeadm init phase certs etcd-peer && kubeadm init phase certs etcd-healthcheck-client && \
     KUBEADM_INIT_DRYRUN_DIR=FOLDER.etcdops kubeadm init phase etcd local --dry-run";
+
+/// The refusal for a host without etcd, if installing a unit is not the remedy: it is a kubeadm node, or still has a member.
+fn not_installed(host: &str, seen: &Observations) -> Option<Verdict> {
+    let service = seen.service(host).ok()?;
+    let absence = service.absence()?;
+    let observed = seen.cluster().ok().filter(|observed| observed.quorum_proved)?;
+    let has_member = observed.on_host(host).is_some_and(|row| row.member.is_some());
+    let hint = match (absence, has_member) {
+        (Absence::NotInstalled, false) => return None,
+        (Absence::Reset, false) => {
+            let directory = service.config.lacks.first().and_then(|manifest| Some(manifest.rsplit_once('/')?.0));
+            KUBEADM.replace("HOST", host).replace("FOLDER", directory.unwrap_or("/etc/kubernetes/manifests"))
+        }
+        _ => for_member(&absence.hint(), host, host).to_string(),
+    };
+    Some(refuse(format!("{host}: {}", absence.text()), hint))
+}
 
 /// Adds the kubeadm commands to a refusal. Only `exists` does this, because other conditions refuse the same host as well.
 fn with_kubeadm(verdict: Verdict, host: &str, config: &ConfigSeen) -> Verdict {

@@ -60,6 +60,10 @@ pub trait Condition: Send + Sync {
     fn text(&self, site: &Site<'_>) -> String;
     /// It asks `seen` for all that it needs. `earlier`: the observations of the previous poll during a wait.
     fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict;
+    /// Whether its failure is the reason for the plan's other refusals, which are then left out.
+    fn causes_other_refusals(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
+        false
+    }
     /// The number of consecutive polls that must hold during a wait.
     fn polls(&self) -> u32 {
         1

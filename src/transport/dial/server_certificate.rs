@@ -40,7 +40,10 @@ impl Dialer {
             let socket = self.open_socket(&target, host).await.ok()?;
             let ended = TlsConnector::from(config).connect(name, socket).await;
             let error = ended.err()?;
-            inner_tls(&error).map(|error| explain(error, &target.host, tls.own().as_deref()).message)
+            let error = explain(inner_tls(&error)?, &target.host, tls.own().as_deref());
+            // This machine's own certificate says nothing about the port.
+            (error.symptom != Some(crate::cluster::observed::Symptom::ClientCertificateExpired))
+                .then_some(error.message)
         };
         tokio::time::timeout(BOUND, attempt).await.ok()?
     }

@@ -13,7 +13,7 @@ pub(super) use self::needs::new_flags;
 use super::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
-use crate::host::service::{self, ServiceSeen, leases, titled};
+use crate::host::service::{self, ServiceSeen, Traces, leases, titled};
 use crate::host::settings::{self, ConfigSeen, Doubt};
 
 /// Reads the records of `inspect_service.sh`.
@@ -38,6 +38,11 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
     service.overrides = overrides.collect();
     (service.leases, service.leases_given_up) = leases(frame);
     service.starts_again = frame.yes("starts_again");
+    service.traces = Traces {
+        kubeadm: frame.yes("kubeadm"),
+        usual_data: frame.yes("usual_data"),
+        certificates: needs::pem_files(&frame.text("nearby_pem").unwrap_or_default()),
+    };
     service
 }
 

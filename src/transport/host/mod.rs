@@ -147,6 +147,7 @@ impl Hosts {
                 let (bytes, size) = request.range(path, *offset, *length).await?;
                 Ok(HostAnswer::Part(FilePart { bytes, size }))
             }
+            HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
             HostOp::ReadCopy(_) => {
                 // A host that does not answer must not delay the others for as long as reading may take.
                 let first = HostCall {

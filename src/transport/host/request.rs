@@ -160,10 +160,13 @@ impl HostCall<'_> {
         let named = certificates::of(&service);
         let script = self.scripts().direct(&op::Certificates.into(), &certificates::values(&named));
         let frame = self.run(script).await?;
-        let with_keys =
-            |seen: CertificatesSeen| CertificatesSeen { unusable: certificates::unusable(&service), ..seen };
+        let completed = |seen: CertificatesSeen| CertificatesSeen {
+            now: seen.now,
+            files: [seen.files, certificates::of_clients(&service)].concat(),
+            unusable: certificates::unusable(&service),
+        };
         certificates::read(&named, &service.config.settings, &frame)
-            .map(with_keys)
+            .map(completed)
             .map(HostAnswer::Certificates)
             .ok_or_else(|| self.error(Fault::Garbage, "the host's `date` shows no time"))
     }

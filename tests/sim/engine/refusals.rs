@@ -412,6 +412,26 @@ fn a_host_without_the_unit_is_refused_with_the_line_that_names_another_unit() {
 }
 
 #[test]
+fn a_blank_host_is_refused_once_and_the_advised_removal_works() {
+    for is_kubeadm in [true, false] {
+        let builder = World::of("3.5.35".parse().unwrap(), 3);
+        let (world, cluster) = if is_kubeadm { builder.static_pods().build() } else { builder.build() };
+        for change in [World::stop_etcd, World::wipe_data, World::remove_unit] {
+            change(&world, "etcd-3");
+        }
+        world.pass(Duration::from_secs(5));
+        let member = with(&[("member", "etcd-3")]);
+        let refusals =
+            refused(&world, planned(&world, &cluster, "replace-member", &member), &["etcdops remove-member etcd-3"]);
+        assert_eq!(refusals.len(), 1, "{refusals:#?}");
+        assert_eq!(refusals[0].hint.as_ref().unwrap().contains("kubeadm join --control-plane"), is_kubeadm);
+        let plan = planned(&world, &cluster, "remove-member", &member).unwrap_or_else(|why| panic!("{why:#?}"));
+        let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
+        assert_eq!((ending.outcome, world.members().len()), (RunOutcome::Done, 2));
+    }
+}
+
+#[test]
 fn a_member_whose_host_was_reinstalled_without_etcd_is_replaced_by_another() {
     let (world, cluster) = world();
     world.stop_etcd("etcd-3");

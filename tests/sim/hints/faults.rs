@@ -169,6 +169,9 @@ pub static FAULTS: &[Fault] = &[
     fault("wiped", |scene| scene.each(&[World::stop_etcd, World::wipe_data])).destructive(),
     fault("wiped-and-started", |scene| scene.each(&[World::stop_etcd, World::wipe_data, World::start_etcd]))
         .destructive(),
+    fault("host-rebuilt", |scene| scene.each(&[World::stop_etcd, World::wipe_data, World::remove_unit]))
+        .destructive()
+        .only(one_of_three_or_more),
     fault("data-moved-aside", |scene| scene.each(&[World::put_data_aside])),
     fault("wal-corrupt", |scene| scene.each(&[World::stop_etcd, World::damage_wal, World::start_etcd])).destructive(),
     fault("wal-deleted", |scene| scene.each(&[|world, host| world.delete_data_file(host, DataFile::Wal)])),

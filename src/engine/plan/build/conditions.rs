@@ -140,8 +140,10 @@ impl Builder<'_> {
         };
         let found = Checked { condition: named, text, saw, accepted: false };
         let (missing_peer_url, refused_before) = (condition.missing_peer_url(&site), self.refusals.len());
+        let causes_others = condition.causes_other_refusals(&site, self.known);
         self.unmet(at, found, hint, may_accept);
         if let Some(refusal) = self.refusals.get_mut(refused_before) {
+            refusal.detail.causes_others = causes_others;
             refusal.detail.silent_hosts = silent;
             self.without_peer_url = self.without_peer_url.take().or(missing_peer_url);
         }

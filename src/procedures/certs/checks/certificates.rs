@@ -58,7 +58,7 @@ impl Condition for CertificatesValid {
                     "etcdops create-cluster --tls makes them; or name yours in etcd's settings first",
                 );
             }
-            let read = || seen.files.iter().filter(|one| !one.setting.ends_with("auto-tls"));
+            let read = || seen.files.iter().filter(|one| !one.setting.ends_with("auto-tls") && !one.is_of_client());
             wrong.extend(read().filter_map(|one| why_not(host, one, seen)));
             ends.extend(read().map(|one| (one.not_after, host, &one.path)));
         }

@@ -58,7 +58,8 @@ impl CertificatesInspect {
         let (found, service, authority) = (found?, service?, authority?);
         let (mut due, mut left): (Vec<Renewed>, Vec<String>) = Default::default();
         let own = |file: &&CertificateSeen| !is_trusted(file) && !file.setting.ends_with("auto-tls");
-        for file in found.files.iter().filter(own) {
+        // A command is written for etcd's own files, and must not fail because it leaves the others alone.
+        for file in found.files.iter().filter(own).filter(|file| !self.by_command || !file.is_of_client()) {
             if let Some(trouble) = &file.trouble {
                 return Err(format!("{host}: {}, its {}, {trouble}", file.path, file.setting));
             }
@@ -78,6 +79,10 @@ impl CertificatesInspect {
                     "{} was issued by {}, which has another key: renew it with that one",
                     file.path, certificate.issuer
                 ));
+                continue;
+            }
+            if file.is_of_client() && file.key.is_some() {
+                left.push(format!("{} is skipped, because it also contains its private key", file.path));
                 continue;
             }
             let names = names(site, service, &file.setting);
@@ -114,7 +119,7 @@ impl CertificatesInspect {
         let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
         let authority = (!self.by_command).then(|| seen.ask(site.host_name(), op::FindAuthority(key)));
         let found = seen.ask(site.host_name(), op::Certificates)?;
-        let is_signed = |file: &&CertificateSeen| file.setting.ends_with("cert-file");
+        let is_signed = |file: &&CertificateSeen| file.setting.ends_with("cert-file") || file.is_of_client();
         let uses_any = found.files.iter().filter(is_signed).any(|file| self.is_due(file, found.now));
         authority.filter(|_| uses_any).transpose().map_err(|why| {
             format!("{why}; name it with --ca-key FILE or --ca-key HOST:FILE, or what renews the certificates with --command")
@@ -146,8 +151,12 @@ impl Action for CertificatesInspect {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (due, left) = self.due(site, seen)?;
+        let (due, mut left) = self.due(site, seen)?;
         let found = seen.ask(site.host_name(), op::Certificates)?;
+        let clients =
+            found.files.iter().filter(|file| file.is_of_client() && due.iter().any(|one| one.path == file.path));
+        let clients: Vec<&str> = clients.filter_map(|file| file.path.rsplit('/').next()).collect();
+        left.extend((!clients.is_empty()).then(|| format!("the renewal includes {}", clients.join(", "))));
         let made = found.files.iter().filter(|file| file.setting.ends_with("auto-tls"));
         let mut made = made.filter(|file| self.is_due(file, found.now));
         // When etcd starts, it creates the certificates that are missing in this folder.

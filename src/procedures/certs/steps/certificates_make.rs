@@ -48,7 +48,8 @@ impl Action for CertificatesMake {
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let found = seen.ask(site.host_name(), op::Certificates)?;
         let authorities = all(&self.ca);
-        let file = found.files.iter().find(|file| file.path == op::MakeCertificates::CERTIFICATE);
+        let file =
+            found.files.iter().find(|file| file.path == op::MakeCertificates::CERTIFICATE && !file.is_of_client());
         let file = file.filter(|file| authorities.iter().any(|authority| is_issued_by(&file.pem, authority)));
         let own = file.and_then(|file| Certificate::first(&file.pem));
         let fits =

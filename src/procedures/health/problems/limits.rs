@@ -7,9 +7,11 @@ use jiff::{Timestamp, ToSpan};
 use super::{and_list, host_or_name, name};
 use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Hint, etcdops};
+use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberSeen, Symptom};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
+use crate::host::service::ServiceSeen;
 use crate::op::comparison::place_of;
 use crate::step::explain::HOST;
 
@@ -56,14 +58,25 @@ pub(super) fn has_expired(seen: &MemberSeen) -> bool {
 }
 
 /// The advice for a member whose own certificate is wrong, unlike the files given to this command. `{host}` is filled in later.
-pub(super) fn refused_certificate(seen: &MemberSeen) -> Option<Hint> {
+pub(super) fn refused_certificate(seen: &MemberSeen, service: Option<&ServiceSeen>) -> Option<Hint> {
     Some(match seen.symptom()? {
         Symptom::CertificateExpired => etcdops("certs renew").arg(HOST).into(),
         Symptom::ClientCertificateExpired => etcdops("certs renew").arg("--client").into(),
         Symptom::ClockSkew => Hint::when("Check the clocks of this machine and {host}, then run", etcdops("health")),
+        Symptom::NameMismatch if service.is_some_and(|service| is_own_name(service, &seen.endpoint)) => {
+            Hint::when("Add the address to the certificate", etcdops("certs renew").arg(HOST))
+        }
         Symptom::NameMismatch => Hint::text(
             "Use a name from the certificate in `endpoints:` or --endpoints, or reissue the certificate for {endpoint}.",
         ),
         _ => return None,
     })
+}
+
+/// Whether the member's certificate must cover this endpoint: etcd advertises it, or has moved to it.
+fn is_own_name(service: &ServiceSeen, endpoint: &str) -> bool {
+    let Some(name) = parse_url(endpoint).map(|url| url.host) else { return false };
+    let advertised = service.config.value("advertise-client-urls").unwrap_or_default();
+    advertised.split(',').filter_map(parse_url).any(|url| url.host == name)
+        || service.address_change(advertised).is_some_and(|change| change.new.to_string() == name)
 }

@@ -125,6 +125,7 @@ fn state(code: Code, seen: &MemberSeen) -> &'static str {
         | Code::MemberCrashLoop
         | Code::MemberDatabaseCorrupt
         | Code::MemberDataLost
+        | Code::MemberNotInstalled
         | Code::MemberRemoved => "down",
         Code::AuthenticationFailed => "denying access",
         Code::MemberUnstarted => "not running",
@@ -144,6 +145,7 @@ fn code(seen: &MemberSeen, reason: Option<Reason>) -> Code {
         Some(Reason::DatabaseCorrupt) => return Code::MemberDatabaseCorrupt,
         Some(Reason::DataLost) => return Code::MemberDataLost,
         Some(Reason::Removed) => return Code::MemberRemoved,
+        Some(Reason::NotInstalled) => return Code::MemberNotInstalled,
         // The code of a running member does not depend on whether its logs could be searched.
         Some(
             Reason::Impaired
@@ -186,7 +188,7 @@ fn remedy(
     why: Option<Explanation>,
     (verdict, quorum): (ClusterVerdict, Quorum),
 ) -> Hint {
-    if let Some(hint) = refused_certificate(seen) {
+    if let Some(hint) = refused_certificate(seen, evidence.service_of(seen)) {
         return hint;
     }
     if let Some(why) = why {

@@ -4,9 +4,11 @@ mod backups;
 mod choice;
 mod copies;
 mod fallen;
+mod lost_address;
 mod obstacle;
 #[cfg(test)]
 mod tests;
+mod upgrade_backups;
 mod ways;
 
 use futures_util::future::{join, join_all};
@@ -14,9 +16,10 @@ use futures_util::future::{join, join_all};
 pub use self::backups::BackupFound;
 pub use self::choice::{Choice, Choices, Tried, Way};
 pub use self::fallen::RevisionDrop;
+pub use self::lost_address::LostAddress;
 pub use self::obstacle::Obstacle;
 use crate::base::duration::Span;
-use crate::cluster::host::ClusterConfig;
+use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::observed::Remembered;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, READING_BOUND, observe_with_evidence};
@@ -34,17 +37,30 @@ pub struct Findings {
     pub evidence: Evidence,
     /// By host, in the inventory's order.
     pub copies: Vec<CopyOnHost>,
+    /// The hosts on which etcd runs in a static pod.
+    pub pod_hosts: Vec<String>,
+    pub lost_addresses: Vec<LostAddress>,
 }
 
 /// Looks at all copies and members in parallel.
 pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Findings {
-    let read = cluster
-        .hosts
-        .iter()
-        .map(async |host| (host.name.clone(), ask_host(&host.name, op::ReadCopy, transport, READING_BOUND).await));
+    let read = cluster.hosts.iter().map(async |host| {
+        let copy = ask_host(&host.name, op::ReadCopy, transport, READING_BOUND);
+        // Both queries share one inspection of the host.
+        let (copy, service) = join(copy, ask_host(&host.name, op::InspectService, transport, bound)).await;
+        ((host.name.clone(), copy), service.ok().map(|service| (host.name.clone(), service)))
+    });
     let members = observe_with_evidence(cluster, transport, bound, Depth::Thorough);
-    let (evidence, copies) = join(members, join_all(read)).await;
-    Findings { evidence, copies }
+    let (evidence, read) = join(members, join_all(read)).await;
+    let (copies, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
+    let services = || services.iter().flatten();
+    let pods = services().filter(|(_, service)| service.kind == ServiceKind::StaticPod);
+    Findings {
+        evidence,
+        copies,
+        pod_hosts: pods.map(|(host, _)| host.clone()).collect(),
+        lost_addresses: services().filter_map(LostAddress::of).collect(),
+    }
 }
 
 impl Findings {
@@ -86,6 +102,7 @@ impl Findings {
         all.extend(copies::salvage(&assessment).filter(|_| !left));
         let better = ways::switch_on(&assessment, cluster, &known.members);
         let mut choices = Choices { better, all, recommended: None };
+        self.advise_on_lost_address(&mut choices);
         choices.recommend();
         choices
     }

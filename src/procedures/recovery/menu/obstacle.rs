@@ -1,6 +1,7 @@
 //! Why an option of the menu cannot be chosen, and how the menu words that.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use serde::{Serialize, Serializer};
 
@@ -22,6 +23,11 @@ pub enum Obstacle {
     /// A host responds, but etcd can be neither restored nor stopped there.
     HostUnusable(Unread),
     NoHostReachable,
+    /// etcd is set to listen on an address that its host lacks.
+    AddressLost {
+        host: String,
+        address: IpAddr,
+    },
     /// The backup may belong to another cluster (`doubt`), or voters outside the inventory could keep serving.
     Backup {
         doubt: Option<String>,
@@ -44,6 +50,7 @@ impl fmt::Display for Obstacle {
                 error.message
             ),
             Self::NoHostReachable => "no host is reachable".to_owned(),
+            Self::AddressLost { .. } => self.brief(),
             Self::Backup { doubt, unmanaged } => {
                 let unmanaged = unmanaged.as_ref().and_then(UnmanagedVoters::refusal);
                 let reasons = doubt.clone().into_iter().chain(unmanaged.map(|(saw, hint)| format!("{saw}; {hint}")));
@@ -84,6 +91,7 @@ impl Obstacle {
             },
             Self::HostUnusable(Unread { host, .. }) => return format!("{host} cannot be managed"),
             Self::NoHostReachable => "no host is reachable",
+            Self::AddressLost { host, address } => return format!("{host} no longer has the address {address}"),
             Self::Backup { doubt: Some(_), .. } => "it may be of another cluster",
             Self::Backup { .. } => "old members cannot be fenced",
         };

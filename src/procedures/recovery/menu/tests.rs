@@ -2,6 +2,7 @@
 
 mod backups;
 mod copies;
+mod kubeadm;
 
 use jiff::{SignedDuration, Timestamp};
 

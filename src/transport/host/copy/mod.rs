@@ -6,6 +6,7 @@ mod listing;
 mod on_host;
 mod put_aside;
 mod through_ssh;
+mod upgrade_backups;
 mod verdict;
 
 #[cfg(test)]

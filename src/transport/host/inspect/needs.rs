@@ -113,7 +113,7 @@ fn unusable(record: &str) -> Option<Unusable> {
     Some(Unusable { path: path.to_owned(), purpose, fault, at, owner: owner.to_owned(), mode: mode.to_owned() })
 }
 
-fn pem_files(text: &str) -> BTreeMap<String, PemFile> {
+pub(super) fn pem_files(text: &str) -> BTreeMap<String, PemFile> {
     let mut files: BTreeMap<String, PemFile> = BTreeMap::new();
     let mut current = "";
     for (kind, value) in text.lines().filter_map(|line| line.split_once(' ')) {

@@ -61,6 +61,34 @@ async fn configured_certificates_are_reported_with_the_hosts_time() {
 }
 
 #[tokio::test]
+async fn the_other_certificates_of_etcds_ca_are_found_in_kubeadms_layout() {
+    use crate::cluster::certificate::{Authority, Terms, all, new_authority};
+    let (world, now) = (World::new(), crate::base::clock::now());
+    let ca = new_authority("etcd-ca", now).unwrap();
+    let signer = Authority::of(ca.key.as_bytes(), &all(&ca.certificate)).unwrap();
+    let issued = || signer.issue("any", Terms { names: &[], now, valid_for: Span::seconds(60) }).unwrap();
+    std::fs::create_dir_all(world.path("pki/etcd")).unwrap();
+    write(world.path("pki/etcd/ca.crt"), &ca.certificate);
+    for name in ["pki/etcd/peer.crt", "pki/etcd/healthcheck-client.crt"] {
+        write(world.path(name), issued().certificate);
+    }
+    let combined = issued();
+    write(world.path("pki/etcd/with-key.pem"), combined.key + &combined.certificate);
+    write(world.path("pki/apiserver.crt"), pem(2020..2021).1);
+    let (peer, trusted) = (world.path("pki/etcd/peer.crt"), world.path("pki/etcd/ca.crt"));
+    write(world.path("argv"), format!("/usr/bin/etcd\n--peer-cert-file={peer}\n--peer-trusted-ca-file={trusted}\n"));
+    write(world.path("pki/apiserver-etcd-client.crt"), issued().certificate);
+    let found = seen(&world).await;
+    let clients = found.files.iter().filter(|file| file.is_of_client());
+    let clients: Vec<_> = clients.map(|file| (file.path.rsplit('/').next().unwrap(), file.key.is_some())).collect();
+    assert_eq!(
+        clients,
+        [("apiserver-etcd-client.crt", false), ("healthcheck-client.crt", false), ("with-key.pem", true)]
+    );
+    assert!(found.files.iter().all(|file| !file.pem.contains("KEY")));
+}
+
+#[tokio::test]
 async fn the_reason_why_a_peer_refuses_a_certificate_is_a_sentence() {
     let world = World::new();
     let said = async |alert: &str| {

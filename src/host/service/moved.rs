@@ -1,0 +1,83 @@
+//! Finds the traces of an IP address that the host no longer has.
+
+use std::net::IpAddr;
+
+use super::ServiceSeen;
+use super::signs::SINGLE_HOST;
+use crate::base::hint::Hint;
+use crate::cluster::host::ServiceKind;
+use crate::cluster::inventory::address::parse_url;
+
+const LISTEN: [&str; 2] = ["listen-peer-urls", "listen-client-urls"];
+const ADVERTISE: [&str; 2] = ["initial-advertise-peer-urls", "advertise-client-urls"];
+
+/// An address that the host has lost, and the one on which etcd listens instead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AddressChange {
+    pub old: IpAddr,
+    pub new: IpAddr,
+}
+
+/// The addresses in a list of URLs that identify one machine.
+fn addresses(urls: &str) -> impl Iterator<Item = IpAddr> {
+    let all = urls.split(',').filter_map(|url| parse_url(url)?.host.parse::<IpAddr>().ok());
+    all.filter(|address| !address.is_loopback() && !address.is_unspecified())
+}
+
+impl ServiceSeen {
+    fn configured_addresses(&self, keys: [&'static str; 2]) -> impl Iterator<Item = IpAddr> {
+        keys.into_iter().flat_map(|key| addresses(self.config.value(key).unwrap_or_default()))
+    }
+
+    /// `None`: unknown. A container may have addresses of its own.
+    fn has_address(&self, address: IpAddr) -> Option<bool> {
+        let own = self.ground.addresses.as_ref().filter(|_| self.config.container.is_none())?;
+        Some(own.contains(&address))
+    }
+
+    /// An address that etcd is set to listen on, and that the host lacks.
+    pub fn lost_listen_address(&self) -> Option<IpAddr> {
+        self.configured_addresses(LISTEN).find(|address| self.has_address(*address) == Some(false))
+    }
+
+    /// The change of address that has made one of these comma-separated URLs stale.
+    ///
+    /// A router may forward an address that the host lacks. Such an address is in another network. kubeadm never
+    /// sets that up, so a static pod is given the benefit of the doubt only for a public address on a private host.
+    pub fn address_change(&self, urls: &str) -> Option<AddressChange> {
+        let old = addresses(urls).find(|address| self.has_address(*address) == Some(false))?;
+        let is_pod = self.kind == ServiceKind::StaticPod;
+        let replaces = |new: &IpAddr| match (old, *new) {
+            (IpAddr::V4(old), IpAddr::V4(new)) => {
+                old.octets()[..3] == new.octets()[..3] || is_pod && old.is_private() == new.is_private()
+            }
+            (IpAddr::V6(old), IpAddr::V6(new)) => is_pod || old.segments()[..4] == new.segments()[..4],
+            _ => false,
+        };
+        let mut present = self.configured_addresses(LISTEN).filter(|address| self.has_address(*address) == Some(true));
+        Some(AddressChange { old, new: present.find(replaces)? })
+    }
+
+    /// How to replace a lost address in etcd's configuration, with a template variable for the host.
+    pub fn replace_address(&self, old: IpAddr, new: Option<IpAddr>) -> Hint {
+        let has_old = |key: &&str| addresses(self.config.value(key).unwrap_or_default()).any(|address| address == old);
+        let places = LISTEN.into_iter().chain(ADVERTISE).filter(has_old).filter_map(|key| self.config.place_of(key));
+        let mut files: Vec<String> = places.map(|place| place.path).collect();
+        files.sort();
+        files.dedup();
+        let files = if files.is_empty() { "etcd's configuration".to_owned() } else { files.join(" and ") };
+        let new = new.map_or_else(|| "the new address".to_owned(), |new| new.to_string());
+        Hint::text(format!("On {SINGLE_HOST}, replace every {old} in {files} with {new}."))
+            .line(self.kubernetes_address())
+    }
+
+    /// The reminder that kubeadm wrote the node's address into other files too. Empty on other hosts.
+    pub fn kubernetes_address(&self) -> Hint {
+        if self.kind != ServiceKind::StaticPod {
+            return Hint::default();
+        }
+        Hint::text(
+            "The API server's manifest and certificate, and the kubeconfig files in /etc/kubernetes, need the new address too.",
+        )
+    }
+}

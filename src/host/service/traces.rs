@@ -1,0 +1,121 @@
+//! What installers leave on a host: signs of kubeadm, and certificates for etcd's clients.
+
+use std::collections::BTreeMap;
+
+use super::ServiceSeen;
+use super::signs::{MEMBER, SINGLE_HOST};
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::certificate::{Certificate, all, chains_to};
+use crate::cluster::host::ServiceKind;
+use crate::host::settings::next_start::needs::PemFile;
+use crate::host::settings::next_start::tls_files;
+
+/// Facts about a host that hold even if etcd is not installed there.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Traces {
+    /// The host has kubeadm, or its directory of static pods.
+    pub kubeadm: bool,
+    /// There is a member's data in `/var/lib/etcd`.
+    pub usual_data: bool,
+    /// On a Kubernetes node, the certificate files next to those of etcd and kubeadm, by path.
+    pub certificates: BTreeMap<String, PemFile>,
+}
+
+/// Why a host has no etcd to start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Absence {
+    /// A kubeadm node has neither a manifest nor data.
+    Reset,
+    /// A kubeadm node still has the data.
+    ManifestMissing,
+    /// Another host has neither the unit nor data in a known place.
+    NotInstalled,
+}
+
+impl Absence {
+    /// The finding, as a clause.
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Reset => "the node has no etcd manifest and no data, as after `kubeadm reset`",
+            Self::ManifestMissing => "the node has etcd's data, but no etcd manifest",
+            Self::NotInstalled => "the etcd unit was not found on the host",
+        }
+    }
+
+    /// The remedy for a member on such a host, with template variables.
+    pub fn hint(self) -> Hint {
+        let remove = etcdops("remove-member").arg(MEMBER);
+        let other_unit = Hint::when("If the unit has another name", etcdops("config check"));
+        match self {
+            Self::Reset => Hint::from(remove).line(format!("Then, on {SINGLE_HOST}: kubeadm join --control-plane ...")),
+            Self::ManifestMissing => {
+                Hint::text(format!("On {SINGLE_HOST}, put etcd.yaml back into /etc/kubernetes/manifests."))
+                    .line(Hint::when("If etcd runs in a systemd unit", etcdops("config check")))
+            }
+            Self::NotInstalled => Hint::when("If the host was rebuilt", remove)
+                .line(format!("Then add {SINGLE_HOST} again with the tool that installed the cluster."))
+                .line(other_unit),
+        }
+    }
+}
+
+/// A certificate of etcd's CA that etcd itself does not use, such as the API server's.
+#[derive(Clone, Debug)]
+pub struct ClientCertificate<'a> {
+    pub path: &'a str,
+    pub certificate: Certificate,
+    pub file: &'a PemFile,
+}
+
+impl ServiceSeen {
+    /// Why the host has no etcd. `None`: it has one, or something there suggests one under another name.
+    pub fn absence(&self) -> Option<Absence> {
+        if self.exists || self.masked.is_some() || !self.ports_open.is_empty() || self.kind == ServiceKind::Process {
+            return None;
+        }
+        let has_data = self.traces.usual_data || self.data_dir_exists && !self.data_dir_empty;
+        match (self.traces.kubeadm || self.kind == ServiceKind::StaticPod, has_data) {
+            (true, false) => Some(Absence::Reset),
+            (true, true) => Some(Absence::ManifestMissing),
+            (false, false) => Some(Absence::NotInstalled),
+            (false, true) => None,
+        }
+    }
+
+    /// The other certificates on the host that a CA of etcd has issued. k3s and rke2 renew theirs at every start.
+    pub fn client_certificates(&self) -> Vec<ClientCertificate<'_>> {
+        if self.traces.certificates.is_empty() || self.kind == ServiceKind::K3s {
+            return Vec::new();
+        }
+        let own: Vec<(&str, &str)> = tls_files(&self.config).collect();
+        let bundles = own.iter().filter(|(key, _)| key.ends_with("trusted-ca-file"));
+        let bundles = bundles.filter_map(|(_, path)| self.ground.needs.pem.get(*path));
+        let authorities: Vec<_> = bundles.flat_map(|file| all(&file.certificates)).collect();
+        let others = self.traces.certificates.iter().filter(|(path, _)| own.iter().all(|(_, own)| own != path));
+        let issued = others.filter_map(|(path, file)| {
+            let certificate = Certificate::first(&file.certificates).filter(|first| !first.authority)?;
+            let is_issued = authorities.iter().any(|authority| chains_to(&file.certificates, authority, &[]));
+            is_issued.then_some(ClientCertificate { path, certificate, file })
+        });
+        issued.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_counts_as_blank_only_without_data_and_open_ports() {
+        let host = |kubeadm, usual_data| ServiceSeen {
+            traces: Traces { kubeadm, usual_data, ..Traces::default() },
+            ..ServiceSeen::default()
+        };
+        assert_eq!(host(true, false).absence(), Some(Absence::Reset));
+        assert_eq!(host(true, true).absence(), Some(Absence::ManifestMissing));
+        assert_eq!(host(false, false).absence(), Some(Absence::NotInstalled));
+        assert_eq!(host(false, true).absence(), None);
+        assert_eq!(ServiceSeen { ports_open: vec![2379], ..host(true, false) }.absence(), None);
+        assert_eq!(ServiceSeen { exists: true, ..host(true, false) }.absence(), None);
+    }
+}

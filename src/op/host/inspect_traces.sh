@@ -1,0 +1,39 @@
+# Reports what installers leave on a host, even if etcd itself is gone.
+traces() {
+  if [ -d /etc/kubernetes/manifests ] || command -v kubeadm >/dev/null; then put kubeadm yes; fi
+  for f in /var/lib/etcd/member /var/lib/etcd/*/member; do
+    [ ! -d "$f" ] || { put usual_data yes; break; }
+  done
+  pki_dirs='' nearby=''
+  each_line add_pki_dirs "$needs"
+  [ -n "$pki_dirs" ] || return 0
+  each_line add_certificates_in "$pki_dirs"
+  each_line add_certificate "$(sed -n 's|^[^#]*--etcd-certfile=\(/[^ "'\'',]*\).*|\1|p' /etc/kubernetes/manifests*/kube-apiserver.y*ml 2>/dev/null)"
+  [ -z "$nearby" ] || put nearby_pem "$(nearby_pem)"
+}
+# On a Kubernetes node, adds the directories that may have client certificates. $1 is a need of etcd.
+add_pki_dirs() {
+  case $1 in t/*/*) d=${1#t}; d=${d%/*} ;; *) return 0 ;; esac
+  [ -d /etc/kubernetes ] || [ -f "${d%/*}/apiserver-etcd-client.crt" ] || return 0
+  for f in "$d" "${d%/etcd}" /etc/kubernetes/pki; do
+    case $nl$pki_dirs in *"$nl$f$nl"*) ;; *) pki_dirs=$pki_dirs$f$nl ;; esac
+  done
+}
+add_certificates_in() {
+  for f in "$1"/*.crt "$1"/*.pem; do [ -L "$f" ] || add_certificate "$f"; done
+}
+add_certificate() {
+  case $nl$nearby in *"$nl$1$nl"*) return 0 ;; esac
+  if [ -f "$1" ] && [ -r "$1" ]; then nearby=$nearby$1$nl; fi
+}
+# Prints the first certificates of each file as `read_pem` does, and whether the file has a key. No part of a key is printed.
+nearby_pem() {
+  set -f; IFS=$nl
+  # shellcheck disable=SC2086
+  awk 'FNR == 1 { print "file " FILENAME; on = 0; count = 0 }
+    { sub(/[ \t\r]+$/, "") }
+    /^-----BEGIN .*PRIVATE KEY-/ { print "key " FILENAME }
+    /^-----BEGIN / { on = /BEGIN CERTIFICATE-/ && ++count <= 4; body = ""; next }
+    /^-----END / { if (on) print "certificate " body; on = 0 }
+    on { body = body $0 }' $nearby 2>/dev/null
+}

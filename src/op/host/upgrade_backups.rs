@@ -1,0 +1,59 @@
+//! Reads the copies of the data directory that `kubeadm upgrade` leaves on a node.
+
+use jiff::Timestamp;
+
+use super::{Op, Query};
+use crate::op::CopySeen;
+
+pub const FUNCTIONS: &str = include_str!("upgrade_backups.sh");
+
+/// The name of such a copy starts with this, and ends with the time of the upgrade.
+pub const NAME: &str = "kubeadm-backup-etcd-";
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct UpgradeBackups {
+    /// Only directories whose path starts with this are read.
+    pub prefix: String,
+}
+
+impl UpgradeBackups {
+    /// All copies in kubeadm's own directory.
+    pub fn all() -> Self {
+        Self { prefix: format!("/etc/kubernetes/tmp/{NAME}") }
+    }
+}
+
+impl Op for UpgradeBackups {
+    fn what(&self) -> String {
+        "read the backups of kubeadm upgrade".to_owned()
+    }
+}
+
+/// The copies from the newest to the first with an intact database.
+impl Query for UpgradeBackups {
+    type Answer = Vec<UpgradeBackup>;
+}
+
+/// One copy of the data directory.
+#[derive(Clone, Debug, PartialEq)]
+pub struct UpgradeBackup {
+    /// The directory that kubeadm created.
+    pub path: String,
+    /// The database file in it.
+    pub database: String,
+    pub taken: Timestamp,
+    pub copy: CopySeen,
+}
+
+impl UpgradeBackup {
+    /// Whether no damage was found in the database. kubeadm copies it while etcd runs, so it may be torn.
+    pub fn is_usable(&self) -> bool {
+        self.copy.sound_database || self.copy.unread.is_some()
+    }
+
+    /// The name that it gets in the backup store.
+    pub fn store_name(&self, host: &str) -> String {
+        let directory = self.path.rsplit('/').next().unwrap_or_default();
+        crate::base::files::safe_name(&format!("{directory}-{host}"))
+    }
+}

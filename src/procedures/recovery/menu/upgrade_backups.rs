@@ -1,0 +1,68 @@
+//! The option that restores the backup of the last `kubeadm upgrade`.
+
+use futures_util::future::join_all;
+use jiff::Timestamp;
+
+use super::{BackupFound, Choices, Findings, Way};
+use crate::base::counted::length;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Remembered;
+use crate::etcd_files::lineage::Whose as _;
+use crate::etcd_files::{Lineage, Shelf};
+use crate::observe::READING_BOUND;
+use crate::op;
+use crate::op::host::upgrade_backups::UpgradeBackup;
+use crate::procedures::recovery::assess::{BackupRevision, BackupStanding, History};
+use crate::transport::{Transport, ask_host};
+
+impl Findings {
+    /// The newest usable backup of kubeadm with its host. Hosts that fail to respond are in the menu's table already.
+    pub async fn upgrade_backup(&self, transport: &dyn Transport) -> Option<(String, UpgradeBackup)> {
+        let asked = self.pod_hosts.iter().map(async |host| {
+            let found = ask_host(host, op::UpgradeBackups::all(), transport, READING_BOUND).await.ok()?;
+            Some((host.clone(), found.into_iter().find(UpgradeBackup::is_usable)?))
+        });
+        join_all(asked).await.into_iter().flatten().max_by_key(|(_, backup)| backup.taken)
+    }
+
+    /// Adds the option for such a backup. It may be months old, so it is never recommended and does not replace a salvage.
+    pub fn offer_upgrade_backup(
+        &self,
+        choices: &mut Choices,
+        (host, backup): &(String, UpgradeBackup),
+        cluster: &ClusterConfig,
+        (known, store): (&Remembered, &Shelf),
+        now: Timestamp,
+    ) {
+        let stored = backup.store_name(host);
+        if choices.all.iter().any(|choice| choice.from.as_ref().is_some_and(|from| *from == stored)) {
+            return;
+        }
+        let (copy, lineage) = (&backup.copy, Lineage::of(store, cluster, known));
+        let foreign = copy.cluster.filter(|id| !lineage.includes(*id));
+        let found = BackupFound {
+            name: format!("{host}:{}", backup.path),
+            taken: backup.taken,
+            age: length(now.duration_since(backup.taken).as_secs().max(0)),
+            revision: BackupRevision {
+                cluster: copy.cluster,
+                revision: copy.revision,
+                standing: BackupStanding::Other,
+            },
+            v2: false,
+            doubt: foreign.map(|id| format!("{} is of cluster {id}, which is no known predecessor", backup.path)),
+            fell: None,
+            lacks: None,
+            members: copy.members.clone(),
+        };
+        let assessment = self.assess(cluster, History::with_store(cluster, known, store, now));
+        for mut choice in self.backup_choices(&assessment, cluster, &[found], known) {
+            choice.label = format!("Restore kubeadm's backup from {}", backup.taken.strftime("%b %d %Y"));
+            let taken = backup.taken.strftime("%Y-%m-%d %H:%M UTC");
+            choice.what = format!("Restore the backup that `kubeadm upgrade` made on {host} at {taken}");
+            let place = choices.all.iter().position(|other| other.way == Way::Salvage).unwrap_or(choices.all.len());
+            choices.all.insert(place, choice);
+        }
+        choices.recommend();
+    }
+}

@@ -1,0 +1,48 @@
+//! Finds the backups of `kubeadm upgrade`, and checks them like any other data directory.
+
+use std::cmp::Reverse;
+
+use jiff::Timestamp;
+
+use super::HostCall;
+use crate::op::CallError;
+use crate::op::copy::CopySeen;
+use crate::op::host::read_copy;
+use crate::op::host::script::{OWNER, Script};
+use crate::op::host::upgrade_backups::{self, UpgradeBackup};
+
+/// The most copies that are read in search of an intact one.
+const MOST: usize = 4;
+
+/// The time of the copy, kubeadm's directory, and the directory `member` in it.
+fn parse(record: &str) -> Option<(Timestamp, String, String)> {
+    let lines: Vec<&str> = record.lines().collect();
+    let [taken, path, member] = lines[..] else { return None };
+    Some((Timestamp::from_second(taken.parse().ok()?).ok()?, path.to_owned(), member.to_owned()))
+}
+
+impl HostCall<'_> {
+    pub(in crate::transport::host) async fn upgrade_backups(
+        &self,
+        prefix: &str,
+    ) -> Result<Vec<UpgradeBackup>, CallError> {
+        let functions = [OWNER, read_copy::FUNCTIONS, upgrade_backups::FUNCTIONS];
+        let frame = self.look(&Script::new(&functions, "op_upgrade_backups").with("prefix", prefix)).await?;
+        let mut listed: Vec<_> = frame.all("backup").iter().filter_map(|record| parse(record)).collect();
+        listed.sort_by_cached_key(|(taken, path, _)| Reverse((*taken, path.clone())));
+        let mut found = Vec::new();
+        for (taken, path, member) in listed.into_iter().take(MOST) {
+            let log = format!("{member}/wal");
+            let listing = self.listing(&member, &log).await?;
+            let mut copy = CopySeen { there: true, ..CopySeen::default() };
+            self.read(&mut copy, (&member, &log), listing).await?;
+            let backup = UpgradeBackup { path, database: format!("{member}/snap/db"), taken, copy };
+            let is_usable = backup.is_usable();
+            found.push(backup);
+            if is_usable {
+                break;
+            }
+        }
+        Ok(found)
+    }
+}
