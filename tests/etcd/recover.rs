@@ -3,6 +3,7 @@
 mod again;
 mod encrypted;
 mod off_site;
+mod upgrade_backup;
 
 use std::fs;
 use std::path::PathBuf;
