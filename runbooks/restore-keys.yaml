@@ -3,6 +3,7 @@ description: |
   Compares the keys in a backup with those in the live cluster, and writes the differences. A key that another client changes after the
   comparison is skipped and reported. Keys that are not in the backup are kept, unless `delete_extra` is set.
   Keys with a lease, such as events, locks and elections, are skipped by default.
+  Kubernetes objects are written after their namespaces, CRDs and owners, and are verified afterwards.
 parameters:
   backup: {type: backup, help: The backup to restore keys from.}
   prefix: {type: text, default: "''", help: Restore only keys with this prefix.}
@@ -42,8 +43,17 @@ steps:
     when: facts.keys.leased > 0
     do: {plan.warn: {text: "Keys that belong to a lease are skipped (${{ facts.keys.leased }})."}}
   - id: kubernetes
-    when: facts.keys.kubernetes
+    when: facts.keys.kubernetes and not facts.keys.objects
     do: {plan.warn: {text: Kubernetes deletes an object whose owner is gone or was recreated. Restore the owners too.}}
+  - {id: findings, do: {plan.warn: {text: "${{ facts.keys.warnings }}"}}}
+  - id: objects
+    when: facts.keys.objects
+    include: parts/check-objects
+    with:
+      terminating: ${{ facts.keys.terminating }}
+      in_backup: ${{ facts.keys.terminating_in_backup }}
+      unused: ${{ facts.keys.unused_encryption_keys }}
+      taken: ${{ facts.keys.taken_addresses }}
   - id: namespaces
     when: facts.keys.kubernetes and facts.keys.without_namespace | length > 0
     do:
@@ -57,8 +67,8 @@ steps:
     do: {backup.take: {purpose: before-restore-keys}}
   - id: write
     phase:
-      title: Write the keys (${{ counts }})
-      running: Writing the keys
+      title: Write the keys (${{ counts }})${{ ' and verify them' if facts.keys.objects else '' }}
+      running: Writing the keys${{ ' and verifying them after 10s' if facts.keys.objects else '' }}
       done: Wrote the keys
     when: facts.keys.total > 0
     do:
@@ -69,3 +79,6 @@ steps:
         changed: ${{ facts.keys.changed }}
         removed: ${{ facts.keys.removed }}
         bytes: ${{ facts.keys.bytes }}
+  - id: undo
+    when: facts.keys.total > 0
+    do: {plan.next_step: {text: To undo the restore, command: "etcdops restore-keys --undo ${{ run.id }}"}}

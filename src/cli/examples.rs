@@ -130,7 +130,8 @@ pub(super) const RESTORE_KEYS: &str = "\
 Examples:
   etcdops restore-keys --namespace shop --from BACKUP --plan
   etcdops restore-keys --prefix /app/ --delete-extra --from BACKUP
-  etcdops restore-keys /app/config --from BACKUP";
+  etcdops restore-keys /app/config --from BACKUP
+  etcdops restore-keys --undo RUN";
 
 pub(super) const CLEAN: &str = "\
 Examples:

@@ -1,11 +1,13 @@
 //! `restore-keys`: runs the runbook of that name, and shows the keys that it would write.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::backups;
 use super::backups::keys::{Lines, SelectionArgs, key_parser, readable};
+use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::begin;
+use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
 use crate::procedures::backup::store::Library;
 use crate::session::act::{carry_out, given, make_plan, show};
@@ -25,8 +27,11 @@ pub struct RestoreKeysArgs {
     #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with_all = ["prefix", "namespace"])]
     pub key: Option<String>,
     /// Restore from this backup
-    #[arg(long, value_name = "BACKUP")]
-    pub from: String,
+    #[arg(long, value_name = "BACKUP", required_unless_present = "undo")]
+    pub from: Option<String>,
+    /// Undo an earlier run of restore-keys
+    #[arg(long, value_name = "RUN", conflicts_with_all = ["wanted_key", "from", "prefix", "namespace", "delete_extra", "leased"])]
+    pub undo: Option<String>,
     #[command(flatten)]
     pub keys: SelectionArgs,
     /// Also delete selected keys that are not in the backup
@@ -49,18 +54,19 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         return Err(Failure::usage(format!("{} has no backup store", settings.cluster.name))
             .hint("set one in the inventory: backups: {store: DIR}"));
     };
-    let shelf = backups::shelf_of(&settings.cluster)?;
-    if args.key.is_none() && args.keys.prefix.is_none() && args.keys.namespace.is_none() {
-        let hint = match shelf.find(&args.from) {
-            Some(_) => format!("list the keys in the backup: etcdops backups keys {}", args.from),
-            None => format!("backup {} was not found: etcdops backups list", args.from),
-        };
-        return Err(Failure::usage("no keys selected: give a KEY, --prefix or --namespace").hint(hint));
-    }
+    let take_backup = ("take_backup", json!(args.no_backup.then_some(false)));
+    let (source, runbook, parameters) = match &args.undo {
+        Some(run) => {
+            let record = undo_record(&library, run)?;
+            let parameters = given([("of", json!(record.manifest.name)), take_backup]);
+            (Some(record), "undo-restore-keys", parameters)
+        }
+        None => (backup(&settings.cluster, args)?, "restore-keys", parameters(args, take_backup)),
+    };
     let transport = context.connect(&settings).await?;
-    context.ensure_key(&settings, &transport, shelf.find(&args.from)).await?;
+    context.ensure_key(&settings, &transport, source.as_ref()).await?;
     ui.status(Some("Comparing the cluster with the backup"));
-    let what = ("restore-keys", &parameters(args));
+    let what = (runbook, &parameters);
     let plan = make_plan(context, &args.act, &settings, &transport, what).await?;
     ui.status(None);
     show(context, &args.act, &plan, &transport).await?;
@@ -85,7 +91,35 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     ended.map(|()| Exit::Done)
 }
 
-fn parameters(args: &RestoreKeysArgs) -> Parameters {
+/// The backup to restore from. The plan reports a backup that does not exist.
+fn backup(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<Option<StoredBackup>, Failure> {
+    let name = args.from.as_deref().unwrap_or_default();
+    let found = backups::shelf_of(cluster)?.find(name).cloned();
+    if args.key.is_none() && args.keys.prefix.is_none() && args.keys.namespace.is_none() {
+        let hint = match found {
+            Some(_) => format!("list the keys in the backup: etcdops backups keys {name}"),
+            None => format!("backup {name} was not found: etcdops backups list"),
+        };
+        return Err(Failure::usage("no keys selected: give a KEY, --prefix or --namespace").hint(hint));
+    }
+    Ok(found)
+}
+
+fn undo_record(library: &Library, run: &str) -> Result<StoredBackup, Failure> {
+    let records = library.undoable();
+    let newest = records.first().map(|record| record.manifest.name.clone());
+    records.into_iter().find(|record| record.manifest.name == run).ok_or_else(|| {
+        let hint = newest.map_or_else(
+            || "list the runs: etcdops runs list".to_owned(),
+            |newest| format!("to undo the latest run: etcdops restore-keys --undo {newest}"),
+        );
+        Failure::refused(format!("cannot undo run {run}: no undo record found in the backup store"))
+            .cause("Each run of restore-keys that writes keys has a record for at least 14 days.")
+            .hint(hint)
+    })
+}
+
+fn parameters(args: &RestoreKeysArgs, take_backup: (&str, Value)) -> Parameters {
     given([
         ("backup", json!(args.from)),
         ("key", json!(args.key)),
@@ -93,7 +127,7 @@ fn parameters(args: &RestoreKeysArgs) -> Parameters {
         ("namespace", json!(args.keys.namespace)),
         ("delete_extra", json!(args.delete_extra.then_some(true))),
         ("leased", json!(args.leased.then_some(true))),
-        ("take_backup", json!(args.no_backup.then_some(false))),
+        take_backup,
     ])
 }
 
@@ -109,6 +143,9 @@ fn differences(context: &Context, library: &Library, plan: &Plan, is_result: boo
     let mut lines = Lines::new(|lines| if is_result { ui.data(lines) } else { ui.talk(lines) });
     let mut count = 0;
     while let Some(difference) = listed.next_difference()? {
+        if !difference.is_final() {
+            continue;
+        }
         count += 1;
         if count == 1 {
             lines.push("\nKeys".to_owned());

@@ -47,6 +47,8 @@ impl KeyWrite {
 #[derive(Clone, Debug, PartialEq)]
 pub struct CompareKeys {
     pub backup: String,
+    /// `backup` is the ID of a run, whose undo record is compared.
+    pub undo: bool,
     pub selection: Selection,
     /// Keys that the backup lacks are to be deleted.
     pub delete_extra: bool,
@@ -80,12 +82,30 @@ pub struct KeysCompared {
     pub without_namespace: Vec<String>,
     /// The BLAKE3 of the list, in hex.
     pub list: String,
+    /// Warnings about the keys that an undo skips or reverts despite updates.
+    pub warnings: Vec<String>,
+    /// `None`: no value is a readable or an encrypted Kubernetes object.
+    pub objects: Option<ObjectFindings>,
+}
+
+/// The conflicts between Kubernetes objects and the live cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ObjectFindings {
+    /// Namespaces and CRDs, as kubectl names them.
+    pub terminating: Vec<String>,
+    pub terminating_in_backup: Vec<String>,
+    pub unused_encryption_keys: Vec<String>,
+    /// One description for each cluster IP or node port that another service has.
+    pub taken_addresses: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The list of a comparison that is written.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RestoreKeys {
     pub backup: String,
+    /// `backup` is the ID of a run, whose undo record has the values.
+    pub undo: bool,
     pub run: RunId,
     /// The BLAKE3 of the list, in hex.
     pub list: String,
@@ -97,6 +117,7 @@ pub struct RestoreKeys {
 
 /// The result of writing a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct KeysRestored {
     pub written: u64,
     pub deleted: u64,
@@ -104,4 +125,19 @@ pub struct KeysRestored {
     pub changed_since: u64,
     /// The first of them.
     pub names: Vec<String>,
+    /// Objects without data of their own, such as pods, that a controller created first.
+    pub recreated: u64,
+    /// The changed key at which the run stopped, because later keys depend on it.
+    pub stopped_at: Option<String>,
+    pub deleted_again: DeletedAgain,
+}
+
+/// The restored objects that Kubernetes deleted within seconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeletedAgain {
+    pub count: u64,
+    /// The first keys.
+    pub names: Vec<String>,
+    /// The keys of their owners that are in the backup but not in the cluster.
+    pub missing_owners: Vec<String>,
 }

@@ -8,14 +8,14 @@ use etcdops::transport::Transport;
 
 use crate::etcd::backups_boot::{cli_with, serving};
 use crate::etcd::health::{cluster_of, transport};
-use crate::support::cli::Cli;
+use crate::support::cli::{Cli, Ran};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::keys::key;
 use crate::support::terminal::Terminal;
 use crate::support::wait_until;
 
 /// A cluster with these keys, in backup `before`.
-fn backed_up(version: &str, keys: &[(&str, &str)]) -> (Etcds, Cli) {
+pub fn backed_up(version: &str, keys: &[(&str, &str)]) -> (Etcds, Cli) {
     let etcds = serving(version, &[]);
     let cli = cli_for(&etcds);
     for (key, value) in keys {
@@ -33,13 +33,13 @@ pub fn cli_for(etcds: &Etcds) -> Cli {
     cli
 }
 
-fn backup(etcds: &Etcds, cli: &Cli, name: &str) {
+pub fn backup(etcds: &Etcds, cli: &Cli, name: &str) {
     let file = etcds.path(&format!("{name}.db")).to_string_lossy().into_owned();
     etcds.control(0, &["snapshot", "save", &file]);
     let _ = cli.run(["backups", "add", &file]).code(0);
 }
 
-fn value(etcds: &Etcds, key: &str) -> String {
+pub fn value(etcds: &Etcds, key: &str) -> String {
     let output = etcds.etcdctl(0, &["get", "--print-value-only", key]);
     String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
 }
@@ -308,4 +308,12 @@ fn a_killed_run_continues_and_overwrites_nothing_that_has_changed_since() {
     let _ = resumed.says(&["skipped 1 key", "Skipped: /many/199/99"]);
     assert_eq!(count(), MANY - 1);
     assert_eq!([value(&etcds, "/many/000/00"), value(&etcds, "/many/199/99")], ["", "mine"]);
+}
+
+/// The arguments of the command that the output suggests after `label`, with `--yes`.
+pub fn suggested(ran: &Ran, label: &str) -> Vec<String> {
+    let output = format!("{}{}", ran.stdout, ran.stderr);
+    let rest = output.rsplit_once(label).and_then(|(_, rest)| rest.split_once("etcdops "));
+    let line = rest.and_then(|(_, rest)| rest.lines().next()).unwrap_or_else(|| panic!("no `{label}` in {output}"));
+    line.split_whitespace().chain(["--yes"]).map(str::to_owned).collect()
 }

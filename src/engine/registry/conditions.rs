@@ -1,6 +1,6 @@
 //! The list of all conditions.
 
-use crate::procedures::backup::checks::backup;
+use crate::procedures::backup::checks::{backup, encryption_key, service_address, terminating};
 use crate::procedures::certs::checks::{certificates, served};
 use crate::procedures::maintenance::checks::{below_quota, defrag_room, room, way_back};
 use crate::procedures::membership::checks::{
@@ -32,6 +32,9 @@ pub static CONDITIONS: &[ConditionKind] = &[
     service::KIND,
     served::KIND,
     backup::KIND,
+    terminating::KIND,
+    encryption_key::KIND,
+    service_address::KIND,
     newest::KIND,
     dead::KIND,
     strangers::KIND,

@@ -154,8 +154,8 @@ mod tests {
         names.sort_unstable();
         assert_eq!(
             names.join(" "),
-            "backup bootstrap certificates clock data_files data_loss defrag_room disk listens members_listen next_start \
-             peers quorum quota room strangers v2_data version"
+            "backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key listens \
+             members_listen next_start peers quorum quota room service_address strangers terminating v2_data version"
         );
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Every object has the same envelope and metadata. Only a few other fields are known here. All text is untrusted.
 
+mod dependents;
 mod detect;
 mod key_path;
 mod lookup;
@@ -15,6 +16,7 @@ mod yaml;
 #[cfg(test)]
 mod tests;
 
+pub use dependents::without_owners;
 pub use detect::has_kubernetes;
 pub use key_path::{KeyPath, REGISTRY};
 pub use lookup::{Likeness, ObjectName};

@@ -1,10 +1,10 @@
 //! Takes, verifies, keeps and reads backups. `store` does the I/O on the backup store and on off-site copies.
 //!
 //! - Commands: `backup`, `backups`, `restore-keys`, `top`
-//! - Runbooks: `backup`, `backup-offline`, `backup-database`, `salvage`, `restore-keys`
+//! - Runbooks: `backup`, `backup-offline`, `backup-database`, `salvage`, `restore-keys`, `undo-restore-keys`
 //! - Actions: `backup.copy`, `backup.fetch`, `backup.prune`, `backup.salvage`, `backup.send`, `backup.take`,
 //!   `backup.verify`, `keys.compare`, `keys.restore`
-//! - Conditions: `backup`
+//! - Conditions: `backup`, `encryption_key`, `service_address`, `terminating`
 
 pub mod checks;
 pub mod choice;

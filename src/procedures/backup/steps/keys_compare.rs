@@ -29,6 +29,9 @@ pub struct KeysCompare {
     /// Include keys that have a lease. They are restored without it.
     #[serde(default)]
     pub leased: bool,
+    /// Compare the state before the `restore-keys` run whose ID is in `backup`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undo: bool,
     /// The client URL of a healthy voter, if there is one.
     #[serde(default)]
     pub endpoint: Option<String>,
@@ -46,6 +49,12 @@ const OUTPUT: &[Output] = &[
     Output::number("bytes", "The size of the values to write."),
     Output::bool("kubernetes", "The selection includes Kubernetes objects."),
     Output::list("without_namespace", "The missing namespaces of restored objects."),
+    Output::bool("objects", "Some values are readable or encrypted Kubernetes objects."),
+    Output::list("terminating", "The terminating namespaces and CRDs in the cluster."),
+    Output::list("terminating_in_backup", "The terminating namespaces and CRDs in the backup."),
+    Output::list("unused_encryption_keys", "The encryption keys that no live value uses."),
+    Output::list("taken_addresses", "The cluster IPs and node ports that other services have."),
+    Output::list("warnings", "Warnings for the plan."),
     Output::text("list", "The digest of the list of differences, for `keys.restore`."),
 ];
 
@@ -77,6 +86,7 @@ impl Action for KeysCompare {
         }
         let found: &KeysCompared = seen.read(&Look::Library(LibraryOp::CompareKeys(CompareKeys {
             backup: self.backup.clone(),
+            undo: self.undo,
             selection: self.selection(),
             delete_extra: self.delete_extra,
             leased: self.leased,
@@ -84,7 +94,7 @@ impl Action for KeysCompare {
             run: site.run.clone(),
         })))?;
         // The prefix may be mistyped: with `delete_extra`, all keys below the wrong prefix would be deleted.
-        if found.in_backup == 0 {
+        if found.in_backup == 0 && !self.undo {
             return unknown(format!(
                 "backup {0} has none of these keys: etcdops backups keys {0} lists those that it has",
                 self.backup
@@ -95,6 +105,8 @@ impl Action for KeysCompare {
 }
 
 fn output(found: &KeysCompared) -> Value {
+    let objects = found.objects.clone().unwrap_or_default();
+    let warnings = [found.warnings.clone(), objects.warnings].concat();
     json!({
         "total": found.added + found.changed + found.removed,
         "added": found.added,
@@ -105,6 +117,12 @@ fn output(found: &KeysCompared) -> Value {
         "bytes": found.bytes,
         "kubernetes": found.kubernetes,
         "without_namespace": found.without_namespace,
+        "objects": found.objects.is_some(),
+        "terminating": objects.terminating,
+        "terminating_in_backup": objects.terminating_in_backup,
+        "unused_encryption_keys": objects.unused_encryption_keys,
+        "taken_addresses": objects.taken_addresses,
+        "warnings": warnings,
         "list": found.list,
     })
 }

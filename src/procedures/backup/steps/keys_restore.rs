@@ -9,11 +9,15 @@ use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observations,
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
 
 /// Applies the differences that `keys.compare` found. A transaction commits only if its keys have not changed since.
+/// The previous values are saved first, for `restore-keys --undo`. Kubernetes objects are verified after 10 seconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeysRestore {
     /// The backup's name.
     pub backup: String,
+    /// Restore the state before the `restore-keys` run whose ID is in `backup`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undo: bool,
     /// The digest of the list, from `keys.compare`.
     pub list: String,
     /// The number of keys to add.
@@ -34,6 +38,8 @@ const OUTPUT: &[Output] = &[
     Output::number("deleted", "The number of deleted keys."),
     Output::number("changed_since", "The number of keys skipped because a client changed them."),
     Output::list("names", "The first few skipped keys."),
+    Output::number("recreated", "The number of pods and similar objects that a controller created first."),
+    Output::number("deleted_again", "The number of restored objects that Kubernetes deleted again."),
     Output::SAYS,
 ];
 
@@ -49,7 +55,8 @@ impl Action for KeysRestore {
             .filter(|(count, _)| *count > 0)
             .map(|(count, verb)| format!("{verb} {}", keys(*count)))
             .collect();
-        format!("{}, as in backup {}", parts.join(", "), self.backup)
+        let source = if self.undo { "before run" } else { "in backup" };
+        format!("{}, as {source} {}", parts.join(", "), self.backup)
     }
 
     fn loses(&self, _site: &Site<'_>) -> Option<String> {
@@ -70,6 +77,7 @@ impl Action for KeysRestore {
         };
         Some(site.call(To::Library(LibraryOp::RestoreKeys(RestoreKeys {
             backup: self.backup.clone(),
+            undo: self.undo,
             run: site.run.clone(),
             list: self.list.clone(),
             bytes: self.bytes,
@@ -112,6 +120,12 @@ fn output(restored: &KeysRestored) -> Value {
     if restored.deleted > 0 {
         says.push_str(&format!(", {} deleted", restored.deleted));
     }
+    if restored.recreated > 0 {
+        says.push_str(&format!(", {} recreated by Kubernetes", restored.recreated));
+    }
+    if restored.deleted_again.count > 0 {
+        says.push_str(&format!(", {} deleted again by Kubernetes", restored.deleted_again.count));
+    }
     if restored.changed_since > 0 {
         let more = restored.changed_since.saturating_sub(restored.names.len() as u64);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -125,6 +139,8 @@ fn output(restored: &KeysRestored) -> Value {
         "deleted": restored.deleted,
         "changed_since": restored.changed_since,
         "names": restored.names,
+        "recreated": restored.recreated,
+        "deleted_again": restored.deleted_again.count,
         SAYS: says,
     })
 }

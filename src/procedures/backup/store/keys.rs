@@ -4,9 +4,14 @@
 //! that was killed continues where it was, and notices which keys other clients have changed since. It is removed when the run no
 //! longer needs it.
 
+mod batch;
 mod compare;
+mod handling;
 mod list;
 mod live;
+mod objects;
+mod undo;
+mod verify;
 mod write;
 
 pub use list::KeyChangeList;
@@ -20,6 +25,7 @@ use crate::base::clock;
 use crate::base::files::safe_name;
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
+use crate::base::printable::{one_line, visible_bytes};
 use crate::etcd_files::keys::DatabasePart;
 use crate::op::keys::{KeyContent, KeySeen, KeysRestored};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
@@ -28,9 +34,11 @@ use crate::transport::etcd::Etcd;
 const READ: &str = "read keys";
 /// The default of etcd's `--max-txn-ops`.
 const MOST_AT_ONCE: usize = 128;
+/// The most names of keys that are reported.
+const NAMES: usize = 20;
 /// The names of the folders begin with this.
 const PREFIX: &str = ".keys-";
-/// A list that was not used for so long belongs to an abandoned run.
+/// A list that was not used for so long belongs to an abandoned run. Undo records are kept as long.
 const OLD: Duration = Duration::from_hours(14 * 24);
 
 impl Library {
@@ -70,8 +78,9 @@ impl Library {
         }
     }
 
-    fn source(&self, backup: &str, what: &str) -> Result<BackupDatabase, CallError> {
-        let kept = self.kept(backup, what)?;
+    /// Opens a backup, or with `undo` the undo record of the run with this name.
+    fn source(&self, name: &str, undo: bool, what: &str) -> Result<BackupDatabase, CallError> {
+        let kept = if undo { self.undo_records().kept(name, what)? } else { self.kept(name, what)? };
         let plain = self.plain(&kept)?;
         let stored = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
         Ok(BackupDatabase { stored, _plain: plain })
@@ -151,6 +160,10 @@ impl AskedMember<'_> {
     fn unexpected_answer(self, what: &str) -> CallError {
         CallError::new(Fault::Garbage, what, self.endpoint, "an answer of another kind")
     }
+}
+
+fn shown(key: &[u8]) -> String {
+    one_line(&visible_bytes(key))
 }
 
 /// Whether etcd refused a request because it, or its answer, was too long.

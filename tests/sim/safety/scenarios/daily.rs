@@ -120,6 +120,16 @@ fn databases(name: &str) -> Option<Vec<Way>> {
 fn keys(name: &str) -> Option<Vec<Way>> {
     let of_backup = |_| json!({ "backup": "before", "prefix": "/" });
     let plain = Way { sizes: &[1, 3], parameters: of_backup, ..PLAIN };
+    if name == "undo-restore-keys" {
+        return Some(vec![Way {
+            label: "that deleted keys",
+            sizes: &[3],
+            parameters: |_| json!({ "of": "before" }),
+            prepare: |world, _| world.lose_keys(5, "before"),
+            end: |world| (world.missing_keys("before") > 0).then(|| "keys are missing".to_owned()),
+            ..PLAIN
+        }]);
+    }
     (name == "restore-keys").then(|| {
         vec![
             Way {

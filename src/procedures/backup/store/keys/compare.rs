@@ -3,13 +3,15 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
+use std::path::Path;
 use std::time::Duration;
 
 use tokio::task::block_in_place;
 
+use super::handling::Handling;
 use super::list::{Difference, ListDraft};
 use super::live::LiveKeys;
-use super::{AskedMember, Library, MOST_AT_ONCE, refused};
+use super::{AskedMember, Library, MOST_AT_ONCE, objects, refused, undo};
 use crate::etcd_files::keys::{DatabasePart, Keys, Mark, namespace_of};
 use crate::op::etcd::COMPACTED;
 use crate::op::keys::{CompareKeys, KeySeen, KeysCompared};
@@ -37,11 +39,11 @@ impl Library {
         let member = AskedMember { etcd, endpoint: &compare.endpoint, bound, watch };
         self.forget_old_lists();
         member.watch.line("reads the backup");
-        let source = block_in_place(|| self.source(&compare.backup, WHAT))?;
+        let source = block_in_place(|| self.source(&compare.backup, compare.undo, WHAT))?;
+        let folder = self.list_folder(&compare.run);
         let mut tries = 1;
         loop {
-            let draft = ListDraft::begin(&self.list_folder(&compare.run))?;
-            match compare_all(&source.stored, compare, member, draft).await {
+            match Box::pin(make_list(&folder, &source.stored, compare, member)).await {
                 Err(error) if error.message.contains(COMPACTED) && tries < TRIES => tries += 1,
                 Err(error) => {
                     self.forget_list(&compare.run);
@@ -51,6 +53,24 @@ impl Library {
             }
         }
     }
+}
+
+async fn make_list(
+    folder: &Path,
+    stored: &DatabasePart,
+    compare: &CompareKeys,
+    member: AskedMember<'_>,
+) -> Result<KeysCompared, CallError> {
+    let draft = ListDraft::begin(folder)?;
+    let mut found = if compare.undo {
+        Box::pin(undo::compare(stored, member, draft)).await?
+    } else {
+        Box::pin(compare_all(stored, compare, member, draft)).await?
+    };
+    if found.kubernetes {
+        Box::pin(objects::prepare(&mut found, (folder, stored), compare, member)).await?;
+    }
+    Ok(found)
 }
 
 async fn compare_all(
@@ -99,6 +119,7 @@ async fn compare_all(
 struct LiveValue {
     hash: u64,
     leased: bool,
+    object: Handling,
 }
 
 struct KeyComparison<'a> {
@@ -132,7 +153,8 @@ impl KeyComparison<'_> {
             return Ok(());
         }
         let value = exists.then_some((mark.revision.main, mark.revision.sub));
-        let difference = Difference { key, seen: modified, value, despite_lease: self.compare.leased && exists };
+        let despite_lease = self.compare.leased && exists;
+        let difference = Difference { key, seen: modified, value, despite_lease, object: Handling::default() };
         if difference.is_in_cluster() {
             self.open.0 += 1;
             self.open.1 += mark.bytes;
@@ -155,10 +177,11 @@ impl KeyComparison<'_> {
         self.member
             .read(keys, self.found.revision, |key, _, content| {
                 let hash = hasher.hash_one(content.value.expose().as_slice());
-                live.insert(key, LiveValue { hash, leased: content.leased });
+                let object = Handling::of_live(&key, content.value.expose());
+                live.insert(key, LiveValue { hash, leased: content.leased, object });
             })
             .await?;
-        for (difference, mark) in waiting {
+        for (mut difference, mark) in waiting {
             let live = live.get(&difference.key);
             if live.is_some_and(|live| live.leased) && !difference.despite_lease {
                 self.found.leased += 1;
@@ -174,6 +197,7 @@ impl KeyComparison<'_> {
                 _ => self.found.changed += 1,
             }
             self.found.bytes += mark.bytes;
+            difference.object = live.map(|live| live.object.clone()).unwrap_or_default();
             if difference.key.starts_with(b"/registry/") {
                 self.found.kubernetes = true;
                 self.note_namespace(&difference);

@@ -8,6 +8,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tempfile::NamedTempFile;
 
+use super::handling::Handling;
 use super::refused;
 use crate::base::files::{create_private_dir, sync_dir, write_cache};
 use crate::base::format;
@@ -20,10 +21,12 @@ use crate::op::{CallError, THIS_MACHINE};
 const PROGRESS: &str = "progress.json";
 /// The format of the list and of its progress.
 const SCHEMA: &str = "etcdops/key-changes/v1";
-const FORMAT: u32 = 1;
+/// The format of a list with Kubernetes objects, whose entries have a [`Handling`] and are not sorted by key.
+const ORDERED_SCHEMA: &str = "etcdops/key-changes/v2";
+const FORMAT: u32 = 2;
 
 /// One difference.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Difference {
     #[serde(serialize_with = "encoded", deserialize_with = "decoded")]
     pub key: Vec<u8>,
@@ -35,6 +38,8 @@ pub struct Difference {
     /// The key is overwritten even if it is attached to a lease (`--leased`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub despite_lease: bool,
+    #[serde(default, skip_serializing_if = "Handling::is_default")]
+    pub(super) object: Handling,
 }
 
 impl Difference {
@@ -45,6 +50,11 @@ impl Difference {
             (0, Some(_)) => '+',
             _ => '~',
         }
+    }
+
+    /// False for the first of two writes of one key.
+    pub fn is_final(&self) -> bool {
+        !self.object.reserve
     }
 
     pub(super) fn is_in_cluster(&self) -> bool {
@@ -75,6 +85,12 @@ pub(super) struct WrittenKeys {
     pub(super) bytes: u64,
     pub(super) complete: bool,
     pub(super) restored: KeysRestored,
+    /// Kubernetes objects were written, and must be verified at the end.
+    #[serde(default)]
+    pub(super) verify: bool,
+    /// The places of the objects that were skipped, and are therefore not verified.
+    #[serde(default)]
+    pub(super) unwritten: Vec<u64>,
 }
 
 /// A new list. Its digest becomes its name.
@@ -85,6 +101,14 @@ pub(super) struct ListDraft {
 
 impl ListDraft {
     pub(super) fn begin(folder: &Path) -> Result<Self, CallError> {
+        Self::with_schema(folder, SCHEMA)
+    }
+
+    pub(super) fn begin_ordered(folder: &Path) -> Result<Self, CallError> {
+        Self::with_schema(folder, ORDERED_SCHEMA)
+    }
+
+    fn with_schema(folder: &Path, schema: &str) -> Result<Self, CallError> {
         create_private_dir(folder).map_err(|error| refused("keep a list of keys", error))?;
         let begin = || {
             if ownership::claim(folder, Kind::KeyLists).is_err() {
@@ -92,7 +116,7 @@ impl ListDraft {
                 let _ = ownership::mark_new_directory(folder, SCHEMA.as_bytes());
             }
             let mut out = Blake3Writer::new(BufWriter::new(NamedTempFile::new_in(folder)?));
-            writeln!(out, "{SCHEMA}")?;
+            writeln!(out, "{schema}")?;
             Ok(out)
         };
         let out = begin().map_err(|error| failed(&error))?;
@@ -193,7 +217,7 @@ impl KeyChangeList {
         Ok(())
     }
 
-    /// The next difference, in the order of the keys.
+    /// The next difference, in the order of the writes.
     pub fn next_difference(&mut self) -> Result<Option<Difference>, CallError> {
         self.next_line()?;
         if self.line.is_empty() {

@@ -5,20 +5,18 @@ use std::time::Duration;
 
 use tokio::task::block_in_place;
 
-use super::list::KeyChangeList;
-use super::{AskedMember, Library, MOST_AT_ONCE, is_too_large, refused};
-use crate::base::printable::one_line;
-use crate::base::secret::Secret;
-use crate::etcd_files::keys::{DatabasePart, KeyValues};
-use crate::op::keys::{KeyWrite, KeysRestored, RestoreKeys};
+use super::batch::{self, ListedWrite};
+use super::handling::{OnChange, uid_of};
+use super::list::{KeyChangeList, WrittenKeys};
+use super::{AskedMember, Library, NAMES, is_too_large, refused, shown, verify};
+use crate::etcd_files::keys::KeyValues;
+use crate::op::keys::{KeysRestored, RestoreKeys};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, THIS_MACHINE, Watch};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "write keys";
-/// The size of a transaction in bytes. etcd takes 1.5 MiB, including what it adds itself; a longer key is sent alone.
-const BYTES_AT_ONCE: usize = 1 << 20;
-/// The most names of keys that are reported.
-const NAMES: usize = 20;
+/// The number of refused transactions after which an object that keeps changing is no longer retried.
+const RETRIES: usize = 50;
 
 impl Library {
     pub(in crate::procedures::backup::store) async fn restore_keys(
@@ -33,78 +31,74 @@ impl Library {
         if progress.complete {
             return Ok(LibraryAnswer::KeysRestored(progress.restored));
         }
-        let Some(mut list) = self.listed(&restore.run, &restore.list)? else {
-            let why = "the list of its keys is not on this machine, or was removed; no key was written now: compare again with etcdops restore-keys";
-            return Err(CallError::new(Fault::Missing, WHAT, THIS_MACHINE, why));
-        };
+        let mut list = self.list_of(restore)?;
         if list.digest()? != restore.list {
             let why = "the list of its keys has changed since the plan; no key was written now: compare again with etcdops restore-keys";
             return Err(refused(WHAT, why));
         }
-        let source = block_in_place(|| self.source(&restore.backup, WHAT))?;
+        let source = block_in_place(|| self.source(&restore.backup, restore.undo, WHAT))?;
         let values = KeyValues::open(&source.stored).map_err(|damage| refused(WHAT, damage))?;
+        let member = AskedMember { etcd, endpoint: &restore.endpoint, bound, watch };
         if progress.place > 0 {
             list.go_to(progress.place)?;
+        } else {
+            let all = self.list_of(restore)?;
+            Box::pin(self.save_undo_record(&restore.run, (all, &values), member)).await?;
         }
-        let member = AskedMember { etcd, endpoint: &restore.endpoint, bound, watch };
-        loop {
-            let (writes, bytes) = next(&mut list, &values)?;
-            progress.complete = writes.is_empty();
-            write(member, writes, &mut progress.restored).await?;
+        while progress.restored.stopped_at.is_none() {
+            let writes = batch::next(&mut list, &values)?;
+            let Some(first) = writes.first() else { break };
+            if let Some(seconds) = first.object.wait {
+                tokio::time::sleep(Duration::from_secs(seconds)).await;
+            }
+            let bytes: usize = writes.iter().map(ListedWrite::bytes).sum();
+            progress.verify |= writes.iter().any(|write| write.object.verify);
+            Box::pin(write(member, writes, &mut progress)).await?;
             progress.place = list.place();
             progress.bytes = restore.bytes.min(progress.bytes + bytes as u64);
             KeyChangeList::keep(&folder, &progress)?;
-            if progress.complete {
-                list.remove();
-                return Ok(LibraryAnswer::KeysRestored(progress.restored));
-            }
             watch.bytes(progress.bytes, Some(restore.bytes));
         }
-    }
-}
-
-/// The writes of the next transaction, and their size in bytes.
-fn next(list: &mut KeyChangeList, values: &KeyValues<'_, DatabasePart>) -> Result<(Vec<KeyWrite>, usize), CallError> {
-    let (mut writes, mut bytes, mut comparisons) = (Vec::new(), 0, 0);
-    while comparisons < MOST_AT_ONCE && bytes < BYTES_AT_ONCE {
-        let before = list.place();
-        let Some(difference) = list.next_difference()? else {
-            break;
-        };
-        let value = difference.revision().map(|revision| values.at(revision, &difference.key));
-        let value = value.transpose().map_err(|damage| refused(WHAT, damage))?;
-        let write = KeyWrite {
-            unless_leased: difference.is_in_cluster() && !difference.despite_lease,
-            key: difference.key,
-            seen: difference.seen,
-            value: value.map(Secret::new),
-        };
-        // The key is sent with each comparison and with the write.
-        let value_size = write.value.as_ref().map_or(0, |value| value.expose().len());
-        let own = (write.comparisons() + 1) * write.key.len() + value_size;
-        comparisons += write.comparisons();
-        if (bytes + own > BYTES_AT_ONCE || comparisons > MOST_AT_ONCE) && !writes.is_empty() {
-            list.go_to(before)?;
-            break;
+        if progress.verify && progress.restored.stopped_at.is_none() {
+            let all = self.list_of(restore)?;
+            let deleted = Box::pin(verify::deleted_again(all, &values, &progress, member)).await?;
+            progress.restored.deleted_again = deleted;
         }
-        bytes += own;
-        writes.push(write);
+        progress.complete = true;
+        KeyChangeList::keep(&folder, &progress)?;
+        list.remove();
+        Ok(LibraryAnswer::KeysRestored(progress.restored))
     }
-    Ok((writes, bytes))
+
+    fn list_of(&self, restore: &RestoreKeys) -> Result<KeyChangeList, CallError> {
+        self.listed(&restore.run, &restore.list)?.ok_or_else(|| {
+            let why = "the list of its keys is not on this machine, or was removed; no key was written now: compare again with etcdops restore-keys";
+            CallError::new(Fault::Missing, WHAT, THIS_MACHINE, why)
+        })
+    }
 }
 
 /// Writes the keys that have not changed since the comparison. A key that already has the wanted value was written before, by this run
 /// or by others.
-async fn write(member: AskedMember<'_>, writes: Vec<KeyWrite>, restored: &mut KeysRestored) -> Result<(), CallError> {
+async fn write(member: AskedMember<'_>, writes: Vec<ListedWrite>, progress: &mut WrittenKeys) -> Result<(), CallError> {
     let mut groups = vec![writes];
+    let mut refusals = 0;
     while let Some(mut writes) = groups.pop() {
         if writes.is_empty() {
             continue;
         }
-        let op = EtcdOp::WriteKeys(writes.clone());
+        let op = EtcdOp::WriteKeys(writes.iter().map(|listed| listed.write.clone()).collect());
         match member.ask(&op).await {
-            Ok(EtcdAnswer::Written(true)) => writes.iter().for_each(|write| count(write, restored)),
-            Ok(EtcdAnswer::Written(false)) => groups.push(unchanged(member, writes, restored).await?),
+            Ok(EtcdAnswer::Written(true)) => writes.iter().for_each(|write| count(write, &mut progress.restored)),
+            Ok(EtcdAnswer::Written(false)) => {
+                refusals += 1;
+                let current = current(member, &writes).await?;
+                let (remaining, stops) = remaining(writes, current, refusals <= RETRIES, progress);
+                if stops {
+                    groups.clear();
+                }
+                groups.push(remaining);
+            }
             Ok(_) => return Err(member.unexpected_answer(WHAT)),
             Err(error) if is_too_large(&error) && writes.len() > 1 => {
                 let rest = writes.split_off(writes.len() / 2);
@@ -114,7 +108,7 @@ async fn write(member: AskedMember<'_>, writes: Vec<KeyWrite>, restored: &mut Ke
                 let why = format!(
                     "{}: the value of {} is longer than what this cluster takes (--max-request-bytes)",
                     error.message,
-                    shown(&writes[0].key)
+                    shown(&writes[0].write.key)
                 );
                 return Err(CallError { message: why, ..error });
             }
@@ -124,56 +118,170 @@ async fn write(member: AskedMember<'_>, writes: Vec<KeyWrite>, restored: &mut Ke
     Ok(())
 }
 
-fn count(write: &KeyWrite, restored: &mut KeysRestored) {
-    match write.value {
+fn count(listed: &ListedWrite, restored: &mut KeysRestored) {
+    match listed.write.value {
+        Some(_) if listed.object.reserve => {}
         Some(_) => restored.written += 1,
         None => restored.deleted += 1,
     }
 }
 
 /// The state of a key after a transaction was refused.
+#[derive(Default)]
 struct CurrentKey {
     modified: u64,
     leased: bool,
     has_wanted_value: bool,
+    uid: Option<String>,
 }
 
-/// The writes whose guards still hold.
-async fn unchanged(
-    member: AskedMember<'_>,
-    writes: Vec<KeyWrite>,
-    restored: &mut KeysRestored,
-) -> Result<Vec<KeyWrite>, CallError> {
-    let keys = writes.iter().map(|write| write.key.clone()).collect();
+async fn current(member: AskedMember<'_>, writes: &[ListedWrite]) -> Result<HashMap<Vec<u8>, CurrentKey>, CallError> {
+    let keys = writes.iter().map(|listed| listed.write.key.clone()).collect();
     let mut now = HashMap::new();
     member
         .read(keys, 0, |key, modified, content| {
-            let wanted = writes.iter().find(|write| write.key == key).and_then(|write| write.value.as_ref());
-            let has_wanted_value = wanted == Some(&content.value);
-            now.insert(key, CurrentKey { modified, leased: content.leased, has_wanted_value });
+            let listed = writes.iter().find(|listed| listed.write.key == key);
+            let has_wanted_value = listed.and_then(|listed| listed.write.value.as_ref()) == Some(&content.value);
+            let uid = uid_of(content.value.expose());
+            now.insert(key, CurrentKey { modified, leased: content.leased, has_wanted_value, uid });
         })
         .await?;
-    let mut same = Vec::new();
-    for write in writes {
-        let absent = CurrentKey { modified: 0, leased: false, has_wanted_value: write.value.is_none() };
-        let current = now.remove(&write.key).unwrap_or(absent);
-        if current.modified == write.seen && !(current.leased && write.unless_leased) {
-            same.push(write);
-            continue;
-        }
-        // A leased key is not restored, whatever its value: it is deleted when the lease expires.
-        if current.has_wanted_value && !current.leased {
-            count(&write, restored);
-            continue;
-        }
-        restored.changed_since += 1;
-        if restored.names.len() < NAMES {
-            restored.names.push(shown(&write.key));
-        }
-    }
-    Ok(same)
+    Ok(now)
 }
 
-fn shown(key: &[u8]) -> String {
-    one_line(&String::from_utf8_lossy(key))
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    /// The write is sent again, for the current revision of its key.
+    Retry,
+    Done,
+    Changed,
+}
+
+fn outcome(listed: &ListedWrite, current: &CurrentKey, may_follow: bool) -> Outcome {
+    let (write, object) = (&listed.write, &listed.object);
+    if current.modified == write.seen && !(current.leased && write.unless_leased) {
+        return Outcome::Retry;
+    }
+    // A leased key is not restored, whatever its value: it is deleted when the lease expires.
+    if current.leased {
+        return Outcome::Changed;
+    }
+    if current.has_wanted_value {
+        return Outcome::Done;
+    }
+    let is_followed = object.follow && current.uid.is_some() && current.uid == object.uid;
+    if may_follow && (is_followed || object.on_change == OnChange::Overwrite) {
+        return Outcome::Retry;
+    }
+    // An interrupted attempt wrote the object, and a controller has updated it since.
+    let wanted = write.value.as_ref().and_then(|value| uid_of(value.expose()));
+    if wanted.is_some() && wanted == current.uid && wanted != object.uid { Outcome::Done } else { Outcome::Changed }
+}
+
+/// The writes to send again, and whether all later writes must be dropped.
+fn remaining(
+    writes: Vec<ListedWrite>,
+    mut now: HashMap<Vec<u8>, CurrentKey>,
+    may_follow: bool,
+    progress: &mut WrittenKeys,
+) -> (Vec<ListedWrite>, bool) {
+    let mut remaining = Vec::new();
+    for mut listed in writes {
+        let absent = CurrentKey { has_wanted_value: listed.write.value.is_none(), ..CurrentKey::default() };
+        let current = now.remove(&listed.write.key).unwrap_or(absent);
+        match outcome(&listed, &current, may_follow) {
+            Outcome::Retry => {
+                listed.write.seen = current.modified;
+                remaining.push(listed);
+            }
+            Outcome::Done => count(&listed, &mut progress.restored),
+            Outcome::Changed => {
+                skip(&listed, progress);
+                if listed.object.on_change == OnChange::Stop {
+                    return (remaining, true);
+                }
+            }
+        }
+    }
+    (remaining, false)
+}
+
+fn skip(listed: &ListedWrite, progress: &mut WrittenKeys) {
+    let (restored, key) = (&mut progress.restored, shown(&listed.write.key));
+    progress.unwritten.extend(listed.object.verify.then_some(listed.place));
+    match listed.object.on_change {
+        OnChange::Stop => restored.stopped_at = Some(key.clone()),
+        // The second write of the key reports it.
+        _ if listed.object.reserve => return,
+        OnChange::Accept => {
+            restored.recreated += 1;
+            return;
+        }
+        OnChange::Skip | OnChange::Overwrite => {}
+    }
+    restored.changed_since += 1;
+    if restored.names.len() < NAMES {
+        restored.names.push(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::handling::Handling;
+    use super::*;
+    use crate::base::secret::Secret;
+    use crate::op::keys::KeyWrite;
+
+    /// Adds the object with the UID `restored`.
+    fn addition(key: &str, object: Handling) -> ListedWrite {
+        let value = json!({"apiVersion": "v1", "kind": "K", "metadata": {"name": "a", "uid": "restored"}});
+        let value = Some(Secret::new(value.to_string().into_bytes()));
+        ListedWrite { write: KeyWrite { key: key.into(), seen: 0, value, unless_leased: false }, object, place: 7 }
+    }
+
+    fn live(uid: &str) -> CurrentKey {
+        CurrentKey { modified: 9, uid: Some(uid.to_owned()), ..CurrentKey::default() }
+    }
+
+    fn on_change(on_change: OnChange) -> Handling {
+        Handling { on_change, verify: true, ..Handling::default() }
+    }
+
+    #[test]
+    fn a_resumed_run_recognizes_its_own_objects() {
+        let added = addition("a", on_change(OnChange::Stop));
+        assert_eq!(outcome(&added, &live("restored"), true), Outcome::Done);
+        assert_eq!(outcome(&added, &live("other"), true), Outcome::Changed);
+
+        let same_uid = Handling { uid: Some("restored".to_owned()), ..Handling::default() };
+        assert_eq!(outcome(&addition("a", same_uid.clone()), &live("restored"), true), Outcome::Changed);
+
+        let reserved = addition("a", Handling { follow: true, ..same_uid });
+        assert_eq!(outcome(&reserved, &live("restored"), true), Outcome::Retry);
+        assert_eq!(outcome(&reserved, &live("restored"), false), Outcome::Changed);
+        assert_eq!(outcome(&reserved, &live("other"), true), Outcome::Changed);
+    }
+
+    #[test]
+    fn nothing_is_written_after_a_key_that_others_depend_on() {
+        let writes = vec![
+            addition("free", on_change(OnChange::Skip)),
+            addition("default", on_change(OnChange::Overwrite)),
+            addition("pod", on_change(OnChange::Accept)),
+            addition("secret", on_change(OnChange::Skip)),
+            addition("owner", on_change(OnChange::Stop)),
+            addition("dependent", on_change(OnChange::Skip)),
+        ];
+        let now = ["default", "pod", "secret", "owner"].map(|key| (key.as_bytes().to_vec(), live("other")));
+        let mut progress = WrittenKeys::default();
+        let (remaining, stops) = remaining(writes, now.into(), true, &mut progress);
+        let sent: Vec<_> = remaining.iter().map(|listed| (shown(&listed.write.key), listed.write.seen)).collect();
+        assert_eq!(sent, [("free".to_owned(), 0), ("default".to_owned(), 9)]);
+        assert!(stops);
+        assert_eq!(progress.restored.names, ["secret", "owner"]);
+        assert_eq!((progress.restored.recreated, progress.restored.stopped_at.as_deref()), (1, Some("owner")));
+        assert_eq!(progress.unwritten.len(), 3);
+    }
 }
