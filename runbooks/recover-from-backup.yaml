@@ -25,6 +25,10 @@ parameters:
     default: none
     help: "Bump the revision by 1000000000, or by twice the highest known revision if that is more (default: with keys under /registry/)."
   copy_of: {type: text, default: none, help: The host from whose data directory the backup was just made. `recover --from-copy` sets this.}
+  leases:
+    type: text
+    default: "'locks'"
+    help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
   restore:
@@ -37,6 +41,7 @@ facts:
         old_data_on: ${{ old_data_on }}
         old_data_path: ${{ old_data_path }}
         copy_of: ${{ copy_of }}
+        leases: ${{ leases }}
         known: ${{ cluster.known }}
 let:
   leaving: ${{ facts.restore.leaving }}
@@ -171,6 +176,7 @@ steps:
                 state: new
                 name: "${{ facts.etcd.name }}"
                 token: "etcdops-${{ run.id }}"
+          - {id: revoke, when: facts.restore.revoke is not none, hosts: "${{ members }}", do: {etcd.revoke_leases: {revoke: "${{ facts.restore.revoke }}"}}}
           - id: start
             when: not facts.restore.in_turn
             hosts: ${{ members }}

@@ -8,6 +8,10 @@ parameters:
   grow: {type: bool, default: true, help: Add the other reachable members back.}
   raise: {type: bool, default: true, help: Raise the revision if the survivor has keys under /registry/ and may lack writes.}
   then: {type: text, default: "''", help: The command that finishes the recovery if this run is only its first part.}
+  leases:
+    type: text
+    default: "'locks'"
+    help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {}}}
   dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
@@ -19,6 +23,7 @@ facts:
         grow: ${{ grow }}
         raise: ${{ raise }}
         then: ${{ then }}
+        leases: ${{ leases }}
         known: ${{ cluster.known }}
 let:
   chosen: ${{ facts.rebuild.survivor }}
@@ -89,6 +94,20 @@ steps:
                   done: Started ${{ chosen }} as a single-member cluster
                 hold: {service.override: {name: force-new-cluster, settings: "${{ forced }}"}}
                 steps:
+                  # It removes the other members, so it has the guard of the forced start.
+                  - id: revoke
+                    when: facts.rebuild.revoke is not none
+                    guard:
+                      - newest:
+                          is: ${{ chosen }}
+                          among: ${{ inventory.hosts }}
+                          dead: ${{ run.dead }}
+                          members: ${{ facts.dead.members }}
+                          empty: ${{ facts.rebuild.empty }}
+                          seen: ${{ facts.rebuild.latest }}
+                          named: ${{ survivor is not none }}
+                          forced: true
+                    do: {etcd.revoke_leases: {revoke: "${{ facts.rebuild.revoke }}", alone: true}}
                   - id: start
                     guard:
                       - newest:

@@ -9,6 +9,10 @@ parameters:
     type: host
     default: ((inventory.alive | selectattr('peer_url', 'in', backup.peer_urls) | list) or inventory.alive_members or inventory.alive) | first
     help: "The host that starts the new cluster (default: the first host of a member in the backup)."
+  leases:
+    type: text
+    default: "'locks'"
+    help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
   restore:
@@ -17,6 +21,7 @@ facts:
         backup: "${{ backup }}"
         host: "${{ host }}"
         otherwise: "${{ inventory.member_hosts }}"
+        leases: "${{ leases }}"
         known: "${{ cluster.known }}"
 let:
   chosen: ${{ host.name }}
@@ -83,6 +88,7 @@ steps:
               - id: new
                 include: parts/use-restored-data
                 with: {hosts: ["${{ chosen }}"], initial_cluster: "${{ facts.etcd.as_member }}"}
+              - {id: revoke, when: facts.restore.revoke is not none, do: {etcd.revoke_leases: {revoke: "${{ facts.restore.revoke }}", alone: true}}}
               - id: forced
                 hold: {service.override: {name: force-new-cluster, settings: "${{ snapped }}"}}
                 steps:

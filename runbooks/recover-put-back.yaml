@@ -15,6 +15,10 @@ parameters:
     default: none
     help: "The ID of the cluster that the old data belongs to (default: the newest cluster, if that is certain)."
   raise: {type: bool, default: true, help: Raise the revision if the old data has keys under /registry/ and lacks writes.}
+  leases:
+    type: text
+    default: "'locks'"
+    help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {old_data_of: "${{ of_cluster }}"}}}
   old:
@@ -24,6 +28,7 @@ facts:
         among: ${{ inventory.alive }}
         of_cluster: ${{ of_cluster }}
         raise: ${{ raise }}
+        leases: ${{ leases }}
         known: ${{ cluster.known }}
 let:
   named: ${{ hosts | map(attribute='name') | list }}
@@ -68,6 +73,25 @@ steps:
         when: with_log | length > 0
         hosts: "${{ with_log }}"
         do: {file.swap: {path: "${{ facts.copies.wal_dir }}", new: "${{ facts.copies.beside_log }}"}}
+      - id: revoked
+        when: facts.old.revoke is not none
+        hosts: ${{ facts.old.first[:1] }}
+        steps:
+          - {id: stop_newest, when: host.name not in back, allow: [quorum_loss], do: {service.stop: {fence: true}}, within: 2m}
+          - id: revoke
+            do: {etcd.revoke_leases: {revoke: "${{ facts.old.revoke }}", alone: "${{ facts.old.raise_to > 0 }}", term: "${{ facts.old.term }}"}}
+      # Without the first of these hosts, the others could elect a leader that does not have the revocations.
+      - id: first
+        when: facts.old.revoke is not none and facts.old.raise_to == 0
+        phase: {title: Start a quorum and revoke old leases, running: Starting a quorum, done: Started a quorum and revoked old leases}
+        steps:
+          - id: start_first
+            hosts: ${{ facts.old.first }}
+            at_once: 1
+            do: {service.start: {unfence: true}}
+            expect: [{service: {running: true}}]
+            within: 2m
+          - {id: elected, hosts: "${{ facts.old.first[:1] }}", do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
       - id: raised
         when: facts.old.raise_to > 0
         include: parts/rebuild-raised

@@ -97,11 +97,25 @@ pub struct RecoverArgs {
     #[arg(long, requires = "from_survivor")]
     #[arg(help_heading = "Flags for --from-survivor")]
     pub then_restore: bool,
+    /// Revoke all leases before clients connect, which deletes their keys (default: only those of leader keys and locks)
+    #[arg(long, conflicts_with_all = ["keep_leases", "start"])]
+    #[arg(help_heading = "Leases")]
+    pub revoke_leases: bool,
+    /// Revoke no leases. Old leader keys and locks are then held again
+    #[arg(long, conflicts_with = "start")]
+    #[arg(help_heading = "Leases")]
+    pub keep_leases: bool,
     #[command(flatten)]
     pub act: ActOptions,
 }
 
 impl RecoverArgs {
+    /// The flag about leases that was given, and the value of the parameter `leases` for it.
+    fn lease_choice(&self) -> Option<(&'static str, &'static str)> {
+        let all = self.revoke_leases.then_some(("--revoke-leases", "all"));
+        all.or(self.keep_leases.then_some(("--keep-leases", "none")))
+    }
+
     /// The flags that a command must repeat to continue a recovery of several runs.
     fn shared_flags(&self) -> Vec<String> {
         let mut words = Vec::new();
@@ -111,6 +125,7 @@ impl RecoverArgs {
             Some(by) => words.extend(["--bump-revision".to_owned(), by.to_string()]),
         }
         words.extend(self.no_bump_revision.then(|| "--no-bump-revision".to_owned()));
+        words.extend(self.lease_choice().map(|(flag, _)| flag.to_owned()));
         words.extend(self.disable_auth.then(|| "--disable-auth".to_owned()));
         for (flag, given) in [("--dead", &self.act.dead), ("--accept", &self.act.accept)] {
             words.extend(given.iter().flat_map(|word| [flag.to_owned(), word.clone()]));
@@ -141,7 +156,7 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         return salvage::run(context, args, hosts).await;
     }
     if let Some(hosts) = &args.put_back {
-        let mut parameters = bump_parameters(args);
+        let mut parameters = client_parameters(args);
         parameters.extend(parameter("hosts", &hosts.join(",")));
         return act(context, &args.act, "recover-put-back", parameters).await;
     }
@@ -155,12 +170,16 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         if args.then_restore {
             return survivor_then_restore::run(context, args, host).await;
         }
-        let mut parameters = bump_parameters(args);
+        let mut parameters = client_parameters(args);
         parameters.extend(parameter("survivor", host));
         return act(context, &args.act, "recover-from-survivor", parameters).await;
     }
     if args.no_bump_revision {
         return Err(Failure::usage("--no-bump-revision needs a recovery method, such as --from-backup")
+            .hint("list the methods with: etcdops recover --plan"));
+    }
+    if let Some((flag, _)) = args.lease_choice() {
+        return Err(Failure::usage(format!("{flag} needs a recovery method, such as --from-backup"))
             .hint("list the methods with: etcdops recover --plan"));
     }
     guided(context, &args.act).await
@@ -251,7 +270,7 @@ async fn make_backup(context: &Context, transport: &dyn Transport, op: LibraryOp
 
 /// All members at once, from a snapshot.
 fn snapshot_parameters(cluster: &ClusterConfig, args: &RecoverArgs) -> Result<Parameters, Failure> {
-    let mut parameters = bump_parameters(args);
+    let mut parameters = client_parameters(args);
     let dead = &args.act.dead;
     if let Some(host) = args.members.iter().find(|host| dead.contains(host)) {
         return Err(Failure::usage(format!("{host} cannot be in both --members and --dead")));
@@ -314,7 +333,9 @@ fn v2_parameters(args: &RecoverArgs) -> Result<Parameters, Failure> {
         )
         .hint("omit --host-map, --bump-revision and --old-data-to, and name at most one host with --members"));
     }
-    Ok(given([("host", json!(args.members.first()))]))
+    let mut parameters = lease_parameters(args);
+    parameters.extend(given([("host", json!(args.members.first()))]));
+    Ok(parameters)
 }
 
 /// The hosts to restore: those of the inventory, with NEW instead of each OLD.
@@ -339,6 +360,17 @@ fn mapped_hosts(cluster: &ClusterConfig, moves: &[String]) -> Result<Vec<String>
             mapped.map_or(name, |(_, new)| new).to_owned()
         })
         .collect())
+}
+
+/// The parameters that decide what clients find after a recovery.
+fn client_parameters(args: &RecoverArgs) -> Parameters {
+    let mut parameters = bump_parameters(args);
+    parameters.extend(lease_parameters(args));
+    parameters
+}
+
+fn lease_parameters(args: &RecoverArgs) -> Parameters {
+    given([("leases", json!(args.lease_choice().map(|(_, value)| value)))])
 }
 
 /// The parameter that raises the revision, or keeps it. Without one the runbook decides.

@@ -22,6 +22,9 @@ pub struct ClientData {
     /// The keys that kube-apiserver needs to decrypt the current values.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub encryption_keys: Vec<Encryption>,
+    /// A key had a lease at some revision. `LibraryOp::LeasedKeys` reads the names, which may be confidential.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub leased: bool,
 }
 
 impl Manifest {
@@ -38,6 +41,7 @@ impl Manifest {
 #[derive(Default)]
 pub(super) struct ClientDataReader {
     kubernetes: bool,
+    leased: bool,
     /// Each encryption key with the number under which `encrypted` refers to it.
     encryption_keys: BTreeMap<Encryption, usize>,
     /// The encryption key of each encrypted value that is current, by the hash of its etcd key.
@@ -48,6 +52,7 @@ impl ClientDataReader {
     /// `hash` identifies the key. The entry of a deletion has no value.
     pub(super) fn add(&mut self, hash: u64, entry: &KeyValue<'_>) {
         self.kubernetes |= entry.key.starts_with(KUBERNETES);
+        self.leased |= entry.lease != 0;
         match Encryption::of(entry.value).and_then(|key| self.number_of(key)) {
             Some(number) => self.encrypted.insert(hash, number),
             None => self.encrypted.remove(&hash),
@@ -65,7 +70,11 @@ impl ClientDataReader {
     pub(super) fn finish(self) -> ClientData {
         let is_used = |number: &usize| self.encrypted.values().any(|used| used == number);
         let used = self.encryption_keys.iter().filter(|(_, number)| is_used(number));
-        ClientData { kubernetes: self.kubernetes, encryption_keys: used.map(|(key, _)| key.clone()).collect() }
+        ClientData {
+            kubernetes: self.kubernetes,
+            leased: self.leased,
+            encryption_keys: used.map(|(key, _)| key.clone()).collect(),
+        }
     }
 }
 

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::leased::{Leased, Lock, Patroni};
 use super::source::FileSource;
 use super::summary::{self, ReadingDepth, Summary};
 use super::wal::{Demand, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader};
@@ -217,6 +218,30 @@ fn summary_json(summary: &Summary) -> String {
         ("auth", &summary.auth),
         ("whole", &summary.whole),
         ("kubernetes", &summary.kubernetes),
+        ("leased", &leased_json(&summary.leased)),
+    ])
+}
+
+fn pair_json((text, number): &(String, u64)) -> String {
+    format!("[{},{number}]", quoted(text))
+}
+
+fn leased_json(leased: &Leased) -> String {
+    let lock = |Lock { key, lease, holder }: &Lock| {
+        object(&[("key", &quoted(key)), ("lease", lease), ("holder", &quoted(holder))])
+    };
+    let patroni = |Patroni { prefix, system, optime, ttl }: &Patroni| {
+        object(&[("prefix", &quoted(prefix)), ("system", system), ("optime", optime), ("ttl", ttl)])
+    };
+    object(&[
+        ("unread", &leased.unread),
+        ("leases", &list(&leased.leases, u64::to_string)),
+        ("locks", &list(&leased.locks, lock)),
+        ("patroni", &list(&leased.patroni, patroni)),
+        ("with_locks", &leased.with_locks),
+        ("others", &leased.others),
+        ("listed", &list(&leased.listed, pair_json)),
+        ("alarms", &list(&leased.alarms, |(member, kind)| format!("[{member},{kind}]"))),
     ])
 }
 
@@ -234,8 +259,12 @@ fn log_json(log: &ReplayedLog) -> String {
         ("snapshot", &optional(log.snapshot, position)),
         ("v2_writes", &log.v2_writes),
         ("read", &log.read),
+        ("leased", &list(&log.leased, pair_json)),
+        ("last_request", &log.last_request),
+        ("end", &pair_json(&log.end)),
+        ("crc", &log.crc),
         ("changes", &list(&log.changes, change)),
         ("unapplied", &object(&[("committed", &unapplied.committed), ("uncertain", &unapplied.uncertain)])),
-        ("torn", &optional(log.torn.as_ref(), |(segment, offset)| format!("[{},{offset}]", quoted(segment)))),
+        ("torn", &optional(log.torn.as_ref(), pair_json)),
     ])
 }

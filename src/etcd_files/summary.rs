@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use super::bolt::{Bucket, Database, Visited};
 use super::damage::Damage;
+use super::leased::{LeaseScan, Leased};
 use super::proto;
 use super::source::ReadAt;
 
@@ -43,6 +44,8 @@ pub struct Summary {
     pub whole: bool,
     /// It has keys of Kubernetes. Only found if all pages are read.
     pub kubernetes: bool,
+    /// Its leased keys. Only found if all pages are read.
+    pub leased: Leased,
 }
 
 /// Takes a key with its value; the error is the fault in them.
@@ -71,6 +74,10 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     if let Some(auth) = find("auth") {
         found.auth = database.get(auth, b"authEnabled")? == Some(vec![1]);
     }
+    if let Some(leases) = find("lease") {
+        found.leased.unread = database.last_key(leases)?.is_some();
+    }
+    let mut scan = LeaseScan::default();
     let mut each = |name: &str, take: KeyVisitor<'_>| {
         let Some(bucket) = find(name) else { return Ok(()) };
         database.each(bucket, &mut visited, |page, key, value| {
@@ -89,12 +96,16 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     })?;
     each("alarm", &mut |key, _| {
         found.alarms.extend(alarm(key)?);
+        scan.add(b"alarm", key, &[]);
         Ok(())
     })?;
     if let ReadingDepth::All(until) = depth {
         let read = ["members", "members_removed", "alarm"].map(str::as_bytes);
         let rest = buckets.iter().filter(|bucket| !read.contains(&bucket.name.as_slice()));
-        found.whole = read_rest(&database, rest, &mut visited, until, &mut found.kubernetes)?;
+        found.whole = read_rest(&database, rest, &mut visited, until, &mut found.kubernetes, &mut scan)?;
+        if found.whole {
+            found.leased = scan.finish();
+        }
     }
     Ok(found)
 }
@@ -106,6 +117,7 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
     visited: &mut Visited,
     until: Instant,
     kubernetes: &mut bool,
+    scan: &mut LeaseScan,
 ) -> Result<bool, Damage> {
     let (mut late, mut last) = (false, 0);
     for bucket in buckets {
@@ -118,6 +130,7 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
             if late {
                 return Err(Damage::file("not read in time"));
             }
+            scan.add(&bucket.name, key, value);
             if !keys {
                 return Ok(());
             }

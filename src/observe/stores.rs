@@ -72,8 +72,13 @@ async fn store(endpoint: &str, revision: u64, transport: &dyn Transport, bound: 
     let mut hash = ask(EtcdOp::HashKv { revision }).await;
     if hash.as_ref().is_err_and(|why| why.contains(COMPACTED)) {
         let latest = ask(EtcdOp::HashKv { revision: 0 }).await;
-        if matches!(latest, Ok(Reply::Etcd(EtcdAnswer::Hash { revision: at, .. })) if at == revision) {
-            hash = latest;
+        match latest {
+            Ok(Reply::Etcd(EtcdAnswer::Hash { revision: at, .. })) if at == revision => hash = latest,
+            // A restore that raises the revision also compacts it, and revoked leases or clients add the next one at once.
+            Ok(Reply::Etcd(EtcdAnswer::Hash { compacted, .. })) if compacted == revision => {
+                hash = ask(EtcdOp::HashKv { revision: revision + 1 }).await;
+            }
+            _ => {}
         }
     }
     let hash = hash?;

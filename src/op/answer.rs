@@ -15,6 +15,7 @@ use super::keys::KeysCompared;
 use super::library::{LibraryAnswer, LocalTool};
 use super::look::{Observation, StoresSeen};
 use crate::cluster::observed::Observed;
+use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::findings::Report;
@@ -112,6 +113,7 @@ answers! {
     Option<Box<StoredBackup>>: Observation::Library(LibraryAnswer::Found(seen)) => seen,
     Option<LocalTool>: Observation::Library(LibraryAnswer::Tool(seen)) => seen,
     KeysCompared: Observation::Library(LibraryAnswer::KeysCompared(seen)) => seen,
+    Leased: Observation::Library(LibraryAnswer::Leased(seen)) => seen,
     u64: Observation::Library(LibraryAnswer::Room(seen)) => seen,
 }
 

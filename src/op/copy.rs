@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
+use crate::etcd_files::leased::Leased;
 
 /// The content of a host's data directory. Read without changing it; while etcd runs it may be a moment old.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -69,6 +70,24 @@ pub struct CopySeen {
     /// Other data directories on this host from which etcd could start, in the order of [`SetAsideData::newest_first`]. Next to intact data: only
     /// those that go further.
     pub beside: Vec<SetAsideData>,
+    /// The leased keys in the database and in the unapplied requests.
+    pub leased: Leased,
+    pub wal_end: WalEnd,
+}
+
+/// The place at which a WAL continues.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WalEnd {
+    /// The path of the last segment.
+    pub segment: String,
+    /// The offset after its last valid record.
+    pub offset: u64,
+    /// The checksum of that record.
+    pub crc: u32,
+    /// The member's vote in its current term.
+    pub vote: u64,
+    /// The request ID of the last entry, or 0.
+    pub request: u64,
 }
 
 /// An intact data directory that was moved aside, by hand or by an earlier run.
@@ -91,6 +110,7 @@ pub struct SetAsideData {
     pub log: Option<String>,
     /// It is only the folder `member` of a data directory.
     pub only_member: bool,
+    pub leased: Leased,
     pub members: Vec<Member>,
     /// The size of the database file in bytes.
     pub db_size: u64,

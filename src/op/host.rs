@@ -1,6 +1,7 @@
 //! Operations on a host, one file each: its parameters, its words, its script, the reader of its answer, and the commands to type.
 
 pub mod append_journal;
+pub mod append_wal;
 pub mod arm_lease;
 pub mod carry;
 pub mod certificates;
@@ -261,6 +262,7 @@ operations! {
     }
     changes {
         append_journal::AppendJournal,
+        append_wal::AppendWal,
         arm_lease::ArmLease,
         carry::Carry,
         clear_marker::ClearMarker,

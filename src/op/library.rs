@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
+use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
 use crate::etcd_files::{Agreement, BackupSource, Form, Shelf, StoredBackup};
 
@@ -18,6 +19,8 @@ pub enum LibraryOp {
     Find { name: String },
     /// The same, after its file was compared with its digest. Damage is recorded, so that nothing chooses the backup again.
     Check { name: String },
+    /// The leased keys in the file of a backup.
+    LeasedKeys(Box<StoredBackup>),
     /// The free space for backups, in bytes.
     Room,
     /// Compares keys of a backup with those of the cluster, and keeps the list of differences for a run.
@@ -133,6 +136,7 @@ impl LibraryOp {
             Self::List
                 | Self::Find { .. }
                 | Self::Check { .. }
+                | Self::LeasedKeys(_)
                 | Self::Room
                 | Self::CompareKeys(_)
                 | Self::Tool { .. }
@@ -147,6 +151,7 @@ impl LibraryOp {
             Self::List => "list the backups".to_owned(),
             Self::Find { name } => format!("look for backup {name}"),
             Self::Check { name } => format!("check backup {name}"),
+            Self::LeasedKeys(kept) => format!("read the leased keys of backup {}", kept.manifest.name),
             Self::Room => "check the disk space for backups".to_owned(),
             Self::Tool { name } => format!("look for {name} on this machine"),
             Self::Sent => "read the record of copies".to_owned(),
@@ -173,6 +178,7 @@ impl LibraryOp {
 pub enum LibraryAnswer {
     Shelf(Shelf),
     Found(Option<Box<StoredBackup>>),
+    Leased(Box<Leased>),
     Room(u64),
     KeysCompared(Box<KeysCompared>),
     KeysRestored(KeysRestored),

@@ -13,6 +13,7 @@ use super::{
     StoresSeen, THIS_MACHINE,
 };
 use crate::cluster::observed::Observed;
+use crate::etcd_files::leased::Leased;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::host::service::ServiceSeen;
 
@@ -93,6 +94,11 @@ impl Observations {
     /// The same, after its file was compared with its digest.
     pub fn checked_backup(&self, name: &str) -> Result<Option<&StoredBackup>, &CallError> {
         self.stored(LibraryOp::Check { name: name.to_owned() })
+    }
+
+    /// The leased keys in the file of a backup.
+    pub fn leased_keys(&self, kept: &StoredBackup) -> Answered<'_, Leased> {
+        self.read(&Look::Library(LibraryOp::LeasedKeys(Box::new(kept.clone()))))
     }
 
     fn stored(&self, op: LibraryOp) -> Result<Option<&StoredBackup>, &CallError> {

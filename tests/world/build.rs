@@ -187,6 +187,7 @@ impl Builder {
             free_pages: BTreeMap::new(),
             v2_data: false,
             kubernetes: false,
+            leased: etcdops::etcd_files::leased::Leased::default(),
             snapshots: Shared::default(),
             archives: Shared::default(),
             unpacked: BTreeSet::new(),

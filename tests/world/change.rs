@@ -66,6 +66,7 @@ impl State {
             HostOp::AppendJournal(_) => self.append_journal(host, op)?,
             HostOp::RenewCertificates(renewal) => self.renew_certificates(host, renewal)?,
             HostOp::MakeCertificates(making) => self.make_certificates(host, making)?,
+            HostOp::AppendWal(append) => self.append_wal(host, append)?,
             HostOp::RaiseRevision(raise) => self.raise_revision(host, raise.to)?,
             HostOp::SendData(_) => self.send_data(host, op)?,
             HostOp::DeleteData(_) => self.delete_data(host, op)?,

@@ -39,6 +39,7 @@ impl State {
                 revision: copy.applied.revision(),
                 members: copy.applied.members.values().cloned().collect(),
                 kubernetes: self.kubernetes,
+                leased: self.leased.clone(),
                 ..SetAsideData::default()
             })
             .collect();
@@ -88,6 +89,8 @@ impl State {
         }
         seen.v2_data = self.v2_data;
         seen.kubernetes = self.kubernetes;
+        seen.leased = self.leased.clone();
+        seen.wal_end.request = copy.last_request();
         seen.alarms = self.alarm_names();
         seen.wrongly_removed = copy.forgot.then_some(Id(copy.member)).into_iter().collect();
         seen.part = match own {

@@ -51,6 +51,8 @@ pub(super) enum Change {
     Restore(u64),
     /// A restore raised the revision.
     Bump(u64),
+    /// A request with this ID that a recovery appended to revoke leases.
+    Revoke(u64),
     Add(Box<Member>),
     Remove(u64),
     Update(u64, Vec<String>),
@@ -96,6 +98,8 @@ pub(super) struct Applied {
     pub(super) writes: Shared<Vec<u64>>,
     pub(super) bumped: u64,
     pub(super) index: usize,
+    /// The leases of old locks are revoked.
+    pub(super) revoked: bool,
     /// A member was given a peer URL that cannot be read: every other one ends when it comes to that entry.
     pub(super) illegible: Option<u64>,
     /// Not 0: a value in the database differs from the log. A member that receives this database gets the same damage.
@@ -154,6 +158,7 @@ impl Applied {
                     self.writes.insert(place, *number);
                 }
             }
+            Change::Revoke(_) => self.revoked = true,
             Change::Bump(by) => self.bumped += by,
             Change::Add(member) => {
                 self.members.insert(member.id.0, (**member).clone());

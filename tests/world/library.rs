@@ -38,6 +38,7 @@ impl State {
                 let found = self.backups.iter().find(|kept| kept.manifest.name == *name);
                 return Ok(LibraryAnswer::Found(found.cloned().map(Box::new)));
             }
+            LibraryOp::LeasedKeys(_) => return Ok(LibraryAnswer::Leased(Box::new(self.leased.clone()))),
             LibraryOp::Room => return Ok(LibraryAnswer::Room(self.library_room)),
             LibraryOp::CompareKeys(compare) => return self.compare_keys(compare),
             LibraryOp::RestoreKeys(restore) => return self.restore_keys(restore),
@@ -164,7 +165,11 @@ impl State {
 
     /// Alarms and the keys of Kubernetes are in the database of every member.
     fn with_alarms(&self, content: BackupContent) -> BackupContent {
-        let clients = self.kubernetes.then(|| ClientData { kubernetes: true, ..ClientData::default() });
+        let clients = Some(ClientData {
+            kubernetes: self.kubernetes,
+            leased: !self.leased.leases.is_empty(),
+            ..ClientData::default()
+        });
         BackupContent { alarms: self.alarm_names(), clients, ..content }
     }
 

@@ -21,6 +21,7 @@ mod fault_schedule;
 mod files;
 mod hostops;
 mod keys;
+mod leases;
 mod library;
 mod log;
 mod machine;

@@ -84,6 +84,8 @@ pub(super) struct State {
     pub(super) v2_data: bool,
     /// Every database holds keys under `/registry/`.
     pub(super) kubernetes: bool,
+    /// The leased keys in every database.
+    pub(super) leased: etcdops::etcd_files::leased::Leased,
     /// The content of each snapshot file, by its digest.
     pub(super) snapshots: Shared<BTreeMap<String, Snapshot>>,
     /// The content of each archive of a data directory in the library, by its digest.

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use super::{Parameters, RecoverArgs, assess, bump_parameters, parameter, shelf_of};
+use super::{Parameters, RecoverArgs, assess, client_parameters, lease_parameters, parameter, shelf_of};
 use crate::base::quote::join;
 use crate::cluster::host::Keep;
 use crate::procedures::recovery::menu;
@@ -23,6 +23,7 @@ pub(super) async fn run(context: &Context, args: &RecoverArgs, host: &str) -> Re
     let restore = restore_command(args, &hosts, None);
     let then = format!("etcdops backup && {restore}");
     let mut alone = parameter("survivor", host);
+    alone.extend(lease_parameters(args));
     alone.insert("grow".to_owned(), json!(false));
     alone.insert("then".to_owned(), json!(then));
     let exit = act(context, &args.act, "recover-from-survivor", alone).await?;
@@ -85,7 +86,7 @@ pub(super) async fn restore_hosts(
 
 /// Without known hosts the runbook chooses them, as with the command of `restore_command`.
 pub(super) fn restore_parameters(args: &RecoverArgs, backup: &str, hosts: &[String]) -> Parameters {
-    let mut parameters = bump_parameters(args);
+    let mut parameters = client_parameters(args);
     parameters.insert("backup".to_owned(), json!(backup));
     parameters.extend(parameter("members", &hosts.join(",")));
     parameters

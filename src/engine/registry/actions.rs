@@ -81,6 +81,7 @@ pub static ACTIONS: &[ActionKind] = &[
     etcd_force_new_cluster::KIND,
     steps::etcd_raise_revision::KIND,
     etcd_survey::KIND,
+    steps::etcd_revoke_leases::KIND,
     steps::recovery_dead::KIND,
     steps::recovery_start::KIND,
     steps::recovery_put_back::KIND,

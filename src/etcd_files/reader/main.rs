@@ -11,6 +11,10 @@ mod crc;
 mod damage;
 #[path = "../judge.rs"]
 mod judge;
+#[path = "../key_value.rs"]
+mod key_value;
+#[path = "../leased.rs"]
+mod leased;
 #[path = "../proto.rs"]
 mod proto;
 #[path = "../source.rs"]

@@ -5,7 +5,10 @@
 //! preallocated with zeros, so a length of zero marks its end.
 
 #[cfg(not(etcdops_reader))]
+mod append;
+#[cfg(not(etcdops_reader))]
 mod entries;
+mod leases;
 mod message;
 mod name;
 mod reader;
@@ -17,6 +20,8 @@ mod v2_keys;
 #[cfg(test)]
 pub(super) mod tests;
 
+#[cfg(not(etcdops_reader))]
+pub use append::Appendix;
 #[cfg(not(etcdops_reader))]
 pub use entries::Entries;
 pub use message::{HardState, MemberChange};

@@ -1,8 +1,12 @@
 //! Collects the results of a log's records.
 
 use super::super::proto::numbers;
+use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 use super::v2_keys::V2Names;
+
+/// The number of unapplied leased keys after which no more are collected. A database lacks only a moment's writes.
+const MAX_LEASED: usize = 1000;
 
 /// A position in raft's log. Like in raft, the term is compared first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +60,14 @@ pub struct ReplayedLog {
     pub applied: u64,
     /// The indices of these requests.
     pub requests: Vec<u64>,
+    /// The keys that these requests attach to leases, with those leases. A grant has an empty key.
+    pub leased: Vec<(String, u64)>,
+    /// The request ID of the last entry, or 0.
+    pub last_request: u64,
+    /// The last segment, and the offset after its last valid record.
+    pub end: (String, u64),
+    /// The checksum of that record.
+    pub crc: u32,
 }
 
 impl ReplayedLog {
@@ -138,6 +150,7 @@ impl ReplayedLog {
             self.v2_names.truncate(entry.index);
         }
         self.last = Some(Position { term: entry.term, index: entry.index });
+        self.last_request = leases::request_id(entry.data);
         if entry.kind == ENTRY_CONF_CHANGE {
             let change = MemberChange::read(entry.index, entry.data).ok_or("a change of membership cannot be read")?;
             self.changes.push(change);
@@ -149,6 +162,9 @@ impl ReplayedLog {
         }
         if entry.index > self.applied && is_v3_request(entry.data) {
             self.requests.push(entry.index);
+            if self.leased.len() < MAX_LEASED {
+                leases::collect(entry.data, &mut self.leased);
+            }
         }
         Ok(())
     }

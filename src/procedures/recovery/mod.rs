@@ -5,7 +5,8 @@
 //! - Runbooks: `recover-start`, `recover-put-back`, `recover-from-backup`, `recover-from-v2-backup`,
 //!   `recover-from-survivor`, `prepare-restore`, `fence-members`
 //! - Actions: `cluster.report`, `etcd.delete_data`, `etcd.force_new_cluster`, `etcd.prove`, `etcd.raise_revision`,
-//!   `etcd.restore`, `etcd.restore_for`, `etcd.send_data`, `etcd.survey`, `recovery.dead`, `recovery.from_backup`,
+//!   `etcd.restore`, `etcd.restore_for`, `etcd.revoke_leases`,
+//!   `etcd.send_data`, `etcd.survey`, `recovery.dead`, `recovery.from_backup`,
 //!   `recovery.from_survivor`, `recovery.from_v2_backup`, `recovery.put_back`, `recovery.start`
 //! - Conditions: `content`, `dead`, `disk`, `fenced`, `newest`, `old_copies`, `old_data`, `quota`, `restorable`,
 //!   `startable`, `strangers`, `v2_data`

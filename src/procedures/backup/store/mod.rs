@@ -15,6 +15,7 @@ mod extract;
 mod fetch;
 mod intake;
 mod keys;
+mod leases;
 mod off_site;
 mod pack;
 mod preview;
@@ -112,6 +113,7 @@ impl Library {
                 }
                 Ok(LibraryAnswer::Found(found.map(Box::new)))
             }
+            LibraryOp::LeasedKeys(kept) => self.leased_keys(kept).await.map(Box::new).map(LibraryAnswer::Leased),
             LibraryOp::Room => {
                 free_space(&self.folder).map(LibraryAnswer::Room).map_err(|error| on_disk(&op.what(), &error))
             }

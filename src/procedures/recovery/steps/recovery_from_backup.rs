@@ -4,11 +4,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
+use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
 use super::{enable_auth, recovery_dead};
 use crate::base::counted::{counted, grouped};
 use crate::cluster::observed::Remembered;
+use crate::etcd_files::leased::Leased;
 use crate::etcd_files::{ClientData, StoredBackup};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::renamed::has_gate;
@@ -44,6 +46,10 @@ pub struct RecoveryFromBackup {
     /// The host from whose data directory the backup was just made.
     #[serde(default)]
     pub copy_of: Option<String>,
+    /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
+    #[serde(default)]
+    #[schemars(with = "String")]
+    pub leases: Revoke,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: Remembered,
@@ -64,6 +70,7 @@ const OUTPUT: &[Output] = &[
     Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
     Output::number("bump", "The amount by which the restore raises the revision."),
     Output::number("revision", "The revision after the restore."),
+    REVOKE,
     DATA_LOSS,
     WARNINGS,
     NEXT_STEPS,
@@ -88,7 +95,8 @@ impl Action for RecoveryFromBackup {
         let backup = remains.backup(&self.backup)?;
         let clients = client_data(backup, seen);
         let revisions = Revisions::of(self, site, &remains, backup, clients.kubernetes);
-        Ok(Restoration { wanted: self, site, remains, backup, clients, revisions }.output())
+        let leased = leases::of_backup(seen, backup, self.leases)?;
+        Ok(Restoration { wanted: self, site, remains, backup, clients, revisions }.output(&leased))
     }
 }
 
@@ -109,7 +117,7 @@ struct Restoration<'a> {
 }
 
 impl Restoration<'_> {
-    fn output(&self) -> Value {
+    fn output(&self, leased: &Leased) -> Value {
         let with_tool = self.with_tool(self.revisions.bump > 0);
         let lent = with_tool.is_empty();
         let (able, lacking): (Vec<&str>, Vec<&str>) = self.members().partition(|host| lent || with_tool.contains(host));
@@ -126,6 +134,8 @@ impl Restoration<'_> {
             briefing.warn(warning);
         }
         self.warnings(&mut briefing, lent);
+        let leases = LeasePlan::new(leased, self.wanted.leases, &loss, self.remains.copies());
+        leases.brief(&mut briefing);
         self.next_steps(&mut briefing);
         briefing.add_to(json!({
             "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
@@ -140,6 +150,7 @@ impl Restoration<'_> {
             "initial_cluster": entries.collect::<Vec<_>>().join(","),
             "bump": self.revisions.bump,
             "revision": self.revisions.after,
+            "revoke": leases.revoke(),
         }))
     }
 

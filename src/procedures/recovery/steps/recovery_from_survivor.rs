@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
+use super::leases::{LeasePlan, REVOKE, Revoke};
 use super::remains::{HostRemains, Remains};
 use super::{recovery_dead, revisions};
 use crate::cluster::observed::Remembered;
@@ -31,6 +32,10 @@ pub struct RecoveryFromSurvivor {
     /// The command that continues afterwards, if this is the first part of a recovery.
     #[serde(default)]
     pub then: String,
+    /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
+    #[serde(default)]
+    #[schemars(with = "String")]
+    pub leases: Revoke,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: Remembered,
@@ -51,6 +56,7 @@ const OUTPUT: &[Output] = &[
     Output::bool("log_may_be_short", "The database may have entries that the WAL does not mark as committed."),
     Output::number("raise_to", "The revision to which the survivor is raised. 0: it is not raised."),
     Output::bool("has_unapplied", "The WAL has committed requests that the database has not applied."),
+    REVOKE,
     DATA_LOSS,
     WARNINGS,
     NEXT_STEPS,
@@ -142,7 +148,9 @@ impl<'a> Rebuild<'a> {
             .iter()
             .zip(1..)
             .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
-        self.briefing().add_to(json!({
+        let leases = LeasePlan::new(&self.copy.leased, self.wanted.leases, &self.loss, self.remains.copies());
+        self.briefing(&leases).add_to(json!({
+            "revoke": leases.revoke(),
             "survivor": self.survivor.name,
             "stopped": self.stopped,
             "joiners": joiners,
@@ -159,7 +167,7 @@ impl<'a> Rebuild<'a> {
         }))
     }
 
-    fn briefing(&self) -> Briefing<'_> {
+    fn briefing(&self, leases: &LeasePlan) -> Briefing<'_> {
         let (name, then) = (self.survivor.name, self.wanted.then.as_str());
         let mut briefing = Briefing::new(self.site, self.remains, &self.loss);
         if self.loss.revisions > 0 {
@@ -170,6 +178,7 @@ impl<'a> Rebuild<'a> {
             ));
         }
         briefing.unfenced_hosts(recovery_dead::have_quorum(self.site, &self.wanted.known, None, self.remains.copies()));
+        leases.brief(&mut briefing);
         if !then.is_empty() {
             briefing.warn("This is the first part. A backup and a restore of all members follow, and the restore is confirmed separately.");
             briefing.next("Finish the recovery, unless it continues below", then);

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
+use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::recovery_dead;
 use super::remains::Remains;
 use crate::base::quote::quote;
@@ -23,6 +24,10 @@ pub struct RecoveryFromV2Backup {
     /// The hosts to use if the backup lists none, as with `etcdctl backup`. Usually `inventory.member_hosts`.
     #[schemars(extend("x-host" = true))]
     pub otherwise: Vec<String>,
+    /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
+    #[serde(default)]
+    #[schemars(with = "String")]
+    pub leases: Revoke,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: Remembered,
@@ -33,6 +38,7 @@ pub const KIND: ActionKind = ActionKind::of::<RecoveryFromV2Backup>("recovery.fr
 const OUTPUT: &[Output] = &[
     Output::list("stopped", "The new members, and other hosts that could serve old data."),
     Output::list("joiners", "The hosts that join the first member."),
+    REVOKE,
     DATA_LOSS,
     WARNINGS,
     NEXT_STEPS,
@@ -69,12 +75,15 @@ impl Action for RecoveryFromV2Backup {
         let mut briefing = Briefing::new(site, &remains, &loss);
         briefing.replaces_data(backup);
         briefing.unfenced_hosts(recovery_dead::have_quorum(site, &self.known, Some(backup), remains.copies()));
+        let leased = leases::of_backup(seen, backup, self.leases)?;
+        let leases = LeasePlan::new(&leased, self.leases, &loss, remains.copies());
+        leases.brief(&mut briefing);
         briefing.next("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");
         briefing.restart_clients();
         briefing.grow_back(&recovered, members.len(), &fenced);
         briefing
             .next("Take a backup that includes the v2 data", format!("etcdops backup --offline {}", quote(&self.host)));
         briefing.old_data(&recovered);
-        Ok(briefing.add_to(json!({ "stopped": stopped, "joiners": joiners })))
+        Ok(briefing.add_to(json!({ "stopped": stopped, "joiners": joiners, "revoke": leases.revoke() })))
     }
 }

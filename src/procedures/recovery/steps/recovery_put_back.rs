@@ -4,13 +4,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
+use super::leases::{LeasePlan, REVOKE, Revoke};
 use super::remains::{Remains, history};
 use super::revisions;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 use crate::cluster::observed::Remembered;
+use crate::etcd_files::leased::Leased;
 use crate::op::Observations;
-use crate::op::copy::SetAsideData;
+use crate::op::copy::{CopySeen, SetAsideData};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Assessment, OldData};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
@@ -31,6 +33,10 @@ pub struct RecoveryPutBack {
     /// Raise the revision if the old data has keys under `/registry/` and lacks writes.
     #[serde(default)]
     pub raise: bool,
+    /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
+    #[serde(default)]
+    #[schemars(with = "String")]
+    pub leases: Revoke,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: Remembered,
@@ -51,6 +57,9 @@ const OUTPUT: &[Output] = &[
     Output::number("commit", "Its commit index."),
     Output::number("size", "The size of its database in bytes."),
     Output::bool("has_unapplied", "Its WAL has committed requests that its database has not applied."),
+    Output::list("first", "If leases are revoked, the hosts that start first. The first one has the newest WAL."),
+    Output::number("term", "A Raft term that makes that host win the election."),
+    REVOKE,
     DATA_LOSS,
     WARNINGS,
     NEXT_STEPS,
@@ -75,18 +84,36 @@ impl Action for RecoveryPutBack {
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
         let mut output = json!({
             "raise_to": 0, "joiners": [], "member_id": "", "cluster_id": "", "name": "", "peer_url": "", "commit": 0,
+            "revoke": null, "first": [], "term": 0,
             "size": 0, "has_unapplied": false, "warnings": [], "next_steps": [], "loss": "", "afterwards": "",
             "data_loss": found.first().map(|old| old.loss.summary()).unwrap_or_default(),
         });
-        let is_kubernetes = |old: &OldData<'_>| old.directories.iter().any(|(_, data)| data.kubernetes);
-        let Some(old) = found.first().filter(|old| is_kubernetes(old) && !old.loss.is_nothing()) else {
-            return Ok(output);
+        let Some(old) = found.first() else { return Ok(output) };
+        let is_stale = old.directories.iter().any(|(_, data)| data.kubernetes) && !old.loss.is_nothing();
+        let raised = first_member(old).filter(|_| is_stale && self.raise);
+        let copies = assessment.copies();
+        let first = match raised {
+            Some((host, data, _)) => FirstVoters { hosts: vec![host], leased: &data.leased, term: 0 },
+            None => FirstVoters::of(old, &copies.read).ok_or_else(|| "no old data was found".to_owned())?,
         };
+        let mut leases =
+            LeasePlan::new(first.leased, self.leases, &old.loss, copies.read.iter().map(|(_, copy)| *copy));
+        // Unlike other recoveries, this one keeps the alarms.
+        leases.revocation.alarms.clear();
+        if !is_stale && leases.is_empty() {
+            return Ok(output);
+        }
+        output["revoke"] = leases.revoke();
+        output["first"] = json!(first.hosts);
+        output["term"] = json!(first.term);
         let remains = Remains::ask(site, seen)?;
         let mut briefing = Briefing::new(site, &remains, &old.loss);
-        let Some((host, data, member)) = first_member(old).filter(|_| self.raise) else {
-            briefing.kubernetes_caches(None);
-            briefing.restart_clients();
+        leases.brief(&mut briefing);
+        let Some((host, data, member)) = raised else {
+            if is_stale {
+                briefing.kubernetes_caches(None);
+                briefing.restart_clients();
+            }
             return Ok(briefing.add_to(output));
         };
         let highest = assessment.highest_revision_for(Some(old.cluster));
@@ -128,4 +155,36 @@ fn first_member<'a>(old: &OldData<'a>) -> Option<(&'a str, &'a SetAsideData, &'a
     let with_later_entries = all.iter().filter(|(_, data)| data.last_index > newest.commit).count();
     let is_complete = all.len() == newest.members.len() && with_later_entries < needed(all.len());
     (is_complete && !newest.is_restricted).then_some((host, newest, member))
+}
+
+/// The voters that start before the others if leases are revoked. They form a quorum only together, so the first of them
+/// wins the election and commits its entries before any client is served.
+struct FirstVoters<'a> {
+    hosts: Vec<&'a str>,
+    /// The leased keys of the first host.
+    leased: &'a Leased,
+    term: u64,
+}
+
+impl<'a> FirstVoters<'a> {
+    /// No leader is ever elected in a term that is this far ahead, so no other entry can have it.
+    const TERMS_AHEAD: u64 = 1000;
+
+    fn of(old: &OldData<'a>, copies: &[(&'a str, &'a CopySeen)]) -> Option<Self> {
+        let (_, best) = old.directories.iter().max_by_key(|(_, data)| data.rank())?;
+        let returning = old.directories.iter();
+        let returning = returning.map(|&(host, data)| (host, (data.last_term, data.last_index), false, &data.leased));
+        let in_place = copies.iter().filter(|(host, copy)| {
+            copy.eligible() && copy.unit && copy.cluster == Some(old.cluster) && !old.hosts().contains(host)
+        });
+        let in_place =
+            in_place.map(|&(host, copy)| (host, (copy.last_term, copy.last_index), copy.running, &copy.leased));
+        let mut voters: Vec<_> = returning.chain(in_place).collect();
+        // The newest WAL of a quorum has every committed entry.
+        let (newest, (term, _), _, leased) = *voters.iter().rev().max_by_key(|(_, position, ..)| *position)?;
+        // Members that are running vote in any case.
+        voters.sort_by_key(|(host, _, running, _)| (*host != newest, !*running));
+        let hosts = voters.iter().take(needed(best.voters.len())).map(|(host, ..)| *host).collect();
+        Some(Self { hosts, leased, term: term.saturating_add(Self::TERMS_AHEAD) })
+    }
 }

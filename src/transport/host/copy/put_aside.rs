@@ -155,6 +155,7 @@ fn found(old: &Old, copy: CopySeen, logs: Option<(&String, String)>) -> SetAside
         is_restricted: copy.auth || !copy.alarms.is_empty(),
         members: copy.members,
         voters: copy.voters,
+        leased: copy.leased,
         with_log,
         log,
     }

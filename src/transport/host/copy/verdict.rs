@@ -9,7 +9,7 @@ use crate::etcd_files::judge::Judged;
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::voters::{AppliedMembers, Voters};
 use crate::etcd_files::wal::ReplayedLog;
-use crate::op::copy::{CopySeen, MemberRole};
+use crate::op::copy::{CopySeen, MemberRole, WalEnd};
 
 /// Adds everything that was read to `copy`.
 pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judged) {
@@ -23,6 +23,13 @@ pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judg
     }
     copy.term = log.state.term;
     copy.commit = log.state.commit;
+    copy.wal_end = WalEnd {
+        segment: format!("{}/{}", folder.log, log.end.0),
+        offset: log.end.1,
+        crc: log.crc,
+        vote: log.state.vote,
+        request: log.last_request,
+    };
     let base = folder.snap.as_ref().map(|snap| snap.at);
     let last = log.last.max(base.filter(|at| log.last.is_none_or(|last| last.index < at.index)));
     copy.last_term = last.unwrap_or_default().term;
@@ -50,6 +57,8 @@ fn database(copy: &mut CopySeen, folder: &MemberFolder<'_>, log: &ReplayedLog, s
     copy.alarms.clone_from(&summary.alarms);
     copy.auth = summary.auth;
     copy.kubernetes = summary.kubernetes;
+    copy.leased.clone_from(&summary.leased);
+    copy.leased.add_unapplied(&log.leased);
     copy.sound_database = summary.whole;
     if !summary.whole {
         let why = "not every page of the database was read: whether it is sound shows only at a start";

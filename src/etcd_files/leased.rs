@@ -1,0 +1,295 @@
+//! Finds the leased keys of a database, and recognizes the leader keys and locks among them.
+//!
+//! It needs only the standard library, because the reader that runs on hosts includes it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::key_value::{KeyValue, Revision};
+use super::proto;
+
+/// The largest number of keys or prefixes that are named.
+const MAX_LISTED: usize = 4;
+/// Patroni's default `ttl` in seconds.
+const DEFAULT_TTL: u64 = 30;
+/// Patroni's default `namespace`.
+const DEFAULT_NAMESPACE: &str = "/service/";
+
+/// The leases of a database and their keys. The only value that it contains is the name of a Patroni leader.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(not(etcdops_reader), derive(serde::Deserialize), serde(default))]
+pub struct Leased {
+    /// There are leases, but their keys were not read.
+    pub unread: bool,
+    /// The IDs of all leases.
+    pub leases: Vec<u64>,
+    pub locks: Vec<Lock>,
+    pub patroni: Vec<Patroni>,
+    /// The number of other keys that share a lease with a lock.
+    pub with_locks: u64,
+    /// The number of the remaining leased keys.
+    pub others: u64,
+    /// Some of the remaining keys, or their largest prefixes, each with its number of keys.
+    pub listed: Vec<(String, u64)>,
+    /// The member and the type of each alarm. An alarm makes etcd reject requests.
+    pub alarms: Vec<(u64, u64)>,
+}
+
+/// A Patroni leader key, or a mutex or election of etcd's concurrency package.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(not(etcdops_reader), derive(serde::Deserialize))]
+pub struct Lock {
+    pub key: String,
+    pub lease: u64,
+    /// The Patroni node that holds it. Empty for other locks, whose values may be secret.
+    pub holder: String,
+}
+
+/// A Patroni cluster, or one group of a Citus cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(not(etcdops_reader), derive(serde::Serialize, serde::Deserialize))]
+pub struct Patroni {
+    /// The prefix of its keys, such as `/service/demo/`.
+    pub prefix: String,
+    /// The system identifier of PostgreSQL, or 0.
+    pub system: u64,
+    /// The last WAL position that the primary reported, or 0.
+    pub optime: u64,
+    /// The TTL of its leases in seconds.
+    pub ttl: u64,
+}
+
+impl Leased {
+    /// Adds requests that only the WAL has: each put with its lease, and each grant with an empty key.
+    pub fn add_unapplied(&mut self, requests: &[(String, u64)]) {
+        for (key, lease) in requests {
+            if !self.leases.contains(lease) {
+                self.leases.push(*lease);
+            }
+            let leads = self.patroni.iter().any(|cluster| key.strip_prefix(&cluster.prefix) == Some("leader"));
+            let is_known = self.locks.iter().any(|lock| lock.lease == *lease && lock.key == *key);
+            if (leads || is_concurrency_key(key, *lease)) && !is_known {
+                self.locks.push(Lock { key: key.clone(), lease: *lease, holder: String::new() });
+            }
+        }
+    }
+}
+
+/// The concurrency package names each key of a mutex or an election after its lease.
+fn is_concurrency_key(key: &str, lease: u64) -> bool {
+    key.rsplit_once('/').is_some_and(|(_, name)| name == format!("{lease:x}"))
+}
+
+struct LeasedKey {
+    lease: u64,
+    /// The value of a key named `leader`.
+    leader: Option<String>,
+    /// It is the key under which a Patroni node registers.
+    is_node: bool,
+}
+
+/// Builds a [`Leased`] from the entries of a database. Those of the bucket `key` must come in their order.
+#[derive(Default)]
+pub struct LeaseScan {
+    /// The TTL of each lease.
+    ttls: BTreeMap<u64, u64>,
+    keys: BTreeMap<Vec<u8>, LeasedKey>,
+    /// The numbers in Patroni's keys `initialize`, `status` and `optime/leader`.
+    numbers: BTreeMap<Vec<u8>, u64>,
+    alarms: Vec<(u64, u64)>,
+}
+
+impl LeaseScan {
+    /// Takes one entry of a bucket. Unreadable entries are ignored.
+    pub fn add(&mut self, bucket: &[u8], key: &[u8], value: &[u8]) {
+        match bucket {
+            b"key" => {
+                if let (Some((_, deleted)), Some(entry)) = (Revision::read(key), KeyValue::read(value)) {
+                    self.add_key(&entry, deleted);
+                }
+            }
+            b"lease" => self.ttls.extend(proto::numbers::<2>(value).map(|[id, ttl]| (id, ttl))),
+            b"alarm" => self.alarms.extend(proto::numbers::<2>(key).map(|[member, kind]| (member, kind))),
+            _ => {}
+        }
+    }
+
+    fn add_key(&mut self, entry: &KeyValue<'_>, deleted: bool) {
+        let KeyValue { key, value, lease, .. } = *entry;
+        self.keys.remove(key);
+        self.numbers.remove(key);
+        if deleted {
+            return;
+        }
+        if lease != 0 {
+            let leader = key.ends_with(b"/leader").then(|| String::from_utf8_lossy(value).chars().take(64).collect());
+            let is_node = after(key, b"/members/").is_some() && after(value, b"\"conn_url\"").is_some();
+            self.keys.insert(key.to_vec(), LeasedKey { lease, leader, is_node });
+        } else if let Some(number) = patroni_number(key, value) {
+            self.numbers.insert(key.to_vec(), number);
+        }
+    }
+
+    pub fn finish(self) -> Leased {
+        let mut clusters: BTreeMap<&str, u64> = BTreeMap::new();
+        let mut locks = Vec::new();
+        for (key, leased) in &self.keys {
+            let Ok(key) = std::str::from_utf8(key) else { continue };
+            let node_of = key.rfind("/members/").filter(|_| leased.is_node).map(|at| &key[..=at]);
+            let leader_of = key.strip_suffix("leader").filter(|prefix| self.is_patroni(prefix, leased));
+            clusters.extend(node_of.or(leader_of).map(|prefix| (prefix, leased.lease)));
+            if leader_of.is_some() || is_concurrency_key(key, leased.lease) {
+                let holder = leased.leader.clone().unwrap_or_default();
+                locks.push(Lock { key: key.to_owned(), lease: leased.lease, holder });
+            }
+        }
+        let of_locks: BTreeSet<u64> = locks.iter().map(|lock| lock.lease).collect();
+        let others = self.keys.iter().filter(|(_, leased)| !of_locks.contains(&leased.lease));
+        let others: Vec<&[u8]> = others.map(|(key, _)| key.as_slice()).collect();
+        Leased {
+            unread: false,
+            leases: self.ttls.keys().copied().collect(),
+            patroni: clusters.into_iter().map(|(prefix, lease)| self.patroni(prefix, lease)).collect(),
+            with_locks: (self.keys.len() - others.len() - locks.len()) as u64,
+            locks,
+            others: others.len() as u64,
+            listed: listed(&others),
+            alarms: self.alarms.clone(),
+        }
+    }
+
+    /// Whether a key named `leader` under this prefix is Patroni's. Other applications use that name too.
+    fn is_patroni(&self, prefix: &str, leased: &LeasedKey) -> bool {
+        let Some(holder) = &leased.leader else { return false };
+        let members = format!("{prefix}members/").into_bytes();
+        let mut nodes = self.keys.range(members.clone()..).take_while(|(key, _)| key.starts_with(&members));
+        let has_node = nodes.any(|(key, node)| node.is_node || key[members.len()..] == *holder.as_bytes());
+        prefix.starts_with(DEFAULT_NAMESPACE) || self.number(prefix, "initialize").is_some() || has_node
+    }
+
+    fn patroni(&self, prefix: &str, lease: u64) -> Patroni {
+        Patroni {
+            prefix: prefix.to_owned(),
+            system: self.number(prefix, "initialize").unwrap_or(0),
+            optime: self.number(prefix, "status").or_else(|| self.number(prefix, "optime/leader")).unwrap_or(0),
+            ttl: self.ttls.get(&lease).copied().unwrap_or(DEFAULT_TTL),
+        }
+    }
+
+    fn number(&self, prefix: &str, name: &str) -> Option<u64> {
+        self.numbers.get(format!("{prefix}{name}").as_bytes()).copied()
+    }
+}
+
+/// The bytes that follow the first occurrence of `mark`.
+fn after<'b>(bytes: &'b [u8], mark: &[u8]) -> Option<&'b [u8]> {
+    let at = bytes.windows(mark.len()).position(|window| window == mark)?;
+    bytes.get(at + mark.len()..)
+}
+
+/// The system identifier or WAL position, if this can be a key in which Patroni stores one.
+fn patroni_number(key: &[u8], value: &[u8]) -> Option<u64> {
+    let digits = if key.ends_with(b"/status") {
+        let rest = after(value, b"\"optime\":")?.trim_ascii_start();
+        rest.split(|byte| !byte.is_ascii_digit()).next()?
+    } else if key.ends_with(b"/initialize") || key.ends_with(b"/optime/leader") {
+        value
+    } else {
+        return None;
+    };
+    std::str::from_utf8(digits).ok()?.parse().ok()
+}
+
+/// The keys if they are few. Otherwise the largest groups by their first two path segments.
+fn listed(keys: &[&[u8]]) -> Vec<(String, u64)> {
+    let mut groups: BTreeMap<&[u8], (&[u8], u64)> = BTreeMap::new();
+    for &key in keys {
+        let slashes = key.iter().enumerate().skip(1).filter(|(_, byte)| **byte == b'/');
+        let end = slashes.take(2).last().filter(|_| keys.len() > MAX_LISTED);
+        groups.entry(end.map_or(key, |(at, _)| &key[..=at])).or_insert((key, 0)).1 += 1;
+    }
+    let mut groups: Vec<_> = groups.into_iter().collect();
+    groups.sort_by_key(|(_, (_, count))| Reverse(*count));
+    let names = groups.into_iter().take(MAX_LISTED).map(|(prefix, (first, count))| {
+        let name = String::from_utf8_lossy(if count == 1 { first } else { prefix });
+        (name.chars().take(100).collect(), count)
+    });
+    names.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODE: &str = r#"{"conn_url":"postgres://10.0.0.1:5432/postgres","role":"master"}"#;
+
+    /// Each entry is a key, its value and its lease. The value `-` deletes the key.
+    fn scan(entries: &[(&str, &str, u64)]) -> Leased {
+        let mut scan = LeaseScan::default();
+        for (main, &(key, value, lease)) in (2..).zip(entries) {
+            let mut revision = Revision::first_of(main).written();
+            revision.extend((value == "-").then_some(b't'));
+            let entry = KeyValue { key: key.as_bytes(), value: value.as_bytes(), lease, ..KeyValue::default() };
+            scan.add(b"key", &revision, &entry.written());
+        }
+        scan.add(b"lease", b"", &[0x08, 1, 0x10, 20]);
+        scan.finish()
+    }
+
+    fn locks(found: &Leased) -> Vec<(&str, &str)> {
+        found.locks.iter().map(|lock| (lock.key.as_str(), lock.holder.as_str())).collect()
+    }
+
+    #[test]
+    fn patroni_is_recognized_under_any_namespace_and_in_citus_groups() {
+        let found = scan(&[
+            ("/db/demo/initialize", "77", 0),
+            ("/db/demo/leader", "pg1", 1),
+            ("/db/demo/members/pg1", NODE, 1),
+            ("/db/demo/members/pg2", NODE, 2),
+            ("/db/demo/status", r#"{"optime":500,"slots":{"a":9}}"#, 0),
+            ("/x/citus/1/leader", "work1", 3),
+            ("/x/citus/1/members/work2", NODE, 4),
+            ("/x/leaderless/members/pg9", NODE, 5),
+        ]);
+        assert_eq!(locks(&found), [("/db/demo/leader", "pg1"), ("/x/citus/1/leader", "work1")]);
+        let prefixes: Vec<&str> = found.patroni.iter().map(|cluster| cluster.prefix.as_str()).collect();
+        assert_eq!(prefixes, ["/db/demo/", "/x/citus/1/", "/x/leaderless/"]);
+        assert_eq!((found.patroni[0].system, found.patroni[0].optime), (77, 500));
+        assert_eq!((found.with_locks, found.others, found.leases), (1, 3, vec![1]));
+    }
+
+    #[test]
+    fn only_current_keys_with_a_known_form_are_locks() {
+        let found = scan(&[
+            ("/jobs/lock/2a", "secret", 0x2a),
+            ("/jobs/lock/2b", "", 0x2c),
+            ("/jobs/lock/2d", "", 0x2d),
+            ("/jobs/lock/2d", "-", 0),
+            ("/app/leader", "secret", 7),
+            ("/service/old/leader", "pg1", 8),
+            ("/service/old/leader", "pg1", 0),
+        ]);
+        assert_eq!(locks(&found), [("/jobs/lock/2a", "")]);
+        assert_eq!(found.listed, [("/app/leader".to_owned(), 1), ("/jobs/lock/2b".to_owned(), 1)]);
+        assert!(!format!("{found:?}").contains("secret"));
+    }
+
+    #[test]
+    fn many_keys_are_listed_by_prefix() {
+        let events: Vec<String> = (0..9).map(|number| format!("/registry/events/default/{number}")).collect();
+        let mut entries: Vec<_> = events.iter().map(|key| (key.as_str(), "v", 99)).collect();
+        entries.push(("/registry/masterleases/10.0.0.1", "v", 98));
+        let listed = [("/registry/events/".to_owned(), 9), ("/registry/masterleases/10.0.0.1".to_owned(), 1)];
+        assert_eq!(scan(&entries).listed, listed);
+    }
+
+    #[test]
+    fn locks_that_only_the_wal_has_are_added() {
+        let mut found = scan(&[("/db/demo/members/pg1", NODE, 1)]);
+        let requests = [("", 9), ("/db/demo/leader", 1), ("/lock/9", 9), ("/other", 9)];
+        found.add_unapplied(&requests.map(|(key, lease)| (key.to_owned(), lease)));
+        assert_eq!(locks(&found), [("/db/demo/leader", ""), ("/lock/9", "")]);
+        assert_eq!(found.leases, [1, 9]);
+    }
+}

@@ -1,0 +1,121 @@
+//! The Raft requests that revoke leases in recovered data, and that make Patroni hold a fair election.
+
+use prost::Message;
+use serde::{Deserialize, Serialize};
+
+use super::leased::Patroni;
+
+/// A WAL position that no replica has reached. Patroni's own arithmetic needs it to fit a signed 64-bit number.
+const UNREACHED: u64 = 1 << 62;
+/// `AlarmRequest.action`.
+const DEACTIVATE: u64 = 2;
+
+/// The changes that etcd applies to recovered data before it serves clients.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Revocation {
+    /// The member and the type of each alarm that is disarmed first, because it would make etcd reject the rest.
+    pub alarms: Vec<(u64, u64)>,
+    /// The IDs of the leases that are revoked.
+    pub leases: Vec<u64>,
+    /// The Patroni clusters whose election is reset.
+    pub patroni: Vec<Patroni>,
+}
+
+impl Revocation {
+    pub fn is_empty(&self) -> bool {
+        self.leases.is_empty() && self.patroni.is_empty()
+    }
+
+    /// The encoded requests. Their IDs are `base + 1`, `base + 2` and so on, and so are those of new leases.
+    pub fn requests(&self, base: u64) -> Vec<Vec<u8>> {
+        let disarm = self.alarms.iter().map(|&(member, kind)| Request {
+            alarm: Some(Numbers { first: DEACTIVATE, second: member, third: kind }),
+            ..Request::default()
+        });
+        let revoke = self
+            .leases
+            .iter()
+            .map(|&id| Request { revoke: Some(Numbers { first: id, ..Numbers::default() }), ..Request::default() });
+        let reset = self.patroni.iter().zip(base + 1..).flat_map(|(cluster, lease)| reset_election(cluster, lease));
+        let all = disarm.chain(revoke).chain(reset).zip(base + 1..);
+        // With authentication enabled, etcd checks the user when it applies a request. `root` exists then, and a request
+        // is rejected only if its auth revision is older than the store's.
+        let as_root = |id| Some(Header { id, user: "root".to_owned(), auth_revision: u64::MAX });
+        all.map(|(request, id)| Request { header: as_root(id), ..request }.encode_to_vec()).collect()
+    }
+}
+
+/// Removes the keys that would decide an election by outdated facts, and keeps replicas out of it for one TTL.
+///
+/// `failover` names a candidate and `sync` limits the candidates, whatever their lag. A replica takes part only if it is
+/// close to the position in `status`, but that position is old. It also ignores nodes that do not respond, such as a
+/// primary that is restarting because it lost etcd. So `status` gets an unreachable position on a lease. A running
+/// primary skips that check, takes the lock and overwrites the key. Otherwise the key expires, Patroni falls back to
+/// `optime/leader`, and all nodes have had time to register and to report their positions.
+fn reset_election(cluster: &Patroni, lease: u64) -> Vec<Request> {
+    let entry = |name: &str, value: String, lease| KeyValue { key: format!("{}{name}", cluster.prefix), value, lease };
+    let delete = |name: &str| Request { delete: Some(entry(name, String::new(), 0)), ..Request::default() };
+    let put = |name: &str, value, lease| Request { put: Some(entry(name, value, lease)), ..Request::default() };
+    let mut requests = vec![delete("leader"), delete("failover"), delete("sync")];
+    if cluster.optime > 0 {
+        requests.extend([
+            put("optime/leader", cluster.optime.to_string(), 0),
+            Request { grant: Some(Numbers { first: cluster.ttl, second: lease, third: 0 }), ..Request::default() },
+            put("status", format!("{{\"optime\":{UNREACHED}}}"), lease),
+        ]);
+    }
+    requests
+}
+
+/// `etcdserverpb.InternalRaftRequest`.
+#[derive(Clone, PartialEq, Message)]
+struct Request {
+    #[prost(message, optional, tag = "4")]
+    put: Option<KeyValue>,
+    #[prost(message, optional, tag = "5")]
+    delete: Option<KeyValue>,
+    /// The TTL and the ID.
+    #[prost(message, optional, tag = "8")]
+    grant: Option<Numbers>,
+    /// The ID.
+    #[prost(message, optional, tag = "9")]
+    revoke: Option<Numbers>,
+    /// The action, the member and the type.
+    #[prost(message, optional, tag = "10")]
+    alarm: Option<Numbers>,
+    #[prost(message, optional, tag = "100")]
+    header: Option<Header>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Header {
+    #[prost(uint64, tag = "1")]
+    id: u64,
+    #[prost(string, tag = "2")]
+    user: String,
+    #[prost(uint64, tag = "3")]
+    auth_revision: u64,
+}
+
+/// A `PutRequest`. With only a key, it is also a `DeleteRangeRequest`.
+#[derive(Clone, PartialEq, Message)]
+struct KeyValue {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(string, tag = "2")]
+    value: String,
+    #[prost(uint64, tag = "3")]
+    lease: u64,
+}
+
+/// A request that consists of numbers.
+#[derive(Clone, Copy, PartialEq, Message)]
+struct Numbers {
+    #[prost(uint64, tag = "1")]
+    first: u64,
+    #[prost(uint64, tag = "2")]
+    second: u64,
+    #[prost(uint64, tag = "3")]
+    third: u64,
+}

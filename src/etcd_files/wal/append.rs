@@ -1,0 +1,71 @@
+//! Encodes records that continue the WAL of a stopped member. etcd applies them at its next start, before it serves clients.
+
+use prost::Message;
+
+use super::super::crc;
+use super::message::{ENTRY_CONF_CHANGE, HardState, kind};
+
+/// `raftpb.ConfChangeRemoveNode`.
+const REMOVE_NODE: u64 = 1;
+
+/// Raft entries for the end of a WAL, and the state that follows them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Appendix {
+    /// The index of the first entry. It replaces an entry with this index, and all later ones.
+    pub first: u64,
+    /// The members that the first entries remove.
+    pub removed: Vec<u64>,
+    /// The requests of the remaining entries.
+    pub requests: Vec<Vec<u8>>,
+    /// Its term is also the term of the entries.
+    pub state: HardState,
+}
+
+impl Appendix {
+    /// The frames that follow a record with the checksum `crc`.
+    pub fn frames(&self, mut crc: u32) -> Vec<u8> {
+        let HardState { term, vote, commit } = self.state;
+        let removals = self.removed.iter().map(|&id| (ENTRY_CONF_CHANGE, fields(0, REMOVE_NODE, id, Vec::new())));
+        let entries = removals.chain(self.requests.iter().map(|request| (0, request.clone()))).zip(self.first..);
+        let records = entries.map(|((of_type, data), index)| (kind::ENTRY, fields(of_type, term, index, data)));
+        let mut frames = Vec::new();
+        for (kind, data) in records.chain([(kind::STATE, fields(term, vote, commit, Vec::new()))]) {
+            crc = crc::append(crc, &data);
+            let record = Record { kind, crc, data }.encode_to_vec();
+            let padding = record.len().next_multiple_of(8) - record.len();
+            let mark = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
+            frames.extend_from_slice(&(record.len() as u64 | mark).to_le_bytes());
+            frames.extend_from_slice(&record);
+            frames.resize(frames.len() + padding, 0);
+        }
+        frames
+    }
+}
+
+/// `walpb.Record`. Like etcd, this writes numbers even if they are 0.
+#[derive(Clone, PartialEq, Message)]
+struct Record {
+    #[prost(uint64, required, tag = "1")]
+    kind: u64,
+    #[prost(uint32, required, tag = "2")]
+    crc: u32,
+    #[prost(bytes = "vec", tag = "3")]
+    data: Vec<u8>,
+}
+
+/// The layout that `Entry` (type, term, index), `HardState` (term, vote, commit) and `ConfChange` (ID, type, member) share.
+#[derive(Clone, PartialEq, Message)]
+struct Fields {
+    #[prost(uint64, required, tag = "1")]
+    first: u64,
+    #[prost(uint64, required, tag = "2")]
+    second: u64,
+    #[prost(uint64, required, tag = "3")]
+    third: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    data: Vec<u8>,
+}
+
+fn fields(first: u64, second: u64, third: u64, data: Vec<u8>) -> Vec<u8> {
+    Fields { first, second, third, data }.encode_to_vec()
+}

@@ -1,0 +1,66 @@
+//! Reads what a request to the v3 store says about leases.
+
+use super::super::proto::{FieldValue, fields, first_bytes, number};
+
+/// The deepest nesting of transactions that is followed.
+const MAX_DEPTH: u8 = 8;
+
+/// The ID in the header of a request, or 0.
+pub(super) fn request_id(request: &[u8]) -> u64 {
+    first_bytes(request, 100).and_then(|header| number(header, 1)).unwrap_or(0)
+}
+
+/// Adds each key that the request may attach to a lease, and an empty key for a lease that it grants.
+pub(super) fn collect(request: &[u8], found: &mut Vec<(String, u64)>) {
+    for (field, message) in messages(request) {
+        match field {
+            4 => put(message, found),
+            6 => transaction(message, MAX_DEPTH, found),
+            8 => found.extend(number(message, 2).map(|lease| (String::new(), lease))),
+            _ => {}
+        }
+    }
+}
+
+fn messages(message: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
+    fields(message).map_while(|field| field).filter_map(|field| match field {
+        (number, FieldValue::Bytes(bytes)) => Some((number, bytes)),
+        _ => None,
+    })
+}
+
+fn put(message: &[u8], found: &mut Vec<(String, u64)>) {
+    if let (Some(key), Some(lease @ 1..)) = (first_bytes(message, 1), number(message, 3)) {
+        found.push((String::from_utf8_lossy(key).into_owned(), lease));
+    }
+}
+
+/// Both branches count, because the outcome is not known.
+fn transaction(message: &[u8], depth: u8, found: &mut Vec<(String, u64)>) {
+    let operations = messages(message).filter(|(field, _)| matches!(field, 2 | 3));
+    for (field, inner) in operations.flat_map(|(_, operation)| messages(operation)) {
+        match field {
+            2 => put(inner, found),
+            4 if depth > 0 => transaction(inner, depth - 1, found),
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn grants_and_leased_puts_are_found_also_in_transactions() {
+        let requests: [&[u8]; 4] = [
+            b"\x42\x04\x08\x1e\x10\x07",
+            b"\x22\x05\x0a\x01a\x18\x07",
+            b"\x22\x03\x0a\x01b",
+            b"\x32\x09\x12\x07\x12\x05\x0a\x01c\x18\x08",
+        ];
+        let mut found = Vec::new();
+        for request in requests {
+            super::collect(request, &mut found);
+        }
+        assert_eq!(found, [(String::new(), 7), ("a".to_owned(), 7), ("c".to_owned(), 8)]);
+    }
+}

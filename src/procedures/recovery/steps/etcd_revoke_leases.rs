@@ -1,0 +1,143 @@
+//! The action `etcd.revoke_leases`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::counted::counted;
+use crate::etcd_files::revocation::Revocation;
+use crate::etcd_files::wal::{Appendix, HardState};
+use crate::op::{self, Call, CopySeen, Observations};
+use crate::step::{Action, ActionKind, Probe, Site, conflict, not_yet, observation};
+
+/// Appends lease revocations to the WAL of a stopped member. etcd applies them at its next start, before it serves
+/// clients. This needs no credentials.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdRevokeLeases {
+    /// The output `revoke` of a `recovery.*` action.
+    #[schemars(with = "Value")]
+    pub revoke: Revocation,
+    /// Commit the entries and remove the other voters, for a start with `force-new-cluster`. Otherwise the next leader
+    /// commits them.
+    #[serde(default)]
+    pub alone: bool,
+    /// The lowest Raft term of the entries. A term above all others makes this member win the next election.
+    #[serde(default)]
+    pub term: u64,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRevokeLeases>("etcd.revoke_leases");
+
+impl EtcdRevokeLeases {
+    /// The entries that the WAL still needs. `None`: it has all of them.
+    fn missing(&self, site: &Site<'_>, copy: &CopySeen) -> Option<Appendix> {
+        // The request IDs are the same on all hosts, and identify this run's entries after an interruption.
+        let base = u64::from(crc32c::crc32c(site.run.as_str().as_bytes())) << 30;
+        let requests = self.revoke.requests(base);
+        let count = requests.len() as u64;
+        let written = copy.wal_end.request.checked_sub(base).filter(|written| *written <= count).unwrap_or(0);
+        let is_settled = copy.term >= copy.last_term && (!self.alone || copy.commit == copy.last_index);
+        if written == count && is_settled {
+            return None;
+        }
+        let term = copy.term.max(copy.last_term).max(self.term);
+        let state =
+            HardState { term, vote: if term == copy.term { copy.wal_end.vote } else { 0 }, commit: copy.commit };
+        if !self.alone {
+            return Some(Appendix {
+                first: copy.last_index.saturating_sub(written) + 1,
+                removed: Vec::new(),
+                requests,
+                state,
+            });
+        }
+        // A forced start discards uncommitted entries. Committed entries that no other member has are safe only if this
+        // member can never meet the others again, so it removes them now, as the forced start would.
+        // The output of `etcdctl backup` has a new identity that is not a voter yet, and Raft needs at least one.
+        let votes = copy.member.is_some_and(|own| copy.voters.contains(&own));
+        let others = copy.voters.iter().filter(|id| votes && Some(**id) != copy.member);
+        let removed: Vec<u64> = others.map(|id| id.0).collect();
+        let commit = copy.committed() + removed.len() as u64 + count;
+        Some(Appendix { first: copy.committed() + 1, removed, requests, state: HardState { commit, ..state } })
+    }
+}
+
+impl Action for EtcdRevokeLeases {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        let leases = counted(self.revoke.leases.len() as u64, "lease", "leases");
+        let patroni = if self.revoke.patroni.is_empty() { "" } else { " and reset Patroni's election" };
+        format!("revoke {leases}{patroni} in the WAL")
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let copy = seen.ask(site.host_name(), op::ReadCopy)?;
+        if copy.running {
+            return conflict("etcd is running, so its WAL cannot be changed");
+        }
+        if !copy.intact() {
+            let why = copy.damage.first().map_or("it is empty", String::as_str);
+            return conflict(format!("the data directory is not intact: {why}"));
+        }
+        if self.revoke.is_empty() || self.missing(site, copy).is_none() {
+            return Ok(json!({}));
+        }
+        not_yet("the WAL does not revoke the leases yet")
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let copy = seen.ask(site.host_name(), op::ReadCopy).ok()?;
+        let appendix = self.missing(site, copy)?;
+        Some(observation::on_host(site, op::AppendWal { end: copy.wal_end.clone(), appendix }))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::member::Id;
+    use crate::step::membership::tests::site_on;
+
+    fn action(alone: bool) -> EtcdRevokeLeases {
+        EtcdRevokeLeases { revoke: Revocation { leases: vec![7, 8], ..Revocation::default() }, alone, term: 0 }
+    }
+
+    /// A member with two uncommitted entries, whose database is ahead of the commit index in its WAL.
+    fn killed() -> CopySeen {
+        CopySeen {
+            member: Some(Id(1)),
+            voters: vec![Id(1), Id(2), Id(3)],
+            term: 4,
+            last_term: 4,
+            commit: 10,
+            consistent_index: 11,
+            last_index: 13,
+            ..CopySeen::default()
+        }
+    }
+
+    #[test]
+    fn a_survivor_commits_the_entries_after_those_that_it_has_applied() {
+        site_on("etcd-1", |site| {
+            let appendix = action(true).missing(site, &killed()).unwrap();
+            assert_eq!((appendix.first, appendix.removed, appendix.state.commit), (12, vec![2, 3], 15));
+        });
+    }
+
+    #[test]
+    fn an_interrupted_append_is_repeated_at_the_same_index() {
+        site_on("etcd-1", |site| {
+            let base = u64::from(crc32c::crc32c(site.run.as_str().as_bytes())) << 30;
+            let first = action(false).missing(site, &killed()).unwrap();
+            assert_eq!((first.first, first.state.commit), (14, 10));
+            let mut copy = killed();
+            (copy.last_index, copy.wal_end.request) = (14, base + 1);
+            assert_eq!(action(false).missing(site, &copy), Some(first));
+            (copy.last_index, copy.wal_end.request) = (15, base + 2);
+            assert_eq!(action(false).missing(site, &copy), None);
+        });
+    }
+}

@@ -1,0 +1,203 @@
+//! Decides which leases a recovery revokes, and describes the leased keys for its plan.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::briefing::Briefing;
+use crate::base::counted::{counted, grouped};
+use crate::base::printable::one_line;
+use crate::etcd_files::StoredBackup;
+use crate::etcd_files::leased::{Leased, Lock, Patroni};
+use crate::etcd_files::revocation::Revocation;
+use crate::op::{CopySeen, Observations};
+use crate::procedures::recovery::assess::Loss;
+use crate::step::{Output, Undone};
+
+pub(super) const REVOKE: Output =
+    Output::object("revoke", "The revocations for `etcd.revoke_leases`, or none if there are none.");
+
+/// The largest number of locks that a plan names.
+const MAX_LOCKS: usize = 4;
+
+/// The leases that a recovery revokes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Revoke {
+    #[default]
+    Locks,
+    All,
+    None,
+}
+
+/// The leased keys of a backup. The file is read only if its manifest does not rule them out.
+pub(super) fn of_backup(seen: &Observations, backup: &StoredBackup, revoke: Revoke) -> Result<Leased, Undone> {
+    let known = backup.manifest.content.clients.as_ref();
+    if backup.manifest.content.keys == 0 || known.is_some_and(|clients| !clients.leased) && revoke != Revoke::All {
+        return Ok(Leased::default());
+    }
+    // The condition `backup` refuses a backup that is missing, corrupt or cannot be decrypted.
+    let Ok(Some(kept)) = seen.checked_backup(&backup.manifest.name) else { return Ok(Leased::default()) };
+    let is_readable = kept.manifest.is_good() && kept.undecryptable.is_none();
+    // The summary of an older manifest covers only a backup that has a snapshot's form.
+    let may_have_leases = kept.manifest.content.clients.as_ref().is_none_or(|clients| clients.leased);
+    if is_readable && (may_have_leases || revoke == Revoke::All) {
+        return Ok(seen.leased_keys(kept)?.clone());
+    }
+    Ok(Leased::default())
+}
+
+/// What a recovery does with the leases in its data.
+#[derive(Default)]
+pub(super) struct LeasePlan {
+    pub(super) revocation: Revocation,
+    warnings: Vec<String>,
+}
+
+impl LeasePlan {
+    /// `copies`: the data on all hosts, which may have a later position of a Patroni primary.
+    pub(super) fn new<'a>(
+        leased: &Leased,
+        revoke: Revoke,
+        loss: &Loss,
+        copies: impl Iterator<Item = &'a CopySeen> + Clone,
+    ) -> Self {
+        // If no write is lost, every lock still has its rightful holder.
+        if loss.is_nothing() && revoke != Revoke::All {
+            return Self::default();
+        }
+        if leased.unread {
+            let warning = "The leased keys could not be read, so no lease is revoked. Stop clients that use leader keys \
+                           or locks, such as Patroni, until their leases have expired.";
+            return Self { warnings: vec![warning.to_owned()], ..Self::default() };
+        }
+        let mut leases: Vec<u64> = match revoke {
+            Revoke::None => return Self { warnings: warnings(leased, revoke), ..Self::default() },
+            Revoke::Locks => leased.locks.iter().map(|lock| lock.lease).collect(),
+            Revoke::All => leased.leases.clone(),
+        };
+        leases.sort_unstable();
+        leases.dedup();
+        let patroni = leased.patroni.iter().map(|cluster| {
+            let everywhere = copies.clone().flat_map(|copy| &copy.leased.patroni);
+            let same = everywhere.filter(|other| other.prefix == cluster.prefix && other.system == cluster.system);
+            Patroni { optime: same.map(|other| other.optime).fold(cluster.optime, u64::max), ..cluster.clone() }
+        });
+        let revocation = Revocation { alarms: leased.alarms.clone(), leases, patroni: patroni.collect() };
+        Self { revocation, warnings: warnings(leased, revoke) }
+    }
+
+    /// Adds the warnings, and the next step for Patroni.
+    pub(super) fn brief(&self, briefing: &mut Briefing<'_>) {
+        for warning in &self.warnings {
+            briefing.warn(warning.clone());
+        }
+        if !self.revocation.patroni.is_empty() {
+            briefing.next("Check that Patroni has a leader", "patronictl list");
+        }
+    }
+
+    /// The output [`REVOKE`].
+    pub(super) fn revoke(&self) -> Value {
+        json!((!self.revocation.is_empty()).then_some(&self.revocation))
+    }
+
+    /// Whether the plan has nothing to do and nothing to say.
+    pub(super) fn is_empty(&self) -> bool {
+        self.revocation.is_empty() && self.warnings.is_empty()
+    }
+}
+
+fn warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if !leased.locks.is_empty() {
+        let locks = lock_names(&leased.locks);
+        let shared = counted(leased.with_locks, "other key", "other keys");
+        warnings.push(match (revoke, leased.with_locks) {
+            (Revoke::None, _) => format!("Old locks are held again, and a stale node may become leader: {locks}."),
+            (_, 0) => format!("The leases of old locks are revoked: {locks}."),
+            _ => format!("The leases of old locks are revoked: {locks}. That also deletes {shared}."),
+        });
+    }
+    let ttl = leased.patroni.iter().map(|cluster| cluster.ttl).max();
+    warnings.extend(ttl.filter(|_| revoke != Revoke::None).map(|ttl| {
+        format!("Patroni holds a new election, and replicas wait {ttl}s. Make sure that its latest primary is up.")
+    }));
+    if leased.others > 0 {
+        let (count, keys) = (counted(leased.others, "leased key", "leased keys"), key_names(leased));
+        warnings.push(match revoke {
+            Revoke::All => format!("All leases are revoked, which deletes {count}: {keys}."),
+            Revoke::Locks | Revoke::None => format!("The TTL restarts for {count}: {keys}."),
+        });
+    }
+    warnings
+}
+
+/// `/service/demo/leader (pg1), /jobs/lock/2a`
+fn lock_names(locks: &[Lock]) -> String {
+    let mut sorted: Vec<&Lock> = locks.iter().collect();
+    sorted.sort_by_key(|lock| lock.holder.is_empty());
+    let names = sorted.iter().take(MAX_LOCKS).map(|lock| match lock.holder.as_str() {
+        "" => lock.key.clone(),
+        holder => format!("{} ({holder})", lock.key),
+    });
+    with_rest(names, locks.len().saturating_sub(MAX_LOCKS) as u64)
+}
+
+/// `/registry/events/* (120), /app/session and 3 more`
+fn key_names(leased: &Leased) -> String {
+    let names = leased.listed.iter().map(|(name, count)| match count {
+        1 => name.clone(),
+        _ => format!("{name}* ({})", grouped(*count)),
+    });
+    let listed = leased.listed.iter().fold(0_u64, |sum, (_, count)| sum.saturating_add(*count));
+    with_rest(names, leased.others.saturating_sub(listed))
+}
+
+fn with_rest(names: impl Iterator<Item = String>, rest: u64) -> String {
+    let names = names.map(|name| one_line(&name)).collect::<Vec<_>>().join(", ");
+    if rest == 0 { names } else { format!("{names} and {} more", grouped(rest)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn data(system: u64, optime: u64) -> Leased {
+        Leased {
+            leases: vec![1, 2, 3],
+            locks: vec![Lock { key: "/service/demo/leader".to_owned(), lease: 1, holder: "pg1".to_owned() }],
+            patroni: vec![Patroni { prefix: "/service/demo/".to_owned(), system, optime, ttl: 30 }],
+            others: 1,
+            listed: vec![("/app/session".to_owned(), 1)],
+            ..Leased::default()
+        }
+    }
+
+    fn plan(revoke: Revoke, lost: u64, copies: &[CopySeen]) -> LeasePlan {
+        LeasePlan::new(&data(7, 100), revoke, &Loss { revisions: lost, ..Loss::default() }, copies.iter())
+    }
+
+    #[test]
+    fn the_choice_decides_which_leases_are_revoked_and_the_keys_are_always_listed() {
+        for (revoke, leases) in [(Revoke::Locks, vec![1]), (Revoke::All, vec![1, 2, 3]), (Revoke::None, vec![])] {
+            let plan = plan(revoke, 1, &[]);
+            let text = plan.warnings.join(" ");
+            assert_eq!(plan.revocation.leases, leases);
+            assert_eq!(plan.revoke().is_null(), revoke == Revoke::None);
+            assert!(text.contains("/service/demo/leader (pg1)") && text.contains("/app/session"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_recovery_without_loss_revokes_only_on_request() {
+        let unasked = plan(Revoke::Locks, 0, &[]);
+        assert!(unasked.revoke().is_null() && unasked.warnings.is_empty());
+        assert_eq!(plan(Revoke::All, 0, &[]).revocation.leases, [1, 2, 3]);
+    }
+
+    #[test]
+    fn the_latest_position_of_the_same_database_is_kept() {
+        let copies = [data(7, 900), data(8, 5000)].map(|leased| CopySeen { leased, ..CopySeen::default() });
+        assert_eq!(plan(Revoke::Locks, 1, &copies).revocation.patroni[0].optime, 900);
+    }
+}
