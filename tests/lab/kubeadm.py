@@ -64,6 +64,10 @@ def create(lab):
     init(lab, lab.members[0])
     for host in lab.members[1:]:
         join(lab, host)
+    # kubeadm returns before kubelet has created the mirror pods. A control plane that has run for a while has them.
+    mirrors = [f"pod/{component}-{host.name}" for host in lab.members for component in ("etcd", *COMPONENTS)]
+    for mirror in mirrors:
+        on(lab, lab.members[0], "kubectl", "wait", "--namespace=kube-system", "--for=create", "--timeout=3m", mirror)
 
 
 def init(lab, host):

@@ -11,13 +11,13 @@ const ASIDE: &str = "/etc/kubernetes/manifests.etcdops/etcd.yaml";
 const VERSION: &str = "3.6.16";
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
-fn said(done: &Finished) -> String {
+pub fn said(done: &Finished) -> String {
     let text = format!("{}{}", done.stdout, done.stderr);
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]
-fn ends(lab: &Lab, command: &[&str], code: i32) -> String {
+pub fn ends(lab: &Lab, command: &[&str], code: i32) -> String {
     let done = lab.etcdops(command);
     assert_eq!(done.code, Some(code), "{command:?}\n{}{}", done.stdout, done.stderr);
     said(&done)
@@ -55,7 +55,7 @@ fn put(lab: &Lab, name: &str) {
 
 /// Neither a marker nor a fence, a link, a changed manifest or a tool stays, and every member runs as its manifest says.
 #[track_caller]
-fn nothing_is_left(lab: &Lab, hosts: &[&str]) {
+pub fn nothing_is_left(lab: &Lab, hosts: &[&str]) {
     let left = "ls /var/lib/etcdops/*.run /var/lib/etcdops/*.fenced /etc/kubernetes/manifests.etcdops/.*.later \
         /etc/systemd/system/etcdops-manifest.service 2>/dev/null; find /etc/kubernetes/manifests -type l; \
         find / -xdev -name etcdutl -type f 2>/dev/null; true";
@@ -186,7 +186,8 @@ fn both_recoveries_of_a_control_plane_survive_kills_and_a_power_cut() {
     put(&lab, "after");
     let backup = lab.newest_backup();
     let restore = ["recover", "--from-backup", &backup, "--bump-revision", "--accept", "backup", "--yes"];
-    for &at in sample(&[20, 35], &[35]) {
+    // `clients::kubeadm` always kills a restore of three nodes.
+    for &at in sample(&[20, 35], &[]) {
         killed_at(lab.bastion(), &restore, at);
         ends(&lab, &["resume", &run_id(lab.bastion()), "--yes"], 0);
         healthy_with(&lab, &HOSTS);
@@ -221,19 +222,14 @@ fn both_recoveries_of_a_control_plane_survive_kills_and_a_power_cut() {
     nothing_is_left(&lab, &HOSTS);
 }
 
-#[test]
-#[ignore = "needs a real kubelet: make test-pods"]
-fn a_boot_puts_the_manifest_back_and_leaves_nothing_behind() {
-    let Some(lab) = Lab::up(&["--pods", "--members", "3"]) else {
-        return;
-    };
-    ends(&lab, &["debug-log", "on", "etcd-3", "--for", "1h", "--yes"], 0);
+fn a_boot_puts_the_manifest_back_and_leaves_nothing_behind(lab: &Lab) {
+    ends(lab, &["debug-log", "on", "etcd-3", "--for", "1h", "--yes"], 0);
     lab.exec("etcd-3", "test -e /etc/systemd/system/etcdops-manifest.service");
     lab.kill("etcd-3");
     lab.start("etcd-3");
     wait_until("all are healthy", || lab.etcdops(&["health"]).code == Some(0));
-    assert!(!flags(&lab, "etcd-3").contains("--log-level=debug"));
-    nothing_is_left(&lab, &HOSTS);
+    assert!(!flags(lab, "etcd-3").contains("--log-level=debug"));
+    nothing_is_left(lab, &HOSTS);
 }
 
 /// Kubelet kills a member that finds no quorum, again and again. Here it waits half a minute, not four.
@@ -243,6 +239,7 @@ fn a_member_that_kubelet_kills_for_want_of_a_quorum_comes_back_with_the_others()
     let Some(lab) = Lab::up(&["--pods", "--members", "3"]) else {
         return;
     };
+    a_boot_puts_the_manifest_back_and_leaves_nothing_behind(&lab);
     put(&lab, "entry");
     for host in HOSTS {
         taken_out(&lab, host);

@@ -1,1 +1,3 @@
 //! Tests with real clients of etcd on the lab. They run in `make test-pods`.
+
+mod kubeadm;
