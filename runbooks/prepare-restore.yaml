@@ -1,13 +1,15 @@
 title: Build data directories from backup ${{ backup.name }}
 description: |
   The first part of `recover-from-backup`. Uploads the backup and restores it into a new data directory next to the old one on each host.
-  If a host has neither etcdutl nor etcdctl, another host builds its data directory. etcd is not stopped, and does not use the new directories.
+  A host uses its own etcdutl or etcdctl, that of another host or of this machine, or with `build` no tool at all.
+  etcd is not stopped, and does not use the new directories.
 parameters:
   backup: {type: backup, help: The backup to restore.}
   members: {type: host, many: true, help: The hosts of the restored cluster.}
-  able: {type: host, many: true, help: The members that have etcdutl or etcdctl.}
+  able: {type: host, many: true, help: The members that need no helper.}
   helper: {type: host, default: none, help: The host that restores for the other members. It need not be a member.}
   lent: {type: bool, default: false, help: Upload etcdutl from this machine to the hosts.}
+  build: {type: bool, default: false, help: "Let etcdops build the data directories, without etcdutl or etcdctl."}
   bump: {type: number, default: 0, help: Bump the revision by this amount.}
   initial_cluster: {type: text, help: "The members of the new cluster, as name=peer-url,…."}
 facts:
@@ -34,6 +36,7 @@ steps:
         initial_cluster: ${{ initial_cluster }}
         bump: ${{ bump }}
         lent: ${{ lent }}
+        build: ${{ backup.name if build else none }}
     timeout: 1h
   - {id: clear_tool, when: lent, hosts: "${{ names }}", do: {file.discard: {path: "${{ steps.tool.path }}"}}}
   - id: helped

@@ -2,8 +2,8 @@ title: Restore ${{ cluster.name }} from backup ${{ backup.name }}
 description: |
   Restores all members from one verified backup. Writes made after the backup are lost, and users and passwords revert to those in the backup.
   The new data directories are built next to the old ones before etcd is stopped. A new cluster token keeps old members from joining.
-  The old data directories are kept. If a disk cannot hold both, the old data can be moved to another host first. If a host has neither etcdutl
-  nor etcdctl, another host builds its data directory.
+  The old data directories are kept. If a disk cannot hold both, the old data can be moved to another host first. If no etcdutl or etcdctl
+  fits, etcdops builds the data directories itself.
 parameters:
   backup: {type: backup, default: backups.newest_verified, help: The backup to restore.}
   members:
@@ -77,6 +77,7 @@ requires:
       bump: ${{ facts.restore.bump }}
       helper: ${{ facts.restore.helper }}
       lent: ${{ facts.restore.lent }}
+      build: ${{ facts.restore.build }}
   - members_listen: {found: "${{ facts.etcd.all | selectattr('host', 'in', named) | list }}"}
   - configurable: {of: "${{ facts.restore.newcomers }}", begins: "${{ new_cluster }}"}
   - quota: {of: "${{ members }}", above: "${{ backup.size }}"}
@@ -96,6 +97,7 @@ steps:
       able: ${{ facts.restore.able }}
       helper: ${{ facts.restore.helper }}
       lent: ${{ facts.restore.lent }}
+      build: ${{ facts.restore.build }}
       bump: ${{ facts.restore.bump }}
       initial_cluster: ${{ new_cluster }}
   - id: frozen
@@ -156,6 +158,7 @@ steps:
               able: ${{ facts.restore.able }}
               helper: ${{ facts.restore.helper }}
               lent: ${{ facts.restore.lent }}
+              build: ${{ facts.restore.build }}
               bump: ${{ facts.restore.bump }}
               initial_cluster: ${{ new_cluster }}
           - {id: aside, hosts: "${{ facts.restore.other_data }}", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}

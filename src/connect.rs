@@ -98,19 +98,23 @@ impl RealTransport {
         self.library.as_ref()
     }
 
-    /// If the library has encrypted the file to send: the operation with the decrypted file, which exists as long as the second value.
-    fn sendable(&self, op: &HostOp) -> Result<Option<(HostOp, Plain)>, CallError> {
-        let (Some(library), HostOp::PutFile(op::PutFile { local, .. })) = (&self.library, op) else {
-            return Ok(None);
-        };
-        let Some(plain) = tokio::task::block_in_place(|| library.plain_at(local))? else {
-            return Ok(None);
-        };
-        let mut op = op.clone();
-        if let HostOp::PutFile(op::PutFile { local, .. }) = &mut op {
-            *local = plain.path().display().to_string();
+    /// The operation with what the library adds to it: the archive of a restore without etcd's tools, or the decrypted file of an upload,
+    /// which exists as long as the second value.
+    fn sendable(&self, op: &HostOp) -> Result<Option<(HostOp, Option<Plain>)>, CallError> {
+        let Some(library) = &self.library else { return Ok(None) };
+        match op {
+            HostOp::PutFile(put) => {
+                let plain = tokio::task::block_in_place(|| library.plain_at(&put.local))?;
+                let decrypted =
+                    |plain: &Plain| op::PutFile { local: plain.path().display().to_string(), ..put.clone() };
+                Ok(plain.map(|plain| (decrypted(&plain).into(), Some(plain))))
+            }
+            HostOp::Restore(restore @ op::Restore { build: Some(build), .. }) => {
+                let restore = tokio::task::block_in_place(|| library.with_archive(restore, &build.backup))?;
+                Ok(Some((restore.into(), None)))
+            }
+            _ => Ok(None),
         }
-        Ok(Some((op, plain)))
     }
 
     /// Only calls to etcd are part of this future. The others are boxed: many futures exist in parallel, and each is as large as its

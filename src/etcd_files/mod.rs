@@ -23,6 +23,7 @@ pub mod packing;
 mod proto;
 pub mod raise_in_place;
 pub mod ranges;
+pub mod restore;
 pub mod revocation;
 pub mod salvage;
 pub(crate) mod shelf;

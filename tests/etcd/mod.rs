@@ -12,6 +12,7 @@ mod backups_memory;
 mod backups_packed;
 mod backups_stale;
 mod backups_stalled;
+mod built_data_dir;
 mod clients;
 mod completion;
 mod disable_auth;

@@ -5,6 +5,7 @@ mod corrupt;
 mod lost;
 mod raised;
 mod recovery;
+mod without_tools;
 
 use std::fs;
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! etcd's own restore: a data directory of a new cluster from a snapshot.
+//! A restore: a data directory of a new cluster from a snapshot.
 
 use super::boot::{founder, initial_cluster};
 use super::data::{Applied, Change, DataCopy, Entry};
@@ -7,6 +7,7 @@ use super::library::forced_ids;
 use super::state::{FileEntry, State};
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::member::Member;
+use etcdops::etcd_files::Manifest;
 use etcdops::op::Fault;
 use etcdops::op::host::Restore;
 
@@ -49,8 +50,15 @@ impl State {
             return Ok(());
         }
         let sent = target.files.contains_key(&restore.tool);
-        if !sent && target.lacks_tools() {
+        if let Some(build) = &restore.build {
+            let is_source = |manifest: &Manifest| manifest.name == build.backup && manifest.sha256 == restore.sha256;
+            if !self.backups.iter().any(|kept| is_source(&kept.manifest)) {
+                return fail(Fault::Refused, format!("{} is not a copy of backup {}", restore.file, build.backup));
+            }
+        } else if !sent && target.lacks_tools() {
             return fail(Fault::Missing, format!("there is no {} on this host", restore.tool));
+        } else if restore.bump > 0 && !target.version.restore_can_bump() {
+            return fail(Fault::Refused, "unknown flag: --bump-revision".to_owned());
         }
         let snapshot = self.snapshots.get(&restore.sha256).cloned();
         let (Some(snapshot), true) = (snapshot, file.content.contains(&restore.sha256)) else {

@@ -24,7 +24,7 @@ use page::{Page, PageKind};
 pub use patch::Patch;
 pub use walk::Visited;
 #[cfg(not(etcdops_reader))]
-pub use writer::Writer;
+pub use writer::{Edit, Entries, Writer};
 
 /// The longest run of pages that one node may take, in bytes. etcd's largest request is a small part of it.
 pub const LARGEST_RUN: u64 = 128 << 20;

@@ -1,10 +1,14 @@
 //! Writes a new database file. Buckets and their keys come in order, and each page is written once.
 
+mod edit;
+
 use std::fs::File;
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 
 use super::meta;
 use super::page::{BRANCH, ELEMENT, HEAD, IS_BUCKET, LEAF};
+
+pub use edit::{Edit, Entries};
 
 /// Bytes of a page. etcd opens files with any usual page size, also if the machine has another one.
 const PAGE: usize = 4096;
@@ -15,15 +19,19 @@ const MAX_ELEMENTS: usize = 0xFFFE;
 /// The first page of a tree. Before it are two meta pages and the list of free pages.
 const FIRST_TREE_PAGE: u64 = 3;
 
+/// The first key and the number of each of these pages.
+type Children = Vec<(Vec<u8>, u64)>;
+
 /// A file that becomes a database with `finish`.
-pub struct Writer {
-    file: BufWriter<File>,
+pub struct Writer<W = BufWriter<File>> {
+    file: W,
+    page_size: usize,
     next: u64,
     /// Names with the root pages of their trees.
     buckets: Vec<(Vec<u8>, u64)>,
     leaf: PageDraft,
-    /// The first key and the page of each leaf that was written.
-    leaves: Vec<(Vec<u8>, u64)>,
+    /// The leaves that were written.
+    leaves: Children,
 }
 
 /// Elements that become one page.
@@ -39,48 +47,15 @@ impl Writer {
     /// Begins with an empty file.
     pub fn new(mut file: File) -> io::Result<Self> {
         file.seek(SeekFrom::Start(FIRST_TREE_PAGE * PAGE as u64))?;
-        Ok(Self {
-            file: BufWriter::with_capacity(1 << 20, file),
-            next: FIRST_TREE_PAGE,
-            buckets: Vec::new(),
-            leaf: PageDraft::default(),
-            leaves: Vec::new(),
-        })
-    }
-
-    /// Adds a key to the bucket that is being written. Keys must come in order.
-    pub fn put(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
-        self.add(0, key, value)
-    }
-
-    fn add(&mut self, flags: u32, key: &[u8], value: &[u8]) -> io::Result<()> {
-        if !self.leaf.has_room(key.len() + value.len()) {
-            self.end_leaf()?;
-        }
-        if self.leaf.elements.is_empty() {
-            self.leaf.first = key.to_vec();
-        }
-        self.leaf.elements.push((flags, key.len(), value.len() as u64));
-        self.leaf.bytes.extend_from_slice(key);
-        self.leaf.bytes.extend_from_slice(value);
-        Ok(())
-    }
-
-    /// Ends the bucket and names it. Buckets must come in the order of their names.
-    pub fn end_bucket(&mut self, name: &[u8]) -> io::Result<()> {
-        let root = self.end_tree()?;
-        self.buckets.push((name.to_vec(), root));
-        Ok(())
+        Ok(Self::at(BufWriter::with_capacity(1 << 20, file), PAGE, FIRST_TREE_PAGE))
     }
 
     /// Writes the tree of buckets and the first pages.
     pub fn finish(mut self) -> io::Result<File> {
         for (name, root) in std::mem::take(&mut self.buckets) {
-            let mut head = root.to_le_bytes().to_vec();
-            head.extend_from_slice(&0_u64.to_le_bytes());
-            self.add(IS_BUCKET, &name, &head)?;
+            self.add(IS_BUCKET, &name, &bucket_header(root))?;
         }
-        let root = self.end_tree()?;
+        let root = self.end_tree(Vec::new())?;
         let pages = self.next;
         let mut file = self.file.into_inner().map_err(io::IntoInnerError::into_error)?;
         file.seek(SeekFrom::Start(0))?;
@@ -95,6 +70,38 @@ impl Writer {
         file.write_all(&free)?;
         Ok(file)
     }
+}
+
+impl<W: Write> Writer<W> {
+    /// Writes pages from number `next` on.
+    fn at(file: W, page_size: usize, next: u64) -> Self {
+        Self { file, page_size, next, buckets: Vec::new(), leaf: PageDraft::default(), leaves: Vec::new() }
+    }
+
+    /// Adds a key to the bucket that is being written. Keys must come in order.
+    pub fn put(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
+        self.add(0, key, value)
+    }
+
+    fn add(&mut self, flags: u32, key: &[u8], value: &[u8]) -> io::Result<()> {
+        if !self.leaf.has_room(key.len() + value.len(), self.page_size) {
+            self.end_leaf()?;
+        }
+        if self.leaf.elements.is_empty() {
+            self.leaf.first = key.to_vec();
+        }
+        self.leaf.elements.push((flags, key.len(), value.len() as u64));
+        self.leaf.bytes.extend_from_slice(key);
+        self.leaf.bytes.extend_from_slice(value);
+        Ok(())
+    }
+
+    /// Ends the bucket and names it. Buckets must come in the order of their names.
+    pub fn end_bucket(&mut self, name: &[u8]) -> io::Result<()> {
+        let root = self.end_tree(Vec::new())?;
+        self.buckets.push((name.to_vec(), root));
+        Ok(())
+    }
 
     fn end_leaf(&mut self) -> io::Result<()> {
         let node = std::mem::take(&mut self.leaf);
@@ -103,12 +110,17 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes the branches above the leaves, and returns the root page.
-    fn end_tree(&mut self) -> io::Result<u64> {
+    /// Writes the branches above the leaves, and returns the root page. If the leaves continue an existing tree, `path` has the earlier
+    /// children of each branch above them, the root first.
+    fn end_tree(&mut self, path: Vec<Children>) -> io::Result<u64> {
         if !self.leaf.elements.is_empty() || self.leaves.is_empty() {
             self.end_leaf()?;
         }
         let mut level = std::mem::take(&mut self.leaves);
+        for mut children in path.into_iter().rev() {
+            children.append(&mut level);
+            level = self.branches(&children)?;
+        }
         while level.len() > 1 {
             level = self.branches(&level)?;
         }
@@ -116,13 +128,13 @@ impl Writer {
     }
 
     /// Writes the branches above these pages.
-    fn branches(&mut self, level: &[(Vec<u8>, u64)]) -> io::Result<Vec<(Vec<u8>, u64)>> {
+    fn branches(&mut self, level: &[(Vec<u8>, u64)]) -> io::Result<Children> {
         let mut nodes = vec![PageDraft::default()];
         for (place, (key, page)) in level.iter().enumerate() {
             let mut node = nodes.pop().unwrap_or_default();
             // etcd cannot handle a branch with a single child, so the last child stays with those before it.
             let is_last = place + 1 == level.len();
-            if node.elements.len() >= 2 && !is_last && !node.has_room(key.len()) {
+            if node.elements.len() >= 2 && !is_last && !node.has_room(key.len(), self.page_size) {
                 nodes.push(std::mem::take(&mut node));
             }
             if node.elements.is_empty() {
@@ -140,7 +152,7 @@ impl Writer {
     fn write(&mut self, kind: u16, node: &PageDraft) -> io::Result<u64> {
         let id = self.next;
         let length = node.length();
-        let pages = length.div_ceil(PAGE).max(1);
+        let pages = length.div_ceil(self.page_size).max(1);
         let mut page = head(id, kind, node.elements.len(), pages - 1);
         let mut at = HEAD + node.elements.len() * ELEMENT;
         for (number, (flags, key, rest)) in node.elements.iter().enumerate() {
@@ -161,7 +173,7 @@ impl Writer {
         }
         self.file.write_all(&page)?;
         self.file.write_all(&node.bytes)?;
-        self.file.write_all(&vec![0; pages * PAGE - length])?;
+        self.file.write_all(&vec![0; pages * self.page_size - length])?;
         self.next += pages as u64;
         Ok(id)
     }
@@ -173,10 +185,15 @@ impl PageDraft {
     }
 
     /// An empty node has room for an element of any size.
-    fn has_room(&self, bytes: usize) -> bool {
-        let fits = self.length() + ELEMENT + bytes <= PAGE && self.elements.len() < MAX_ELEMENTS;
+    fn has_room(&self, bytes: usize, page_size: usize) -> bool {
+        let fits = self.length() + ELEMENT + bytes <= page_size && self.elements.len() < MAX_ELEMENTS;
         self.elements.is_empty() || fits
     }
+}
+
+/// The root page of a bucket, and a sequence that etcd does not use.
+fn bucket_header(root: u64) -> Vec<u8> {
+    [root.to_le_bytes(), [0; 8]].concat()
 }
 
 fn head(id: u64, kind: u16, count: usize, more: usize) -> Vec<u8> {

@@ -7,6 +7,8 @@
 #[cfg(not(etcdops_reader))]
 mod append;
 #[cfg(not(etcdops_reader))]
+mod bootstrap;
+#[cfg(not(etcdops_reader))]
 mod entries;
 mod leases;
 mod message;
@@ -22,6 +24,8 @@ pub(super) mod tests;
 
 #[cfg(not(etcdops_reader))]
 pub use append::Appendix;
+#[cfg(not(etcdops_reader))]
+pub use bootstrap::{Bootstrap, FIRST_TERM};
 #[cfg(not(etcdops_reader))]
 pub use entries::Entries;
 pub use message::{HardState, MemberChange};

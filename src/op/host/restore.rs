@@ -1,8 +1,9 @@
-//! Restores a data directory from a snapshot with etcd's own tool. It gets its name only when it is complete.
+//! Restores a data directory from a snapshot with etcd's own tool or without it. It gets its name only when it is complete.
 
 use super::rename;
 use super::script::{FILE, Script};
 use super::{HostPrompt, Op};
+use crate::base::frame::encode_base64;
 use crate::base::hash::sha256_hex;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -12,7 +13,7 @@ const EXTRACT: &str = include_str!("extract.sh");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
-    /// `etcdutl` or `etcdctl`; `tar` if the file is an archive of a data directory, which is unpacked.
+    /// `etcdutl` or `etcdctl`; `tar` if the file is an archive of a data directory, which is unpacked. Unused with `build`.
     pub tool: String,
     /// The snapshot on the host.
     pub file: String,
@@ -37,6 +38,17 @@ pub struct Restore {
     pub pack: bool,
     /// The folder with the data inside an archive.
     pub inside: Option<String>,
+    /// etcdops builds the data directory, and no tool runs.
+    pub build: Option<Box<Build>>,
+}
+
+/// What turns the snapshot into a data directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Build {
+    /// The backup of which the file on the host is a copy.
+    pub backup: String,
+    /// The result of `etcd_files::restore::build`. The backup store adds it right before the call.
+    pub archive: Vec<u8>,
 }
 
 impl Restore {
@@ -84,7 +96,12 @@ impl Op for Restore {
             .with("token", &self.token)
             .with("bump", self.bump)
             .flag("pack", self.pack)
+            .flag("build", self.build.is_some())
             .with("inside", inside))
+    }
+
+    fn input(&self) -> Result<Option<String>, String> {
+        Ok(self.build.as_ref().map(|build| encode_base64(&build.archive)))
     }
 
     fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {

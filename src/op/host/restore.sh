@@ -9,13 +9,26 @@ give_up() {
 }
 leave_rooms() { part_done; [ -z "$wal_place" ] || leave_room 7 8; }
 whole() { { [ "$inside" = ./v2/member ] || [ -s "$part/member/snap/db" ]; } && ls "${wal_part:-$part/member/wal}"/*.wal >/dev/null 2>&1; }
-unpack() {
-  extract_data "$file" "$inside" "$part" || return
+place_wal() {
   # An archive does not keep preallocated space: there are holes where etcd had allocated some.
   for log in "$part"/member/wal/*.wal; do fallocate -l "$(stat -c %s -- "$log")" -- "$log" 2>/dev/null || :; done
   if [ -n "$wal_part" ]; then mkdir -p -- "${wal_part%/*}" && mv -T -- "$part/member/wal" "$wal_part"; fi
 }
+unpack() { extract_data "$file" "$inside" "$part" && place_wal; }
+# The input is an archive with the WAL, the raft snapshot, and the pages in which the database differs from the backup.
+assemble() {
+  db=$part/member/snap/db
+  base64 -d <"$input" >"$part.tar" && extract_data "$part.tar" ./member "$part" || return
+  read -r page_size first_page meta_page <"$db.at" || return
+  cp --reflink=auto -- "$file" "$db" || return
+  # This also cuts off the digest at the end of a snapshot.
+  dd if="$db.pages" of="$db" bs="$page_size" seek="$first_page" status=none || return
+  dd if="$db.meta" of="$db" bs="$page_size" seek="$meta_page" conv=notrunc status=none || return
+  rm -f -- "$part.tar" "$db.at" "$db.pages" "$db.meta"
+  truncate -s 64000000 -- "$part"/member/wal/*.wal && place_wal
+}
 make_data() {
+  if [ "$build" = yes ]; then assemble 2>&1; return; fi
   if [ "$tool" = tar ]; then unpack 2>&1; return; fi
   if [ -n "$wal_part" ]; then set -- "$@" --wal-dir "$wal_part"; fi
   if [ "$bump" != 0 ]; then set -- "$@" --bump-revision "$bump" --mark-compacted; fi
@@ -59,6 +72,8 @@ put_aside() {
   rm -f -- "$place.restored"
 }
 op_restore() {
+  # The input can contain values of the backup.
+  [ "$build" != yes ] || at_end 'rm -f -- "$input"'
   if [ "$pack" = yes ]; then kind_made=-f; else kind_made=-d; fi
   if [ $kind_made "$into" ] && [ "$(cat -- "$proof" 2>/dev/null)" = "$stamp" ]; then return 0; fi
   path=$into
@@ -78,7 +93,7 @@ op_restore() {
     [ ! -f "$place.restored" ] || put_aside
   fi
   [ ! -e "$into" ] || fail refused "$into is there already, and no restore of this run made it"
-  program=$(command -v "$tool") || fail missing "there is no $tool on this host"
+  [ "$build" = yes ] || program=$(command -v "$tool") || fail missing "there is no $tool on this host"
   [ -f "$file" ] || fail missing "$file is not there"
   # The mounted disk would be moved with the old directory, and the next boot would mount it over the new one.
   inner=

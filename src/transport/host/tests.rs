@@ -380,5 +380,6 @@ fn restore_into(world: &World, into: String) -> Restore {
         bump: 0,
         pack: false,
         inside: None,
+        build: None,
     }
 }

@@ -35,21 +35,26 @@ fn an_archive_names_what_makes_a_backup_of_it_that_can_be_restored() {
     assert!(hint.contains("etcdops backups extract own"), "{hint}");
 }
 
-/// 3.4.23 cannot, by what every restore of it says; 3.5.35 can.
+/// The etcdctl of 3.4.23 cannot raise the revision, and the etcdutl of 3.5.35 can.
 #[test]
-fn raising_the_revision_is_offered_only_where_the_tools_can_and_refused_before_anything_where_they_cannot() {
-    let (world, cluster) = backed_up(V35);
-    let told = loss(&Asked::default().planned(&world, &cluster));
-    assert!(told.contains("unless you add --bump-revision"), "{told}");
-    let (world, cluster) = backed_up(V34);
-    let told = loss(&Asked::default().planned(&world, &cluster));
-    assert!(!told.contains("--bump-revision"), "{told}");
-    assert!(told.contains("A revision bump would avoid that, but needs the tools of etcd 3.4.27"), "{told}");
-    for parameters in [json!({"raise": true}), json!({"bump": 7})] {
-        let asked = Asked { parameters, ..Asked::default() };
-        let refusal = asked.refused(&world, &cluster, "cannot raise the revision");
-        assert!(!refusal.why.contains("apt-get"), "{}", refusal.why);
-        assert_eq!(refusal.accept, None);
+fn etcdops_builds_the_data_directories_only_if_no_tool_fits() {
+    for (version, has_tools, parameters, is_built) in [
+        (V35, true, json!({"raise": true}), false),
+        (V34, true, json!({}), false),
+        (V34, true, json!({"raise": true}), true),
+        (V34, true, json!({"bump": 7}), true),
+        (V35, false, json!({}), true),
+    ] {
+        let (world, cluster) = backed_up(version);
+        for host in cluster.hosts.iter().filter(|_| !has_tools) {
+            world.take_tools(&host.name);
+        }
+        let is_raised = parameters != json!({});
+        let plan = Asked { parameters, ..Asked::default() }.planned(&world, &cluster);
+        assert_eq!(loss(&plan).contains("unless you add --bump-revision"), !is_raised, "{}", loss(&plan));
+        let calls = plan.steps.iter().flat_map(|step| &step.calls).filter(|call| call.action.name == "etcd.restore");
+        let built: Vec<bool> = calls.map(|call| call.action.with.get("build") == Some(&json!("own"))).collect();
+        assert_eq!(built, [is_built; 3], "{version}, tools: {has_tools}");
     }
 }
 

@@ -8,6 +8,7 @@ mod boot;
 mod bucket;
 mod check;
 mod copy_and_remove;
+mod data_dir;
 mod derived;
 mod disable_auth;
 mod encrypted;
@@ -28,6 +29,7 @@ mod unnamed_file;
 mod unpack;
 
 pub use check::note_restore;
+pub use data_dir::with_archive;
 pub(crate) use encrypted::Plain;
 pub use keys::KeyChangeList;
 pub use off_site::sent;

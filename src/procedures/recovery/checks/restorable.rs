@@ -10,9 +10,8 @@ use crate::procedures::recovery::assess::text::UNIT_HINT;
 use crate::procedures::recovery::steps::etcd_restore::fitting;
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
-use crate::step::restoring::tool;
 
-/// The hosts have a restore tool, and an etcd version that can open the backup.
+/// The hosts have an etcd version that can open the backup, and a restore tool unless `build` is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Restorable {
@@ -28,6 +27,8 @@ pub struct Restorable {
     pub helper: Option<String>,
     /// `etcdutl` is uploaded from this machine.
     pub lent: bool,
+    /// etcdops builds the data directories, so no tool is needed.
+    pub build: bool,
 }
 
 pub const KIND: ConditionKind =
@@ -47,16 +48,11 @@ impl Restorable {
         }
         let own = fitting(service, host, self.bump);
         let by = match (own, self.helper.as_deref().zip(by.helping)) {
+            _ if self.build => format!("{host}: etcdops builds its data directory"),
             (Ok((tool, version)), _) => format!("{host}: {tool} {version}"),
             (Err(_), None) if let Some(lent) = by.lent => self.lent(host, service, lent)?,
             (Err(_), Some((helper, helping))) => self.helped(host, service, helper, helping)?,
-            (Err(why), None) if tool(service, host).is_ok() => return Err(why),
-            (Err(why), None) => {
-                let fitting = service.version.map_or_else(String::new, |installed| {
-                    format!(", of version {}.{}", installed.major, installed.minor)
-                });
-                return Err(format!("{why}{fitting} (with Debian's etcd: apt-get install etcd-client)"));
-            }
+            (Err(why), None) => return Err(why),
         };
         let needed = self.version.as_ref().and_then(|version| version.parse::<Version>().ok());
         let strict = needed.filter(|needed| needed.series() >= STRICT);
@@ -67,6 +63,12 @@ impl Restorable {
             )),
             _ => Ok(by),
         }
+    }
+
+    /// Whether a tool is found for each host, whatever the backup's version.
+    fn tools_fit(&self, services: &[(&str, &ServiceSeen)], by: Help<'_>) -> bool {
+        let any_version = Self { version: None, ..self.clone() };
+        services.iter().all(|(host, service)| any_version.restored_by(host, service, by).is_ok())
     }
 
     /// The tool of this machine. What it makes fits every etcd of the same minor version.
@@ -105,25 +107,7 @@ struct Help<'a> {
     lent: Option<&'a LocalTool>,
 }
 
-/// Why some of these hosts could not be restored: neither they nor another host nor this machine has a suitable tool. `bump`: by how much
-/// the revision is raised.
-pub fn why_not_restorable(services: &[(String, ServiceSeen)], lent: Option<&LocalTool>, bump: u64) -> Option<String> {
-    let helping = services.iter().find(|(host, service)| fitting(service, host, bump).is_ok());
-    let restorable = Restorable {
-        on: Vec::new(),
-        version: None,
-        bump,
-        helper: helping.map(|(host, _)| host.clone()),
-        lent: lent.is_some(),
-    };
-    let help = Help { helping: helping.map(|(_, service)| service), lent };
-    let made = |(host, service): &(String, ServiceSeen)| restorable.restored_by(host, service, help).err();
-    let why_not_restorable: Vec<String> = services.iter().filter_map(made).collect();
-    (!why_not_restorable.is_empty()).then(|| why_not_restorable.join("; "))
-}
-
-const HINT: &str = "put it on this machine, which then lends it to the hosts, or on any one host of the inventory, which then restores for the \
-    others; or leave the host out: --members HOST,…";
+const HINT: &str = "install etcdutl, or restore with `etcdops recover --from-backup`, which needs no tool";
 
 impl Condition for Restorable {
     fn text(&self, site: &Site<'_>) -> String {
@@ -139,7 +123,7 @@ impl Condition for Restorable {
         let help = Help { helping: helping.transpose()?, lent };
         let unnamed = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
         let (mut able, mut why_not_restorable) = (Vec::new(), Vec::new());
-        for (host, service) in services {
+        for &(host, service) in &services {
             match self.restored_by(host, service, help) {
                 Ok(by) => able.push(by),
                 Err(why) => why_not_restorable.push(why),
@@ -148,6 +132,8 @@ impl Condition for Restorable {
         if !why_not_restorable.is_empty() {
             let hint = if unnamed {
                 format!("{UNIT_HINT}; or leave the host out: --members HOST,…")
+            } else if self.build || self.tools_fit(&services, help) {
+                "or leave the host out: --members HOST,…".to_owned()
             } else {
                 HINT.to_owned()
             };
@@ -189,7 +175,7 @@ mod tests {
             version: Some("3.7.0".to_owned()),
             bump: 0,
             helper: None,
-            lent: false,
+            ..Restorable::default()
         };
         let bumped = Restorable { version: Some("3.4.23".to_owned()), bump: 7, ..plain.clone() };
         assert!(judged(&[observation(&[("etcdutl", "3.7.3")], "3.7.3")], &plain).is_ok());
@@ -197,7 +183,7 @@ mod tests {
         let of_3_6 = Restorable { version: Some("3.6.0".to_owned()), ..plain.clone() };
         assert!(judged(&[observation(&[("etcdutl", "3.5.35")], "3.5.35")], &of_3_6).is_ok());
         for (tools, etcd, condition, words) in [
-            (&[][..], "3.7.3", &plain, "neither etcdutl nor etcdctl: install etcdutl there, of version 3.7"),
+            (&[][..], "3.7.3", &plain, "neither etcdutl nor etcdctl: install etcdutl there"),
             (&[("etcdctl", "3.6.16")], "3.6.16", &plain, "no etcdutl"),
             (&[("etcdutl", "3.6.16")], "3.6.16", &plain, "cannot run on it"),
             (&[("etcdctl", "3.4.23")], "3.4.23", &bumped, "cannot raise the revision"),
@@ -210,25 +196,12 @@ mod tests {
     }
 
     #[test]
-    fn hosts_that_could_not_be_restored_are_reported() {
-        let host = |name: &str, tools: &[(&str, &str)], etcd: &str| {
-            let Observation::Host(HostAnswer::Service(service)) = observation(tools, etcd) else { panic!("a service") };
-            (name.to_owned(), *service)
-        };
-        let old = host("etcd-1", &[("etcdctl", "3.4.23")], "3.4.23");
-        let newer = host("etcd-2", &[("etcdctl", "3.4.27")], "3.4.27");
-        let bare = host("etcd-3", &[], "3.4.23");
-        assert_eq!(why_not_restorable(&[old.clone(), newer.clone()], None, 0), None);
-        assert_eq!(why_not_restorable(&[old.clone(), bare.clone()], None, 0), None, "etcd-1 restores for it");
-        assert_eq!(why_not_restorable(&[old.clone(), newer], None, 1), None, "etcd-2 restores for it");
-        assert_eq!(
-            why_not_restorable(std::slice::from_ref(&old), None, 1).as_deref(),
-            Some(
-                "etcdctl 3.4.23 on etcd-1 cannot raise the revision (3.4.27, 3.5.10 and newer can): use a newer one, or restore without"
-            )
-        );
-        assert!(why_not_restorable(&[bare], None, 0).is_some_and(|why| why.contains("neither etcdutl nor etcdctl")));
-        assert_eq!(why_not_restorable(&[], None, 1), None, "no member was seen");
+    fn a_restore_by_etcdops_needs_no_tool_but_an_etcd_that_opens_the_data() {
+        let built = Restorable { on: vec!["etcd-1".to_owned()], bump: 7, build: true, ..Restorable::default() };
+        assert!(judged(&[observation(&[], "3.3.25")], &built).is_ok());
+        let of_3_7 = Restorable { version: Some("3.7.0".to_owned()), ..built };
+        let Err(Unmet::No { saw, hint }) = judged(&[observation(&[], "3.6.16")], &of_3_7) else { panic!("it passed") };
+        assert!(saw.contains("--logical") && !hint.unwrap().contains("etcdutl"), "{saw}");
     }
 
     #[test]
@@ -238,7 +211,7 @@ mod tests {
             version: None,
             bump: 7,
             helper: Some("etcd-2".to_owned()),
-            lent: false,
+            ..Restorable::default()
         };
         let bare = observation(&[], "3.5.30");
         let Ok(said) = judged(&[bare.clone(), observation(&[("etcdutl", "3.5.16")], "3.5.16")], &condition) else {
@@ -259,8 +232,7 @@ mod tests {
     }
     #[test]
     fn this_machine_lends_its_tool_if_no_host_has_one() {
-        let condition =
-            |bump| Restorable { on: vec!["etcd-1".to_owned()], version: None, bump, helper: None, lent: true };
+        let condition = |bump| Restorable { on: vec!["etcd-1".to_owned()], bump, lent: true, ..Restorable::default() };
         let lent = |version: &str| {
             let tool = LocalTool {
                 path: "/usr/bin/etcdutl".to_owned(),

@@ -8,6 +8,7 @@ use crate::cluster::model::Model;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
 use crate::op::host::Restore;
+use crate::op::host::restore::Build;
 use crate::op::{Call, Observations};
 use crate::step::actions::service_inspect;
 use crate::step::restoring::{parse_initial_cluster, proof, tool};
@@ -41,6 +42,9 @@ pub struct EtcdRestore {
     /// Use the `etcdutl` that this run uploaded with `file.put`.
     #[serde(default)]
     pub lent: bool,
+    /// The name of the backup in `file`. With it, etcdops builds the data directory, and the host needs no tool.
+    #[serde(default)]
+    pub build: Option<String>,
     /// Bump the revision by this amount and mark older revisions as compacted, so that watch clients resync.
     #[serde(default)]
     pub bump: Option<u64>,
@@ -61,6 +65,8 @@ pub(super) fn token(site: &Site<'_>) -> String {
 
 /// The tool for archives, which are only unpacked.
 const UNPACK: &str = "tar";
+/// The name in messages if no tool is used.
+const BUILT_IN: &str = "etcdops";
 /// The folder of the data in an archive made by `etcdctl backup`, and in an archive of a data directory.
 const V2_BACKUP: &str = "./v2/member";
 const PACKED: &str = "./member";
@@ -69,9 +75,7 @@ const PACKED: &str = "./member";
 pub fn fitting(service: &ServiceSeen, host: &str, bump: u64) -> Result<(&'static str, Version), String> {
     let (tool, version) = tool(service, host)?;
     if bump > 0 && !version.restore_can_bump() {
-        return Err(format!(
-            "{tool} {version} on {host} cannot raise the revision (3.4.27, 3.5.10 and newer can): use a newer one, or restore without"
-        ));
+        return Err(format!("{tool} {version} on {host} cannot raise the revision (3.4.27, 3.5.10 and newer can)"));
     }
     Ok((tool, version))
 }
@@ -142,6 +146,7 @@ impl EtcdRestore {
             bump: self.bump(),
             pack: false,
             inside: self.inside().map(str::to_owned),
+            build: self.build.clone().map(|backup| Box::new(Build { backup, archive: Vec::new() })),
         }
     }
 
@@ -155,6 +160,7 @@ impl EtcdRestore {
                 ));
             }
             (Some(_), _) => UNPACK,
+            (None, _) if self.build.is_some() => BUILT_IN,
             (None, _) if self.lent => &sent,
             (None, _) => fitting(service, host, self.bump())?.0,
         };
@@ -221,6 +227,9 @@ impl Action for EtcdRestore {
     fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
         if !self.into.contains(".etcdops-") {
             return Err(format!("`into: {}` needs `.etcdops-` in its name", self.into));
+        }
+        if self.build.is_some() && (self.lent || self.inside().is_some()) {
+            return Err("`build` cannot be combined with `lent`, `packed` or `v2_backup`".to_owned());
         }
         parse_initial_cluster(&self.initial_cluster).map(|_| ())
     }

@@ -68,6 +68,7 @@ impl EtcdRestoreFor {
             bump: self.bump.unwrap_or(0),
             pack: true,
             inside: None,
+            build: None,
         })
     }
 

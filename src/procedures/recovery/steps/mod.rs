@@ -1,6 +1,7 @@
 //! The actions of this procedure. Pure.
 
 mod briefing;
+mod builders;
 pub mod cluster_report;
 mod enable_auth;
 pub mod etcd_delete_data;

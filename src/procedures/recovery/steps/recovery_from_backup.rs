@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
+use super::builders::{Builders, Inspected};
 use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
@@ -18,7 +19,6 @@ use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{advertised, as_member};
-use crate::step::restoring::tool;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
@@ -62,9 +62,10 @@ const OUTPUT: &[Output] = &[
     Output::list("other_data", "The non-member hosts that have a data directory."),
     Output::list("other_logs", "The non-member hosts that have a separate WAL."),
     Output::list("leaving", "The members whose old data moves to another host."),
-    Output::list("able", "The members that have a restore tool."),
+    Output::list("able", "The members that need no helper."),
     Output::text("helper", "The host that builds data directories for the other members."),
     Output::bool("lent", "No host has a restore tool, so it is uploaded from this machine."),
+    Output::bool("build", "No restore tool fits, so etcdops builds the data directories."),
     Output::list("newcomers", "The members that must be configured."),
     Output::bool("in_turn", "The members must start one after another."),
     Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
@@ -96,7 +97,7 @@ impl Action for RecoveryFromBackup {
         let clients = client_data(backup, seen);
         let revisions = Revisions::of(self, site, &remains, backup, clients.kubernetes);
         let leased = leases::of_backup(seen, backup, self.leases)?;
-        Ok(Restoration { wanted: self, site, remains, backup, clients, revisions }.output(&leased))
+        Ok(Restoration { wanted: self, site, remains, backup, clients, revisions }.output(seen, &leased))
     }
 }
 
@@ -117,10 +118,12 @@ struct Restoration<'a> {
 }
 
 impl Restoration<'_> {
-    fn output(&self, leased: &Leased) -> Value {
-        let with_tool = self.with_tool(self.revisions.bump > 0);
-        let lent = with_tool.is_empty();
-        let (able, lacking): (Vec<&str>, Vec<&str>) = self.members().partition(|host| lent || with_tool.contains(host));
+    fn output(&self, seen: &Observations, leased: &Leased) -> Value {
+        let builders = self.builders(seen);
+        let (able, helper) = match &builders {
+            Builders::Hosts { able, helper } => (able.clone(), *helper),
+            Builders::Lent | Builders::Etcdops => (self.members().collect(), None),
+        };
         let others_with = |path: fn(&ServiceSeen) -> bool| {
             self.remains.names(|host| self.is_other(host) && host.service.is_some_and(path))
         };
@@ -133,7 +136,7 @@ impl Restoration<'_> {
         for warning in of_backup.warnings().into_iter().filter(|warning| !stated.contains(warning)) {
             briefing.warn(warning);
         }
-        self.warnings(&mut briefing, lent);
+        self.warnings(&mut briefing);
         let leases = LeasePlan::new(leased, self.wanted.leases, &loss, self.remains.copies());
         leases.brief(&mut briefing);
         self.next_steps(&mut briefing);
@@ -143,8 +146,9 @@ impl Restoration<'_> {
             "other_logs": others_with(|service| service.wal_dir.is_some()),
             "leaving": self.leaving(),
             "able": able,
-            "helper": able.iter().chain(&with_tool).next().filter(|_| !lacking.is_empty()),
-            "lent": lent,
+            "helper": helper,
+            "lent": builders == Builders::Lent,
+            "build": builders == Builders::Etcdops,
             "newcomers": self.newcomers(),
             "in_turn": self.start_in_turn(),
             "initial_cluster": entries.collect::<Vec<_>>().join(","),
@@ -177,12 +181,12 @@ impl Restoration<'_> {
         members.filter_map(|host| Some((host.service?, Site { host: self.site.cluster.host(host.name), ..*self.site })))
     }
 
-    /// The hosts with a tool that restores. `bump`: it must be able to raise the revision.
-    fn with_tool(&self, bump: bool) -> Vec<&str> {
-        self.remains.names(|host| {
-            let found = host.service.and_then(|service| tool(service, host.name).ok());
-            found.is_some_and(|(_, version)| !bump || version.restore_can_bump())
-        })
+    fn builders(&self, seen: &Observations) -> Builders<'_> {
+        let hosts: Vec<Inspected<'_>> = self.remains.hosts.iter().map(|host| (host.name, host.service)).collect();
+        let service = |name: &str| hosts.iter().find(|host| host.0 == name).and_then(|host| host.1);
+        let members: Vec<Inspected<'_>> = self.members().map(|name| (name, service(name))).collect();
+        let local = || seen.tool("etcdutl").ok().flatten().map(|tool| tool.version);
+        Builders::choose(&members, &hosts, self.revisions.bump, local)
     }
 
     /// The members that the backup does not know, and those whose unit has no peer URL.
@@ -239,7 +243,7 @@ impl Restoration<'_> {
         self.remains.model.has_quorum() || voters.is_some_and(|voters| serving.count() > voters / 2)
     }
 
-    fn warnings(&self, briefing: &mut Briefing<'_>, lent: bool) {
+    fn warnings(&self, briefing: &mut Briefing<'_>) {
         briefing.replaces_data(self.backup);
         // `--from-copy` applies the log, and its loss counts what remains.
         if self.revisions.in_logs > 0 && self.wanted.copy_of.is_none() {
@@ -252,7 +256,7 @@ impl Restoration<'_> {
         briefing.encryption_keys(&self.clients);
         if self.clients.kubernetes && (self.revisions.bump == 0 || self.revisions.passes_clients()) {
             briefing.kubernetes_caches(self.revisions.passes_clients().then_some(self.revisions.after));
-        } else if let Some(warning) = self.watching_clients(lent) {
+        } else if let Some(warning) = self.watching_clients() {
             briefing.warn(warning);
         }
         let (leaving, [keeper, folder]) = (self.leaving(), self.old_data_place());
@@ -264,22 +268,14 @@ impl Restoration<'_> {
         }
     }
 
-    fn watching_clients(&self, lent: bool) -> Option<String> {
+    fn watching_clients(&self) -> Option<String> {
         if self.revisions.bump > 0 {
             let bump = grouped(self.revisions.bump);
             let missed =
                 format!("A bump of {bump} stays below the highest known revision, so watchers will miss changes.");
             return (!self.revisions.passes_clients()).then_some(missed);
         }
-        let raising = self.with_tool(true);
-        let remedy = if lent || self.members().all(|host| raising.contains(&host)) {
-            ", unless you add --bump-revision"
-        } else if raising.is_empty() {
-            ". A revision bump would avoid that, but needs the tools of etcd 3.4.27, 3.5.10 or newer"
-        } else {
-            ""
-        };
-        Some(format!("Watch clients must be restarted afterwards{remedy}."))
+        Some("Watch clients must be restarted afterwards, unless you add --bump-revision.".to_owned())
     }
 
     fn next_steps(&self, briefing: &mut Briefing<'_>) {

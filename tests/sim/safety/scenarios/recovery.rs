@@ -66,7 +66,6 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
             Way {
                 label: "with its revision raised",
                 sizes: &[3],
-                on: |_, version| version.restore_can_bump(),
                 prepare: |world, _| world.take_backup(BACKUP),
                 parameters: |_| json!({ "raise": true }),
                 ..PLAIN
@@ -179,8 +178,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
             Way {
                 label: "when no host has the tool",
                 sizes: &[3],
-                refused: |_, _| true,
-                refusal: "neither etcdutl nor etcdctl",
+                on: |_, version| version == NEWEST,
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
                     (1..=size).for_each(|number| world.take_tools(&host(number)));

@@ -1,0 +1,154 @@
+//! Computes the new pages of a transaction that changes whole buckets or appends to them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use super::super::page::{IS_BUCKET, Page, PageKind};
+use super::super::{Bucket, DEEPEST, Database, Patch, meta};
+use super::{Children, META, Writer, bucket_header, head};
+use crate::etcd_files::damage::Damage;
+use crate::etcd_files::source::ReadAt;
+
+/// The page number with which a meta page says that there is no freelist. bbolt then finds the free pages when it opens the file.
+const NO_FREE_LIST: u64 = u64::MAX;
+
+/// Keys with their values.
+pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// A change of one bucket. A missing bucket is created.
+pub enum Edit {
+    Replace(Entries),
+    /// The keys must sort after all keys of the bucket.
+    Append(Entries),
+}
+
+impl<S: ReadAt + ?Sized> Database<'_, S> {
+    /// The patch that applies these edits, by bucket name. Only one path of each tree is read.
+    pub fn edit(&self, edits: &BTreeMap<&[u8], Edit>) -> Result<Patch, Damage> {
+        let page_size = self.meta.page_size as usize;
+        let buckets = self.buckets(&mut self.nothing_visited())?;
+        let names: BTreeSet<&[u8]> =
+            buckets.iter().map(|bucket| bucket.name.as_slice()).chain(edits.keys().copied()).collect();
+        let mut writer = Writer::at(Vec::new(), page_size, self.meta.high_water);
+        let mut headers = Vec::new();
+        for name in names {
+            let old = buckets.iter().find(|bucket| bucket.name == name);
+            let (entries, path) = match (edits.get(name), old) {
+                (Some(Edit::Append(entries)), Some(old)) => (entries, self.reopen(old, &mut writer)?),
+                (Some(Edit::Append(entries) | Edit::Replace(entries)), _) => (entries, Vec::new()),
+                (None, old) => {
+                    headers.extend(old.map(|old| (name, [bucket_header(old.root), old.inline.clone()].concat())));
+                    continue;
+                }
+            };
+            for (key, value) in entries {
+                writer.put(key, value).map_err(|error| too_large(&error))?;
+            }
+            headers.push((name, bucket_header(writer.end_tree(path).map_err(|error| too_large(&error))?)));
+        }
+        for (name, header) in headers {
+            writer.add(IS_BUCKET, name, &header).map_err(|error| too_large(&error))?;
+        }
+        let root = writer.end_tree(Vec::new()).map_err(|error| too_large(&error))?;
+        // bbolt writes a transaction to the meta page of the same parity.
+        let transaction = self.meta.transaction.saturating_add(1);
+        let meta_page = transaction % 2;
+        let mut page = head(meta_page, META, 0, 0);
+        page.extend(meta::encode(transaction, (page_size, NO_FREE_LIST), root, writer.next));
+        page.resize(page_size, 0);
+        let (page_size, first_page) = (u64::from(self.meta.page_size), self.meta.high_water);
+        Ok(Patch { page_size, first_page, pages: writer.file, meta_page, meta: page })
+    }
+
+    /// Puts the entries of the bucket's last leaf into the writer. Returns the other children of each branch above that leaf, the root first.
+    fn reopen(&self, bucket: &Bucket, writer: &mut Writer<Vec<u8>>) -> Result<Vec<Children>, Damage> {
+        let (mut path, mut id, mut buffer) = (Vec::new(), bucket.root, Vec::new());
+        for _ in 0..DEEPEST {
+            let is_inline = bucket.root == 0;
+            let page = if is_inline { Page::inline(bucket.page, &bucket.inline)? } else { self.page(id, &mut buffer)? };
+            if page.kind == PageKind::Leaf {
+                for leaf in page.leaves() {
+                    let leaf = leaf?;
+                    writer.put(leaf.key, leaf.value).map_err(|error| too_large(&error))?;
+                }
+                return Ok(path);
+            }
+            let children = page.branches().map(|branch| branch.map(|branch| (branch.key.to_vec(), branch.child)));
+            let mut children = children.collect::<Result<Children, Damage>>()?;
+            id = children.pop().map_or(0, |(_, last)| last);
+            path.push(children);
+        }
+        Err(Damage::page(id, "the tree is deeper than any"))
+    }
+}
+
+/// Writing to memory fails only if a number does not fit its field.
+fn too_large(error: &io::Error) -> Damage {
+    Damage::file(format!("an entry does not fit into a page: {error}"))
+}
+
+#[cfg(test)]
+impl Patch {
+    /// The patched file.
+    pub(in crate::etcd_files) fn applied(&self, file: &[u8]) -> Vec<u8> {
+        let offset = |page: u64| usize::try_from(page * self.page_size).unwrap();
+        let mut patched = [&file[..offset(self.first_page)], self.pages.as_slice()].concat();
+        patched[offset(self.meta_page)..offset(self.meta_page + 1)].copy_from_slice(&self.meta);
+        patched
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Seek};
+
+    use super::*;
+
+    fn numbered(numbers: std::ops::Range<u32>) -> Entries {
+        numbers.map(|number| (number.to_be_bytes().to_vec(), vec![b'v'; 1000])).collect()
+    }
+
+    fn content(file: &[u8]) -> Vec<(Vec<u8>, Entries)> {
+        let database = Database::open(file).unwrap();
+        let mut visited = database.nothing_visited();
+        let mut all = Vec::new();
+        for bucket in database.buckets(&mut visited).unwrap() {
+            let mut entries = Entries::new();
+            let read = database.each(&bucket, &mut visited, |_, key, value| {
+                entries.insert(key.to_vec(), value.to_vec());
+                Ok(())
+            });
+            read.unwrap();
+            all.push((bucket.name, entries));
+        }
+        all
+    }
+
+    /// Trees of one, two and three levels, which keep their depth or grow.
+    #[test]
+    fn a_patch_appends_replaces_and_creates_and_keeps_everything_else() {
+        for (before, added) in [(0, 0), (0, 1), (3, 1), (3, 900), (700, 0), (800, 1), (816, 900), (2000, 5)] {
+            let mut writer = Writer::new(tempfile::tempfile().unwrap()).unwrap();
+            for (name, count) in [(&b"kept"[..], 9), (b"key", before), (b"meta", 9)] {
+                for (key, value) in numbered(0..count) {
+                    writer.put(&key, &value).unwrap();
+                }
+                writer.end_bucket(name).unwrap();
+            }
+            let (mut file, mut bytes) = (writer.finish().unwrap(), Vec::new());
+            file.rewind().unwrap();
+            file.read_to_end(&mut bytes).unwrap();
+            bytes.extend([7; 32]);
+            let edits = BTreeMap::from([
+                (&b"key"[..], Edit::Append(numbered(before..before + added))),
+                (&b"members"[..], Edit::Replace(numbered(0..1))),
+                (&b"meta"[..], Edit::Replace(numbered(4..6))),
+            ]);
+            let patch = Database::open(bytes.as_slice()).unwrap().edit(&edits).unwrap();
+            let wanted = [("kept", 0..9), ("key", 0..before + added), ("members", 0..1), ("meta", 4..6)];
+            let wanted = wanted.map(|(name, numbers)| (name.as_bytes().to_vec(), numbered(numbers)));
+            assert!(content(&patch.applied(&bytes)) == wanted, "{before} and {added}");
+            assert!(added > 5 || patch.pages.len() <= 10 * 4096, "{} bytes for {added} keys", patch.pages.len());
+        }
+    }
+}

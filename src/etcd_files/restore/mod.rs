@@ -1,0 +1,59 @@
+//! Builds the data directory of a restored member without etcd's tools, for etcd 3.3 to 3.7.
+//!
+//! The result is a small archive: the WAL, the raft snapshot, and a patch that turns a copy of the backup's file into the member's database.
+//! The backup is only read, and nothing is written on this machine.
+
+mod database;
+mod members;
+
+use std::io;
+
+use super::source::ReadAt;
+use super::wal::Bootstrap;
+
+/// One member of the restored cluster.
+pub struct Restoration<'a> {
+    /// The names and peer URLs of all members.
+    pub members: &'a [(String, Vec<String>)],
+    pub name: &'a str,
+    /// The cluster token, which makes the IDs unique.
+    pub token: &'a str,
+    /// Raise the revision by this amount, and mark the older revisions as compacted.
+    pub bump: u64,
+}
+
+/// A tar archive of the directory `member`. In place of `snap/db` it has a patch, which is the same for all members: `db.pages`, `db.meta`, and
+/// `db.at` with the page size and the page numbers of these two.
+pub fn build<S: ReadAt + ?Sized>(backup: &S, wanted: &Restoration<'_>) -> Result<Vec<u8>, String> {
+    let members = members::members(wanted.members, wanted.token)?;
+    let own = members.iter().find(|member| member.name == wanted.name);
+    let own = own.ok_or_else(|| format!("the new cluster has no member named {}", wanted.name))?;
+    let patch = database::patch(backup, &members, wanted.bump).map_err(|damage| damage.to_string())?;
+    let voters: Vec<(u64, String)> = members.iter().map(|member| (member.id, member.json())).collect();
+    let raft = Bootstrap { cluster: members::cluster_id(&members), member: own.id, voters: &voters };
+    let files = [
+        (format!("wal/{}", Bootstrap::SEGMENT_NAME), raft.segment()),
+        (format!("snap/{}", raft.snapshot_name()), raft.snapshot(members::v2_store(&members).as_bytes())),
+        (
+            "snap/db.at".to_owned(),
+            format!("{} {} {}\n", patch.page_size, patch.first_page, patch.meta_page).into_bytes(),
+        ),
+        ("snap/db.pages".to_owned(), patch.pages),
+        ("snap/db.meta".to_owned(), patch.meta),
+    ];
+    archive(&files).map_err(|error| error.to_string())
+}
+
+fn archive(files: &[(String, Vec<u8>)]) -> io::Result<Vec<u8>> {
+    let mut archive = tar::Builder::new(Vec::new());
+    for (name, content) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_entry_type(tar::EntryType::Regular);
+        header.set_mode(0o600);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_size(content.len() as u64);
+        archive.append_data(&mut header, format!("member/{name}"), content.as_slice())?;
+    }
+    archive.into_inner()
+}

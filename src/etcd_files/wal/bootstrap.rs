@@ -1,0 +1,99 @@
+//! Writes the first WAL segment and the raft snapshot of a restored member. Both say that all members were added in term 1.
+
+use prost::encoding::encode_varint;
+
+use super::message::{ENTRY_CONF_CHANGE, kind};
+
+/// The term in which a restored cluster begins.
+pub const FIRST_TERM: u64 = 1;
+
+/// A new cluster, as one of its members stores it.
+pub struct Bootstrap<'a> {
+    pub cluster: u64,
+    pub member: u64,
+    /// The ID and the JSON of each voter, in the order of the IDs.
+    pub voters: &'a [(u64, String)],
+}
+
+impl Bootstrap<'_> {
+    pub const SEGMENT_NAME: &'static str = "0000000000000000-0000000000000000.wal";
+
+    /// The index of the last entry. There is one entry for each member.
+    pub fn index(&self) -> u64 {
+        self.voters.len() as u64
+    }
+
+    pub fn snapshot_name(&self) -> String {
+        format!("{FIRST_TERM:016x}-{:016x}.snap", self.index())
+    }
+
+    /// The segment without its preallocated space.
+    pub fn segment(&self) -> Vec<u8> {
+        let mut segment = Segment::default();
+        segment.frame(&Proto::default().number(1, kind::CRC).number(2, 0));
+        segment.record(kind::METADATA, &Proto::default().number(1, self.member).number(2, self.cluster));
+        segment.record(kind::SNAPSHOT, &Proto::default().number(1, 0).number(2, 0));
+        for (index, (id, json)) in (1..).zip(self.voters) {
+            let add_node = Proto::default().number(1, 0).number(2, 0).number(3, *id).bytes(4, json.as_bytes());
+            let entry = Proto::default().number(1, ENTRY_CONF_CHANGE).number(2, FIRST_TERM).number(3, index);
+            segment.record(kind::ENTRY, &entry.bytes(4, &add_node.0));
+        }
+        let vote = self.voters.first().map_or(0, |(id, _)| *id);
+        segment.record(kind::STATE, &Proto::default().number(1, FIRST_TERM).number(2, vote).number(3, self.index()));
+        let snapshot = Proto::default().number(1, self.index()).number(2, FIRST_TERM);
+        segment.record(kind::SNAPSHOT, &snapshot.bytes(3, &self.conf_state().0));
+        segment.bytes
+    }
+
+    /// The `.snap` file with this v2 store.
+    pub fn snapshot(&self, v2_store: &[u8]) -> Vec<u8> {
+        let metadata = Proto::default().bytes(1, &self.conf_state().0).number(2, self.index()).number(3, FIRST_TERM);
+        let snapshot = Proto::default().bytes(1, v2_store).bytes(2, &metadata.0);
+        Proto::default().number(1, crc32c::crc32c(&snapshot.0).into()).bytes(2, &snapshot.0).0
+    }
+
+    fn conf_state(&self) -> Proto {
+        self.voters.iter().fold(Proto::default(), |state, (id, _)| state.number(1, *id))
+    }
+}
+
+/// A protobuf message. Zeros are written too, because etcd's messages are proto2.
+#[derive(Default)]
+struct Proto(Vec<u8>);
+
+impl Proto {
+    fn number(mut self, field: u8, value: u64) -> Self {
+        self.0.push(field << 3);
+        encode_varint(value, &mut self.0);
+        self
+    }
+
+    fn bytes(mut self, field: u8, value: &[u8]) -> Self {
+        self.0.push((field << 3) | 2);
+        encode_varint(value.len() as u64, &mut self.0);
+        self.0.extend_from_slice(value);
+        self
+    }
+}
+
+#[derive(Default)]
+struct Segment {
+    bytes: Vec<u8>,
+    crc: u32,
+}
+
+impl Segment {
+    fn record(&mut self, kind: u64, data: &Proto) {
+        self.crc = crc32c::crc32c_append(self.crc, &data.0);
+        self.frame(&Proto::default().number(1, kind).number(2, self.crc.into()).bytes(3, &data.0));
+    }
+
+    fn frame(&mut self, record: &Proto) {
+        let length = record.0.len();
+        let padding = length.next_multiple_of(8) - length;
+        let marker = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
+        self.bytes.extend((marker | length as u64).to_le_bytes());
+        self.bytes.extend(&record.0);
+        self.bytes.resize(self.bytes.len() + padding, 0);
+    }
+}

@@ -1,0 +1,39 @@
+//! Builds the data directory for a restore that does not use etcd's tools.
+
+use std::path::Path;
+
+use super::{Library, refused};
+use crate::etcd_files::keys::DatabasePart;
+use crate::etcd_files::restore::{Restoration, build};
+use crate::op::host::restore::Build;
+use crate::op::{CallError, Restore};
+use crate::step::restoring::parse_initial_cluster;
+
+impl Library {
+    /// The operation, with the archive that the host needs for it.
+    pub(crate) fn with_archive(&self, restore: &Restore, backup: &str) -> Result<Restore, CallError> {
+        let what = format!("build a data directory from backup {backup}");
+        let not_sent = |error: CallError| CallError { maybe_done: false, ..error };
+        let kept = self.kept(backup, &what).map_err(not_sent)?;
+        // The patch fits only the file from which it is computed.
+        if kept.manifest.sha256 != restore.sha256 {
+            return Err(not_sent(refused(&what, format!("{} is not a copy of this backup", restore.file))));
+        }
+        let plain = self.plain(&kept)?;
+        with_archive(restore, plain.path()).map_err(|why| not_sent(refused(&what, why)))
+    }
+}
+
+/// The operation, with the archive that is built from this backup file.
+pub fn with_archive(restore: &Restore, file: &Path) -> Result<Restore, String> {
+    let Some(wanted) = restore.build.as_deref() else { return Ok(restore.clone()) };
+    let source = DatabasePart::open(file).map_err(|damage| damage.to_string())?;
+    let restoration = Restoration {
+        members: &parse_initial_cluster(&restore.initial_cluster)?,
+        name: &restore.name,
+        token: &restore.token,
+        bump: restore.bump,
+    };
+    let built = Build { archive: build(&source, &restoration)?, backup: wanted.backup.clone() };
+    Ok(Restore { build: Some(Box::new(built)), ..restore.clone() })
+}

@@ -1,0 +1,30 @@
+//! Restores on hosts that have etcd, but no etcdutl.
+
+use std::fs;
+
+use super::{Play, etcd};
+use crate::support::etcd::etcdctl;
+
+#[test]
+fn a_backup_is_restored_and_rehearsed_with_nothing_but_etcd() {
+    let (play, tools) = (Play::new(), etcd("3.6.16").unwrap());
+    let alone = play.cli.work().join("etcd-alone");
+    fs::create_dir(&alone).unwrap();
+    fs::copy(tools.join("etcd"), alone.join("etcd")).unwrap();
+    let alone = alone.to_str().unwrap();
+    let _ = play.run(&["playground", "up", "--etcd", alone]).code(0);
+    let endpoint = play.status()["hosts"][0]["endpoint"].as_str().unwrap().to_owned();
+    etcdctl(&tools, &endpoint, &["put", "kept", "before"]);
+    let _ = play.run(&["backup", "--yes"]).code(0);
+    etcdctl(&tools, &endpoint, &["put", "kept", "after"]);
+    play.kill(1);
+    fs::remove_dir_all(play.host(1).join("data")).unwrap();
+
+    let _ = play.run(&["recover", "--from-backup", "--plan", "-v"]).code(0).shows(&["etcdops builds its data"]);
+    let _ = play.run(&["recover", "--from-backup", "--bump-revision", "--yes"]).code(0).shows(&["is healthy"]);
+    let found = etcdctl(&tools, &endpoint, &["get", "kept", "-w", "fields"]);
+    assert!(found.contains("\"Revision\" : 100000000") && found.contains("\"Value\" : \"before\""), "{found}");
+    assert_eq!(etcdctl(&tools, &endpoint, &["member", "list"]).lines().count(), 3);
+    let _ = play.run(&["health"]).code(0).shows(&["3 of 3 members up"]);
+    let _ = play.run(&["rehearse", "--etcd", alone]).code(0);
+}
