@@ -91,15 +91,10 @@ fn plan_of(lab: &Lab, arguments: &[&str]) -> Value {
     serde_json::json!([plan["runbook"], plan["parameters"], plan["steps"]])
 }
 
-/// The operator does not type the name; a host lacks what a restore needs, or its certificates have ended: etcd runs on everywhere.
+/// The operator does not type the name; or the certificates of a host have expired: etcd runs on everywhere.
 fn nothing_is_touched(lab: &Lab) {
     answering(lab.bastion(), "recover --from-backup", &[(TYPE_NAME, "")], 4);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
-    let taken = tools::take(lab, &HOSTS);
-    let ended = lab.etcdops(&["recover", "--from-backup", "--yes"]);
-    untouched(lab, &ended, "etcd-2 has neither etcdutl nor etcdctl");
-    assert_eq!(ended.code, Some(3), "{}", ended.stderr);
-    tools::give_back(lab, &taken);
     // By the clock of one host the certificates have ended: what answers `date` there is forty years ahead.
     let ahead = "mv /usr/bin/date /usr/bin/date.real && printf '#!/bin/sh\\nexec /usr/bin/date.real -d \"+40 years\" \"$@\"\\n' >/usr/bin/date && chmod 755 /usr/bin/date";
     lab.exec("etcd-2", ahead);
@@ -140,6 +135,7 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
 
     nothing_is_touched(&lab);
     tools::come_back_through_another_host(&lab);
+    tools::come_back_without_any_tool(&lab);
 
     // The restored cluster has a new ID, and the backup is still its own.
     lab.etcdctl(&["put", "after", "the backup"]);

@@ -215,11 +215,6 @@ fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> 
         found.push(finding(name, "unit", CheckVerdict::Warning, text));
     }
     found.extend((!is_new).then(|| check_data_dir(host, seen)));
-    if let (Some(version), true) = (seen.version, seen.tools.is_empty()) {
-        let text =
-            format!("neither etcdutl nor etcdctl is installed, so this host cannot restore etcd {version} backups");
-        found.push(finding(name, "tools", CheckVerdict::Warning, text));
-    }
     found
 }
 

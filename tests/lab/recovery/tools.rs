@@ -5,7 +5,7 @@ use crate::support::lab::Lab;
 use crate::support::runs::run_id;
 
 /// The former paths of etcd's tools, which these hosts now lack.
-pub fn take(lab: &Lab, hosts: &[&'static str]) -> Vec<(&'static str, String)> {
+fn take(lab: &Lab, hosts: &[&'static str]) -> Vec<(&'static str, String)> {
     let mut taken = Vec::new();
     for host in hosts {
         let found = lab.exec(host, "for tool in etcdutl etcdctl; do command -v $tool; done; true");
@@ -18,7 +18,7 @@ pub fn take(lab: &Lab, hosts: &[&'static str]) -> Vec<(&'static str, String)> {
     taken
 }
 
-pub fn give_back(lab: &Lab, taken: &[(&str, String)]) {
+fn give_back(lab: &Lab, taken: &[(&str, String)]) {
     for (host, tool) in taken {
         lab.exec(host, &format!("mv {tool}.gone {tool}"));
     }
@@ -34,6 +34,25 @@ pub fn come_back_through_another_host(lab: &Lab) {
         assert!(flat.contains(words), "{words}\n{planned}");
     }
     recovered(lab);
+    is_clean(lab);
+    give_back(lab, &taken);
+}
+
+/// No host has a tool, so etcdops builds the data directories.
+pub fn come_back_without_any_tool(lab: &Lab) {
+    let taken = take(lab, &HOSTS);
+    destroyed(lab, &HOSTS);
+    let words = ["recover", "--from-backup", "--yes", "-v"];
+    let done = lab.etcdops(&words);
+    let said = format!("{}{}", done.stdout, done.stderr);
+    assert_eq!(done.code, Some(0), "{said}");
+    assert!(said.contains("restored with etcdops"), "{said}");
+    is_clean(lab);
+    give_back(lab, &taken);
+}
+
+/// The data is back and belongs to etcd, and no temporary file is left.
+fn is_clean(lab: &Lab) {
     is_back(lab);
     let run = run_id(lab.bastion());
     for host in HOSTS {
@@ -47,5 +66,4 @@ pub fn come_back_through_another_host(lab: &Lab) {
         let foreign = format!("find {DATA} ! -user etcd; find {DATA} -type d -perm /077");
         assert_eq!(lab.exec(host, &foreign), "", "{host}: all of it belongs to etcd, and to nobody else");
     }
-    give_back(lab, &taken);
 }
