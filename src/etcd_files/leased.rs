@@ -5,8 +5,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::bolt::Database;
+use super::damage::Damage;
 use super::key_value::{KeyValue, Revision};
 use super::proto;
+use super::source::ReadAt;
 
 /// The largest number of keys or prefixes that are named.
 const MAX_LISTED: usize = 4;
@@ -60,6 +63,20 @@ pub struct Patroni {
 }
 
 impl Leased {
+    /// Reads a whole database. The locks are in the order of their keys.
+    pub fn read<S: ReadAt + ?Sized>(source: &S) -> Result<Self, Damage> {
+        let database = Database::open(source)?;
+        let mut visited = database.nothing_visited();
+        let mut scan = LeaseScan::default();
+        for bucket in &database.buckets(&mut visited)? {
+            database.each(bucket, &mut visited, |_, key, value| {
+                scan.add(&bucket.name, key, value);
+                Ok(())
+            })?;
+        }
+        Ok(scan.finish())
+    }
+
     /// Adds requests that only the WAL has: each put with its lease, and each grant with an empty key.
     pub fn add_unapplied(&mut self, requests: &[(String, u64)]) {
         for (key, lease) in requests {

@@ -2,6 +2,7 @@
 
 mod clients;
 mod corrupt;
+mod leases;
 mod lost;
 mod raised;
 mod recovery;

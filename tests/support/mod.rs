@@ -11,6 +11,7 @@ pub mod keys;
 pub mod kubernetes;
 pub mod lab;
 pub mod membership;
+pub mod patroni;
 pub mod proxy;
 pub mod runs;
 pub mod s3;

@@ -1,10 +1,8 @@
 //! Appends records to the WAL of a stopped member.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-
 use super::script::Script;
 use super::{HostPrompt, Op};
+use crate::base::frame::encode_base64;
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
 use crate::etcd_files::wal::Appendix;
@@ -18,7 +16,7 @@ pub struct AppendWal {
 
 impl AppendWal {
     fn encoded(&self) -> String {
-        STANDARD.encode(self.appendix.frames(self.end.crc))
+        encode_base64(&self.appendix.frames(self.end.crc))
     }
 }
 

@@ -1,5 +1,7 @@
 //! Recoveries under a real kube-apiserver that keeps running, as with an external etcd.
 
+mod patroni;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;

@@ -3,6 +3,7 @@
 mod certificates;
 mod containers;
 mod daily;
+mod leases;
 mod membership;
 mod pods;
 mod recovery;
@@ -145,6 +146,7 @@ fn ways(name: &str) -> Vec<Way> {
         .or_else(|| membership::ways(name))
         .or_else(|| recovery::ways(name))
         .unwrap_or_else(|| panic!("nobody has said how to try the runbook {name}"));
+    found.extend(leases::ways(name));
     found.extend(pods::ways(name));
     found.extend(containers::ways(name));
     found

@@ -7,6 +7,7 @@
 mod batch;
 mod compare;
 mod handling;
+mod leased;
 mod list;
 mod live;
 mod objects;

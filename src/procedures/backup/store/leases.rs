@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use super::{Library, unreadable};
-use crate::etcd_files::bolt::Database;
+use crate::etcd_files::StoredBackup;
 use crate::etcd_files::keys::DatabasePart;
-use crate::etcd_files::leased::{LeaseScan, Leased};
-use crate::etcd_files::{Damage, StoredBackup};
+use crate::etcd_files::leased::Leased;
 use crate::op::CallError;
 
 impl Library {
@@ -14,22 +13,10 @@ impl Library {
         let (library, backup) = (self.clone(), kept.clone());
         let read = move || {
             let plain = library.plain(&backup)?;
-            scan(plain.path()).map_err(|damage| unreadable(Path::new(&backup.path), damage))
+            DatabasePart::open(plain.path())
+                .and_then(|source| Leased::read(&source))
+                .map_err(|damage| unreadable(Path::new(&backup.path), damage))
         };
         tokio::task::spawn_blocking(read).await.map_err(|error| unreadable(Path::new(&kept.path), error))?
     }
-}
-
-fn scan(path: &Path) -> Result<Leased, Damage> {
-    let source = DatabasePart::open(path)?;
-    let database = Database::open(&source)?;
-    let mut visited = database.nothing_visited();
-    let mut scan = LeaseScan::default();
-    for bucket in &database.buckets(&mut visited)? {
-        database.each(bucket, &mut visited, |_, key, value| {
-            scan.add(&bucket.name, key, value);
-            Ok(())
-        })?;
-    }
-    Ok(scan.finish())
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::task::block_in_place;
 
 use super::handling::Handling;
+use super::leased::LeasedKeys;
 use super::list::{Difference, ListDraft};
 use super::live::LiveKeys;
 use super::{AskedMember, Library, MOST_AT_ONCE, objects, refused, undo};
@@ -92,6 +93,7 @@ async fn compare_all(
         open: (0, 0),
         found: KeysCompared::default(),
         namespaces: BTreeSet::new(),
+        leased: LeasedKeys::new(stored, compare),
     };
     let mut next = || keys.next_present().map_err(|damage| refused(WHAT, damage));
     let (mut wanted, mut seen) = (next()?, live.next().await?);
@@ -134,6 +136,7 @@ struct KeyComparison<'a> {
     found: KeysCompared,
     /// The namespaces of objects that the restore would create.
     namespaces: BTreeSet<Vec<u8>>,
+    leased: LeasedKeys<'a>,
 }
 
 impl KeyComparison<'_> {
@@ -148,6 +151,9 @@ impl KeyComparison<'_> {
         };
         let exists = mark != Mark::default();
         self.found.in_backup += u64::from(exists);
+        if self.leased.withholds(&key, mark.leased).map_err(|damage| refused(WHAT, damage))? {
+            return Ok(());
+        }
         if mark.leased && !self.compare.leased {
             self.found.leased += 1;
             return Ok(());
@@ -225,6 +231,6 @@ impl KeyComparison<'_> {
             !self.compare.selection.has(&object) && !existing.contains(&object)
         };
         let missing = names.iter().filter(is_missing).map(|name| String::from_utf8_lossy(name).into_owned()).collect();
-        Ok(KeysCompared { list, without_namespace: missing, ..self.found })
+        Ok(KeysCompared { list, without_namespace: missing, warnings: self.leased.warnings(), ..self.found })
     }
 }

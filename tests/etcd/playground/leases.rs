@@ -1,0 +1,157 @@
+//! Recoveries revoke the leases of old locks before the first client is served.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use serde_json::Value;
+
+use super::etcd;
+use super::raised::Cluster;
+use crate::support::etcd::etcdctl;
+
+const NODE: &str = r#"{"conn_url":"postgres://db/postgres"}"#;
+/// The keys that remain if only the locks are revoked. The others are `leader`, `members/pg1`, `sync`, `failover` and the mutex.
+const UNLOCKED: [&str; 5] =
+    ["/app/session", "/db/demo/initialize", "/db/demo/members/pg2", "/db/demo/optime/leader", "/db/demo/status"];
+
+/// A playground with the keys of Patroni, a mutex and another leased key.
+struct Locked {
+    cluster: Cluster,
+    version: &'static str,
+    /// The flags of etcdops and of etcdctl that log in.
+    login: (String, Vec<&'static str>),
+}
+
+impl Locked {
+    fn up(version: &'static str) -> Self {
+        let locked = Self { cluster: Cluster::up(version), version, login: (String::new(), Vec::new()) };
+        locked.lock();
+        locked
+    }
+
+    fn control(&self, member: usize, words: &[&str]) -> String {
+        etcdctl(&etcd(self.version).unwrap(), &self.cluster.urls[member], &[self.login.1.as_slice(), words].concat())
+    }
+
+    #[track_caller]
+    fn run(&self, words: &str) -> String {
+        self.cluster.run(&format!("{words}{}", self.login.0))
+    }
+
+    fn lock(&self) {
+        let grant = || self.control(0, &["lease", "grant", "900"]).split(' ').nth(1).unwrap().to_owned();
+        let [pg1, pg2, mutex, session] = [grant(), grant(), grant(), grant()];
+        let mutex_key = format!("/jobs/lock/{}", mutex.trim_start_matches('0'));
+        for (key, value, lease) in [
+            ("/db/demo/initialize", "77", "0"),
+            ("/db/demo/status", r#"{"optime":500}"#, "0"),
+            ("/db/demo/sync", r#"{"leader":"pg1","sync_standby":"pg2"}"#, "0"),
+            ("/db/demo/failover", r#"{"member":"pg1"}"#, "0"),
+            ("/db/demo/leader", "pg1", pg1.as_str()),
+            ("/db/demo/members/pg1", NODE, pg1.as_str()),
+            ("/db/demo/members/pg2", NODE, pg2.as_str()),
+            (mutex_key.as_str(), "hidden", mutex.as_str()),
+            ("/app/session", "hidden", session.as_str()),
+        ] {
+            self.control(0, &["put", "--lease", lease, key, value]);
+        }
+    }
+
+    fn enable_auth(&mut self) {
+        for command in ["user add root:secret", "auth enable"] {
+            self.control(0, &["--command-timeout=60s"].into_iter().chain(command.split(' ')).collect::<Vec<_>>());
+        }
+        let file = self.cluster.play.cli.write("password", "secret");
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+        let flags = vec!["--user=root:secret", "--dial-timeout=60s", "--command-timeout=60s"];
+        self.login = (format!(" --user root --password-file {}", file.display()), flags);
+    }
+
+    /// The keys, which all members must agree on.
+    #[track_caller]
+    fn keys(&self) -> Vec<String> {
+        let listed = [0, 1, 2].map(|member| self.control(member, &["get", "--prefix", "/", "--keys-only"]));
+        assert!(listed.iter().all(|keys| *keys == listed[0]), "{}: {listed:?}", self.version);
+        listed[0].split_whitespace().map(str::to_owned).collect()
+    }
+
+    fn value(&self, key: &str) -> String {
+        self.control(0, &["get", key, "--print-value-only"]).trim().to_owned()
+    }
+
+    /// Runs a recovery, and checks its plan and the keys afterwards.
+    #[track_caller]
+    fn unlocks(&self, command: &str) {
+        let said = self.run(command);
+        for name in ["/db/demo/leader (pg1)", "/jobs/lock/", "/app/session"] {
+            assert!(said.contains(name) && !said.contains("hidden"), "{name}: {said}");
+        }
+        assert_eq!(self.keys(), UNLOCKED, "{}: {command}", self.version);
+        assert_eq!(self.value("/db/demo/status"), r#"{"optime":4611686018427387904}"#);
+        self.run("health --deep");
+    }
+}
+
+fn versions(usual: &'static str) -> Vec<&'static str> {
+    if crate::support::soak() { vec!["3.3.25", "3.4.23", "3.5.16", "3.5.35", "3.6.16", "3.7.3"] } else { vec![usual] }
+}
+
+#[test]
+fn a_survivor_revokes_locks_with_authentication_enabled() {
+    for version in versions("3.6.16") {
+        let mut locked = Locked::up(version);
+        locked.enable_auth();
+        // A killed member may have the last writes only in its WAL.
+        locked.cluster.play.kill(1);
+        locked.cluster.lose(&[2, 3]);
+        locked.unlocks("recover --from-survivor etcd-1 --yes");
+        assert_eq!(locked.value("/db/demo/optime/leader"), "500");
+    }
+}
+
+#[test]
+fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
+    for version in versions("3.4.23") {
+        let locked = Locked::up(version);
+        let all = locked.keys();
+        locked.run("backup --yes");
+        let list: Value =
+            serde_json::from_str(&locked.cluster.play.run(["backups", "list", "-o", "json"].as_slice()).stdout)
+                .unwrap();
+        let backup = list["backups"][0]["name"].as_str().unwrap();
+
+        locked.control(0, &["put", "/db/demo/status", r#"{"optime":900}"#]);
+        locked.run("restart --yes");
+        locked.unlocks(&format!("recover --from-backup {backup} --bump-revision --yes"));
+        assert_eq!(locked.value("/db/demo/optime/leader"), "900", "{version}: the later position is kept");
+
+        let said = locked.run(&format!("restore-keys --prefix / --from {backup} --leased --no-backup --yes"));
+        assert!(said.contains("election keys are skipped") && said.contains("never expire: /app/session"), "{said}");
+        assert_eq!(["/db/demo/leader", "/db/demo/sync"].map(|key| locked.value(key)), ["", ""], "{version}");
+
+        locked.run(&format!("recover --from-backup {backup} --revoke-leases --yes"));
+        assert_eq!(locked.keys(), ["/db/demo/initialize", "/db/demo/optime/leader", "/db/demo/status"], "{version}");
+
+        let said = locked.run(&format!("recover --from-backup {backup} --keep-leases --yes"));
+        assert!(said.contains("Old locks are held again"), "{said}");
+        assert_eq!(locked.keys(), all, "{version}");
+
+        // The cluster is seen at a later revision than the data that is put back.
+        locked.run("stop --yes");
+        let data = |number| locked.cluster.play.host(number).join("data");
+        for number in 1..=3 {
+            copy_directory(&data(number), &data(number).with_extension("saved"));
+        }
+        locked.run("recover --start --yes");
+        locked.control(0, &["put", "later", "1"]);
+        locked.run("health");
+        locked.cluster.lose(&[1, 2, 3]);
+        locked.unlocks("recover --put-back --yes");
+    }
+}
+
+fn copy_directory(from: &std::path::Path, to: &std::path::Path) {
+    #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
+    let status = std::process::Command::new("cp").args(["-a", "--sparse=always"]).arg(from).arg(to).status();
+    assert!(status.unwrap().success());
+}
