@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::leased::{Leased, Lock, Patroni};
+use super::leased::{KeyList, Leased, Lock, Patroni};
 use super::source::FileSource;
 use super::summary::{self, ReadingDepth, Summary};
 use super::wal::{Demand, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader};
@@ -233,14 +233,14 @@ fn leased_json(leased: &Leased) -> String {
     let patroni = |Patroni { prefix, system, optime, ttl }: &Patroni| {
         object(&[("prefix", &quoted(prefix)), ("system", system), ("optime", optime), ("ttl", ttl)])
     };
+    let keys = |KeyList { count, names }: &KeyList| object(&[("count", count), ("names", &list(names, pair_json))]);
     object(&[
         ("unread", &leased.unread),
         ("leases", &list(&leased.leases, u64::to_string)),
         ("locks", &list(&leased.locks, lock)),
         ("patroni", &list(&leased.patroni, patroni)),
-        ("with_locks", &leased.with_locks),
-        ("others", &leased.others),
-        ("listed", &list(&leased.listed, pair_json)),
+        ("with_locks", &keys(&leased.with_locks)),
+        ("others", &keys(&leased.others)),
         ("alarms", &list(&leased.alarms, |(member, kind)| format!("[{member},{kind}]"))),
     ])
 }

@@ -28,14 +28,21 @@ pub struct Leased {
     pub leases: Vec<u64>,
     pub locks: Vec<Lock>,
     pub patroni: Vec<Patroni>,
-    /// The number of other keys that share a lease with a lock.
-    pub with_locks: u64,
-    /// The number of the remaining leased keys.
-    pub others: u64,
-    /// Some of the remaining keys, or their largest prefixes, each with its number of keys.
-    pub listed: Vec<(String, u64)>,
+    /// The other keys that share a lease with a lock.
+    pub with_locks: KeyList,
+    /// The remaining leased keys.
+    pub others: KeyList,
     /// The member and the type of each alarm. An alarm makes etcd reject requests.
     pub alarms: Vec<(u64, u64)>,
+}
+
+/// A short description of many keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(not(etcdops_reader), derive(serde::Deserialize))]
+pub struct KeyList {
+    pub count: u64,
+    /// Some of the keys, or their largest prefixes, each with its number of keys.
+    pub names: Vec<(String, u64)>,
 }
 
 /// A Patroni leader key, or a mutex or election of etcd's concurrency package.
@@ -149,28 +156,31 @@ impl LeaseScan {
 
     pub fn finish(self) -> Leased {
         let mut clusters: BTreeMap<&str, u64> = BTreeMap::new();
-        let mut locks = Vec::new();
+        let mut locks: Vec<Lock> = Vec::new();
         for (key, leased) in &self.keys {
             let Ok(key) = std::str::from_utf8(key) else { continue };
             let node_of = key.rfind("/members/").filter(|_| leased.is_node).map(|at| &key[..=at]);
             let leader_of = key.strip_suffix("leader").filter(|prefix| self.is_patroni(prefix, leased));
-            clusters.extend(node_of.or(leader_of).map(|prefix| (prefix, leased.lease)));
+            // More than the leader key changes for a cluster, so its name alone is not enough evidence.
+            let initialized = leader_of.filter(|prefix| self.number(prefix, "initialize").is_some());
+            clusters.extend(node_of.or(initialized).map(|prefix| (prefix, leased.lease)));
             if leader_of.is_some() || is_concurrency_key(key, leased.lease) {
                 let holder = leased.leader.clone().unwrap_or_default();
                 locks.push(Lock { key: key.to_owned(), lease: leased.lease, holder });
             }
         }
         let of_locks: BTreeSet<u64> = locks.iter().map(|lock| lock.lease).collect();
-        let others = self.keys.iter().filter(|(_, leased)| !of_locks.contains(&leased.lease));
-        let others: Vec<&[u8]> = others.map(|(key, _)| key.as_slice()).collect();
+        let is_lock = |key: &[u8]| locks.binary_search_by(|lock| lock.key.as_bytes().cmp(key)).is_ok();
+        let rest = self.keys.keys().map(Vec::as_slice).filter(|key| !is_lock(key));
+        let (with_locks, others): (Vec<&[u8]>, Vec<&[u8]>) =
+            rest.partition(|key| of_locks.contains(&self.keys[*key].lease));
         Leased {
             unread: false,
             leases: self.ttls.keys().copied().collect(),
             patroni: clusters.into_iter().map(|(prefix, lease)| self.patroni(prefix, lease)).collect(),
-            with_locks: (self.keys.len() - others.len() - locks.len()) as u64,
+            with_locks: listed(&with_locks),
             locks,
-            others: others.len() as u64,
-            listed: listed(&others),
+            others: listed(&others),
             alarms: self.alarms.clone(),
         }
     }
@@ -218,7 +228,7 @@ fn patroni_number(key: &[u8], value: &[u8]) -> Option<u64> {
 }
 
 /// The keys if they are few. Otherwise the largest groups by their first two path segments.
-fn listed(keys: &[&[u8]]) -> Vec<(String, u64)> {
+fn listed(keys: &[&[u8]]) -> KeyList {
     let mut groups: BTreeMap<&[u8], (&[u8], u64)> = BTreeMap::new();
     for &key in keys {
         let slashes = key.iter().enumerate().skip(1).filter(|(_, byte)| **byte == b'/');
@@ -231,7 +241,7 @@ fn listed(keys: &[&[u8]]) -> Vec<(String, u64)> {
         let name = String::from_utf8_lossy(if count == 1 { first } else { prefix });
         (name.chars().take(100).collect(), count)
     });
-    names.collect()
+    KeyList { count: keys.len() as u64, names: names.collect() }
 }
 
 #[cfg(test)]
@@ -268,12 +278,16 @@ mod tests {
             ("/x/citus/1/leader", "work1", 3),
             ("/x/citus/1/members/work2", NODE, 4),
             ("/x/leaderless/members/pg9", NODE, 5),
+            ("/service/other/leader", "a", 6),
         ]);
-        assert_eq!(locks(&found), [("/db/demo/leader", "pg1"), ("/x/citus/1/leader", "work1")]);
+        assert_eq!(
+            locks(&found),
+            [("/db/demo/leader", "pg1"), ("/service/other/leader", "a"), ("/x/citus/1/leader", "work1")]
+        );
         let prefixes: Vec<&str> = found.patroni.iter().map(|cluster| cluster.prefix.as_str()).collect();
         assert_eq!(prefixes, ["/db/demo/", "/x/citus/1/", "/x/leaderless/"]);
         assert_eq!((found.patroni[0].system, found.patroni[0].optime), (77, 500));
-        assert_eq!((found.with_locks, found.others, found.leases), (1, 3, vec![1]));
+        assert_eq!((found.with_locks.count, found.others.count, found.leases), (1, 3, vec![1]));
     }
 
     #[test]
@@ -288,7 +302,7 @@ mod tests {
             ("/service/old/leader", "pg1", 0),
         ]);
         assert_eq!(locks(&found), [("/jobs/lock/2a", "")]);
-        assert_eq!(found.listed, [("/app/leader".to_owned(), 1), ("/jobs/lock/2b".to_owned(), 1)]);
+        assert_eq!(found.others.names, [("/app/leader".to_owned(), 1), ("/jobs/lock/2b".to_owned(), 1)]);
         assert!(!format!("{found:?}").contains("secret"));
     }
 
@@ -298,7 +312,7 @@ mod tests {
         let mut entries: Vec<_> = events.iter().map(|key| (key.as_str(), "v", 99)).collect();
         entries.push(("/registry/masterleases/10.0.0.1", "v", 98));
         let listed = [("/registry/events/".to_owned(), 9), ("/registry/masterleases/10.0.0.1".to_owned(), 1)];
-        assert_eq!(scan(&entries).listed, listed);
+        assert_eq!(scan(&entries).others.names, listed);
     }
 
     #[test]

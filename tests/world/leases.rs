@@ -5,7 +5,7 @@ use prost::Message;
 use super::World;
 use super::data::{Change, DataCopy, Entry};
 use super::state::State;
-use etcdops::etcd_files::leased::{Leased, Lock, Patroni};
+use etcdops::etcd_files::leased::{KeyList, Leased, Lock, Patroni};
 use etcdops::op::{self, Fault};
 
 #[derive(Clone, PartialEq, Message)]
@@ -27,9 +27,8 @@ impl World {
             leases: vec![1, 2],
             locks: vec![Lock { key: "/service/demo/leader".to_owned(), lease: 1, holder: "pg1".to_owned() }],
             patroni: vec![Patroni { prefix: "/service/demo/".to_owned(), system: 7, optime: 100, ttl: 30 }],
-            with_locks: 1,
-            others: 1,
-            listed: vec![("/service/demo/members/pg2".to_owned(), 1)],
+            with_locks: KeyList { count: 1, names: vec![("/service/demo/members/pg1".to_owned(), 1)] },
+            others: KeyList { count: 1, names: vec![("/service/demo/members/pg2".to_owned(), 1)] },
             ..Leased::default()
         };
     }

@@ -137,7 +137,7 @@ fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
         assert_eq!(locked.keys(), all, "{version}");
 
         // The cluster is seen at a later revision than the data that is put back.
-        locked.run("stop --yes");
+        locked.run("stop etcd-1 etcd-2 etcd-3 --accept quorum --yes");
         let data = |number| locked.cluster.play.host(number).join("data");
         for number in 1..=3 {
             copy_directory(&data(number), &data(number).with_extension("saved"));

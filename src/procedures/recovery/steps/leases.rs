@@ -7,7 +7,7 @@ use super::briefing::Briefing;
 use crate::base::counted::{counted, grouped};
 use crate::base::printable::one_line;
 use crate::etcd_files::StoredBackup;
-use crate::etcd_files::leased::{Leased, Lock, Patroni};
+use crate::etcd_files::leased::{KeyList, Leased, Lock, Patroni};
 use crate::etcd_files::revocation::Revocation;
 use crate::op::{CopySeen, Observations};
 use crate::procedures::recovery::assess::Loss;
@@ -49,7 +49,7 @@ pub(super) fn of_backup(seen: &Observations, backup: &StoredBackup, revoke: Revo
 /// What a recovery does with the leases in its data.
 #[derive(Default)]
 pub(super) struct LeasePlan {
-    pub(super) revocation: Revocation,
+    revocation: Revocation,
     warnings: Vec<String>,
 }
 
@@ -96,6 +96,15 @@ impl LeasePlan {
         }
     }
 
+    /// For a recovery that does not disarm alarms.
+    pub(super) fn keep_alarms(&mut self) {
+        if !std::mem::take(&mut self.revocation.alarms).is_empty() && !self.revocation.is_empty() {
+            let warning =
+                "The data has an alarm, so etcd may reject these changes. Stop the clients that use the locks.";
+            self.warnings.push(warning.to_owned());
+        }
+    }
+
     /// The output [`REVOKE`].
     pub(super) fn revoke(&self) -> Value {
         json!((!self.revocation.is_empty()).then_some(&self.revocation))
@@ -110,9 +119,8 @@ impl LeasePlan {
 fn warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
     let mut warnings = Vec::new();
     if !leased.locks.is_empty() {
-        let locks = lock_names(&leased.locks);
-        let shared = counted(leased.with_locks, "other key", "other keys");
-        warnings.push(match (revoke, leased.with_locks) {
+        let (locks, shared) = (lock_names(&leased.locks), key_names(&leased.with_locks));
+        warnings.push(match (revoke, leased.with_locks.count) {
             (Revoke::None, _) => format!("Old locks are held again, and a stale node may become leader: {locks}."),
             (_, 0) => format!("The leases of old locks are revoked: {locks}."),
             _ => format!("The leases of old locks are revoked: {locks}. That also deletes {shared}."),
@@ -120,14 +128,17 @@ fn warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
     }
     let ttl = leased.patroni.iter().map(|cluster| cluster.ttl).max();
     warnings.extend(ttl.filter(|_| revoke != Revoke::None).map(|ttl| {
-        format!("Patroni holds a new election, and replicas wait {ttl}s. Make sure that its latest primary is up.")
+        format!(
+            "Patroni's sync, failover and status keys are reset, and its replicas wait {ttl}s before an election. Make sure \
+             that its latest primary is up."
+        )
     }));
-    if leased.others > 0 {
-        let (count, keys) = (counted(leased.others, "leased key", "leased keys"), key_names(leased));
-        warnings.push(match revoke {
-            Revoke::All => format!("All leases are revoked, which deletes {count}: {keys}."),
-            Revoke::Locks | Revoke::None => format!("The TTL restarts for {count}: {keys}."),
-        });
+    let (count, keys) = (counted(leased.others.count, "leased key", "leased keys"), key_names(&leased.others));
+    match (revoke, leased.others.count) {
+        (Revoke::All, 0) if !leased.leases.is_empty() => warnings.push("All leases are revoked.".to_owned()),
+        (_, 0) => {}
+        (Revoke::All, _) => warnings.push(format!("All leases are revoked, which deletes {count}: {keys}.")),
+        _ => warnings.push(format!("The TTL restarts for {count}: {keys}.")),
     }
     warnings
 }
@@ -144,13 +155,13 @@ fn lock_names(locks: &[Lock]) -> String {
 }
 
 /// `/registry/events/* (120), /app/session and 3 more`
-fn key_names(leased: &Leased) -> String {
-    let names = leased.listed.iter().map(|(name, count)| match count {
+fn key_names(keys: &KeyList) -> String {
+    let names = keys.names.iter().map(|(name, count)| match count {
         1 => name.clone(),
         _ => format!("{name}* ({})", grouped(*count)),
     });
-    let listed = leased.listed.iter().fold(0_u64, |sum, (_, count)| sum.saturating_add(*count));
-    with_rest(names, leased.others.saturating_sub(listed))
+    let listed = keys.names.iter().fold(0_u64, |sum, (_, count)| sum.saturating_add(*count));
+    with_rest(names, keys.count.saturating_sub(listed))
 }
 
 fn with_rest(names: impl Iterator<Item = String>, rest: u64) -> String {
@@ -167,8 +178,7 @@ mod tests {
             leases: vec![1, 2, 3],
             locks: vec![Lock { key: "/service/demo/leader".to_owned(), lease: 1, holder: "pg1".to_owned() }],
             patroni: vec![Patroni { prefix: "/service/demo/".to_owned(), system, optime, ttl: 30 }],
-            others: 1,
-            listed: vec![("/app/session".to_owned(), 1)],
+            others: KeyList { count: 1, names: vec![("/app/session".to_owned(), 1)] },
             ..Leased::default()
         }
     }

@@ -98,8 +98,7 @@ impl Action for RecoveryPutBack {
         };
         let mut leases =
             LeasePlan::new(first.leased, self.leases, &old.loss, copies.read.iter().map(|(_, copy)| *copy));
-        // Unlike other recoveries, this one keeps the alarms.
-        leases.revocation.alarms.clear();
+        leases.keep_alarms();
         if !is_stale && leases.is_empty() {
             return Ok(output);
         }
