@@ -10,6 +10,7 @@ parameters:
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   data: {do: {members.compare: {member: "${{ host }}"}}}
+  plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else [host.name] }}"}}}
 let:
   copy_size: ${{ facts.etcd.copy_size + 1048576 }}
 requires:
@@ -22,6 +23,7 @@ steps:
   - id: host_work
     hosts: ${{ host }}
     hold: {config.freeze: {at_most: 4h}}
+    also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     steps:
       - id: hand_over
         when: host.voter and host.up

@@ -16,6 +16,7 @@ facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {}}}
   dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
   etcd: {hosts: "${{ inventory.alive }}", unreachable: skip, do: {service.inspect: {by_unit: true}}}
+  plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
   rebuild:
     do:
       recovery.from_survivor:
@@ -72,6 +73,7 @@ steps:
     steps:
       - id: clients
         hold: {clients.stop: {}}
+        also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
         steps:
           - id: old
             phase:
@@ -197,6 +199,10 @@ steps:
     timeout: 4h
   # The library has it, and it would fill etcd's disk.
   - {id: clear, hosts: "${{ chosen }}", do: {file.discard: {path: "${{ steps.copy.path }}"}}}
+  - id: control_plane
+    when: facts.plane.hosts | length > 0
+    include: parts/await-control-plane
+    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ members }}"}
   - {id: report, do: {cluster.report: {}}}
   - id: result
     do: {plan.result: {text: "Recovered ${{ cluster.name }} from ${{ chosen }}"}}

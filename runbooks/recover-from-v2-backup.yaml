@@ -15,6 +15,7 @@ parameters:
     help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
+  plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
   restore:
     do:
       recovery.from_v2_backup:
@@ -70,6 +71,7 @@ steps:
     steps:
       - id: clients
         hold: {clients.stop: {}}
+        also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
         steps:
           - id: old
             phase:
@@ -129,6 +131,10 @@ steps:
         phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
         include: parts/prove-members
         with: {hosts: "${{ members }}"}
+  - id: control_plane
+    when: facts.plane.hosts | length > 0
+    include: parts/await-control-plane
+    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ members }}"}
   - {id: report, do: {cluster.report: {}}}
   - id: result
     do: {plan.result: {text: "Restored ${{ cluster.name }} with its v2 data"}}

@@ -21,6 +21,7 @@ parameters:
     help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {old_data_of: "${{ of_cluster }}"}}}
+  plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
   old:
     do:
       recovery.put_back:
@@ -52,6 +53,7 @@ steps:
   - id: frozen
     hosts: ${{ back }}
     hold: {config.freeze: {at_most: 4h}}
+    also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     steps:
       - id: stop
         phase:
@@ -115,6 +117,10 @@ steps:
         expect: [{service: {running: true}}]
         within: 2m
       - {id: verify, do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
+  - id: control_plane
+    when: facts.plane.hosts | length > 0
+    include: parts/await-control-plane
+    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ back + ready + facts.old.joiners }}"}
   - {id: report, do: {cluster.report: {}}}
   - {id: result, do: {plan.result: {text: "Put the old data back on ${{ back | join(', ') }}"}}}
   - id: next_steps

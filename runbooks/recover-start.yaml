@@ -12,6 +12,7 @@ parameters:
 facts:
   dead: {do: {recovery.dead: {copies_on: "${{ hosts }}", known: "${{ cluster.known }}"}}}
   hosts: {do: {recovery.start: {among: "${{ hosts }}", known: "${{ cluster.known }}"}}}
+  plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else hosts }}"}}}
 requires:
   - startable: {hosts: "${{ hosts }}", seen: "${{ facts.hosts.seen }}", of_cluster: "${{ cluster.known_id }}"}
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
@@ -25,6 +26,7 @@ steps:
     hosts: ${{ facts.hosts.started }}
     at_once: 1
     unreachable: skip
+    also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     do: {service.start: {unfence: "${{ host.name in facts.hosts.unfenced }}"}}
     expect: [{service: {running: true}}]
     within: 2m
@@ -35,4 +37,8 @@ steps:
     within: 10m
     if_stuck: >-
       if a majority runs but elects no leader, check the peer ports and the disks: etcdops logs
+  - id: control_plane
+    when: facts.plane.hosts | length > 0
+    include: parts/await-control-plane
+    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ facts.hosts.started }}"}
   - {id: result, do: {plan.result: {text: "Restored the quorum of ${{ cluster.name }}"}}}

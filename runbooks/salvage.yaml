@@ -9,6 +9,7 @@ parameters:
 facts:
   etcd: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
   copies: {hosts: "${{ hosts }}", do: {etcd.survey: {}}}
+  plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else hosts }}"}}}
 let:
   named: ${{ hosts | map(attribute='name') | list }}
   size: ${{ facts.copies.all | sum(attribute='size') }}
@@ -37,6 +38,7 @@ steps:
       done: Built a backup from the readable data
     hosts: ${{ hosts }}
     hold: {config.freeze: {at_most: 12h}}
+    also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     steps:
       - id: hand_over
         when: named | length == 1 and host.voter and host.up

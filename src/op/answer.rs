@@ -6,6 +6,7 @@ use super::Reply;
 use super::comparison::Comparison;
 use super::copy::CopySeen;
 use super::error::{CallError, Fault};
+use super::host::inspect_control_plane::ControlPlaneSeen;
 use super::host::{
     AuthoritySeen, CertificatesSeen, ClockSeen, DetachedState, FilePart, LeftoversSeen, LogSeen, Marker, OldCopiesSeen,
     OldDataSeen, PeerSeen, RecentLog, RunOutput, ShownSeen, StatSeen,
@@ -122,6 +123,7 @@ host_answers! {
     Certificates(CertificatesSeen),
     Clock(ClockSeen),
     Config(ConfigSeen, in Box<ConfigSeen>),
+    ControlPlane(ControlPlaneSeen, in Box<ControlPlaneSeen>),
     Copy(CopySeen, in Box<CopySeen>),
     Detached(DetachedState),
     Disk(DiskSeen),

@@ -20,6 +20,7 @@ pub mod fence;
 pub mod find_authority;
 pub mod freeze;
 pub mod freeze_check;
+pub mod inspect_control_plane;
 pub mod inspect_for_upgrade;
 pub mod inspect_service;
 pub mod inspect_with_links;
@@ -62,8 +63,10 @@ pub mod service_records;
 pub mod set_override;
 pub mod shown_certificates;
 pub mod start;
+pub mod start_control_plane;
 pub mod stat;
 pub mod stop;
+pub mod stop_control_plane;
 pub mod swap;
 pub mod tag;
 pub mod thaw;
@@ -238,6 +241,7 @@ operations! {
         disk::Disk,
         find_authority::FindAuthority,
         freeze_check::FreezeCheck,
+        inspect_control_plane::InspectControlPlane,
         inspect_for_upgrade::InspectForUpgrade,
         inspect_service::InspectService,
         inspect_with_links::InspectWithLinks,
@@ -292,7 +296,9 @@ operations! {
         send_data::SendData,
         set_override::SetOverride,
         start::Start,
+        start_control_plane::StartControlPlane,
         stop::Stop,
+        stop_control_plane::StopControlPlane,
         swap::Swap,
         thaw::Thaw,
         upgrade::Upgrade,

@@ -4,6 +4,7 @@
 //! This file defines `Action`. `actions` and `checks` hold the steps that do not belong to one procedure.
 
 pub mod actions;
+pub mod api_server;
 pub mod checks;
 pub mod condition;
 pub mod deferred;

@@ -1,6 +1,7 @@
 //! `runs abandon`: gives a run up. Removes its markers, starts etcd that it had stopped only for a while, and lists what else it leaves, with the
 //! commands that remove it.
 
+mod control_plane;
 mod restart;
 
 use futures_util::future::join_all;
@@ -113,7 +114,11 @@ async fn confirm_abandon(context: &Context, stored: &Stored, restarts: &Restarts
     for left in left::all(&stored.plan, &stored.state) {
         let is_started =
             left.call.host.as_ref().is_some_and(|host| stopped.contains(&host.as_str())) && left.proof_is_end;
-        let what = if is_started { "Will be started again" } else { "Will not be reverted" };
+        let what = if is_started || control_plane::is_start(left.proof) {
+            "Will be started again"
+        } else {
+            "Will not be reverted"
+        };
         detail.push(format!("{what}: {}", left.text()));
     }
     detail.push("An abandoned run cannot be resumed.".to_owned());
@@ -154,6 +159,7 @@ async fn give_up(
     let (cleared, left) =
         tokio::join!(clear_markers(cluster, &stored.id, transport, ""), leftovers::ask(&all, transport, CALL_BOUND));
     ui.say(&format!("Abandoned run {}.", stored.id));
+    control_plane::start(context, stored, transport).await;
     report_manual_steps(context, stored);
     report_fenced_hosts(context, stored, &left);
     changed_settings::report(context, stored, transport).await;
@@ -260,7 +266,7 @@ fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::Le
 fn report_manual_steps(context: &Context, stored: &Stored) {
     let ui = &context.ui;
     for step in left::owed(&stored.plan, &stored.state) {
-        for call in step.calls.iter().filter(|call| call.action.name != "note") {
+        for call in step.calls.iter().filter(|call| call.action.name != "note" && !control_plane::is_start(call)) {
             let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
             ui.warn(&format!("manual cleanup needed: {place}{}", call.describe));
             for command in manual(&stored.plan, step, call, &Units::new()) {

@@ -1,5 +1,6 @@
 //! Builds a plan from a runbook, its parameters and observations. It makes no looks: the result names those that are missing.
 
+mod api_servers;
 mod backup_names;
 mod calls;
 mod checks;
@@ -316,6 +317,7 @@ impl<'a> Builder<'a> {
         let hosts = self.hosts();
         let leases = self.leases();
         self.notes.extend(leases);
+        self.warn_about_api_servers();
         self.summary.phases = phases(self.markers, &self.steps);
         Plan {
             schema: SCHEMA.to_owned(),

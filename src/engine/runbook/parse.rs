@@ -68,6 +68,9 @@ fn steps(place: &CheckedFile<'_>, around: &Value, pointer: &str, found: &mut Vec
         for key in ["do", "hold"] {
             one_action(place, step, key, &below, found);
         }
+        if let Some(also) = fields.get("also") {
+            one_action(place, also, "hold", &child(&below, "also"), found);
+        }
         for key in ["guard", "done_when", "expect"] {
             conditions(place, step, key, &below, found);
         }

@@ -39,6 +39,9 @@ fn refer(definitions: &mut Map<String, Value>) {
     if let Some(fact) = definitions.get_mut("Fact") {
         put(fact, "/properties/do", "action");
     }
+    if let Some(also) = definitions.get_mut("AlsoHold") {
+        put(also, "/properties/hold", "hold");
+    }
     let Some(step) = definitions.get_mut("Step") else {
         return;
     };

@@ -170,6 +170,9 @@ pub struct Step {
     /// Taken before the group's steps, given back after them.
     #[serde(default)]
     pub hold: Option<Keyed>,
+    /// Another hold, on hosts of its own. It is taken after `hold` and given back before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub also: Option<AlsoHold>,
     /// Must hold right before the call.
     #[serde(default)]
     pub guard: Vec<Keyed>,
@@ -199,6 +202,15 @@ pub struct Step {
     /// What to do with hosts that do not answer during planning; applies to the steps inside.
     #[serde(default)]
     pub unreachable: Unreachable,
+}
+
+/// A hold around a step. It is left out if it has no hosts.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AlsoHold {
+    /// A host, or a list of hosts. The step does not inherit them.
+    pub hosts: Value,
+    pub hold: Keyed,
 }
 
 impl Step {

@@ -17,6 +17,7 @@ impl ServiceManager for Detected {
             "systemctl -q is-active \"$unit.service\" 2>/dev/null || is_other=yes\n",
             include_str!("k3s.sh"),
             "elif [ -d /etc/kubernetes ] || [ -d /var/lib/kubelet ]; then\n",
+            include_str!("kubelet.sh"),
             include_str!("static_pod.sh"),
             "find_manifests\n! has_pod || systemctl -q is-active \"$unit.service\" 2>/dev/null || is_other=yes\nfi\n",
             "if [ -z \"${is_other:-}\" ]; then\n",

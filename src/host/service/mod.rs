@@ -6,6 +6,7 @@ mod detected;
 mod facts;
 mod files;
 mod k3s;
+pub mod kubelet;
 pub mod log_level;
 mod moved;
 mod peer_link;

@@ -100,6 +100,10 @@ pub struct ServiceSeen {
     pub exit_status: Option<i32>,
     /// What installers have left on the host.
     pub traces: super::Traces,
+    /// The last error of kubelet about etcd's static pod, if that pod has no process.
+    pub kubelet_reason: Option<String>,
+    /// The `--etcd-servers` of a Kubernetes API server that is a static pod on this host.
+    pub api_server_endpoints: Vec<String>,
     /// New connections from this host to other members. Only `InspectWithLinks` tests them.
     pub peer_links: Vec<super::PeerLinkSeen>,
 }

@@ -15,7 +15,12 @@ const DEFAULT_MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 
 impl ServiceManager for StaticPod {
     fn script(&self) -> &'static str {
-        concat!(include_str!("timers.sh"), include_str!("static_pod.sh"), "find_manifests\n")
+        concat!(
+            include_str!("timers.sh"),
+            include_str!("kubelet.sh"),
+            include_str!("static_pod.sh"),
+            "find_manifests\n"
+        )
     }
 
     fn read(&self, _host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
@@ -138,6 +143,7 @@ fn read_state(seen: &mut ServiceSeen, records: &Frame, live: bool) {
     seen.invocation = running.as_ref().map(|process| process.trim().replace(' ', "-"));
     seen.main_pid = running.and_then(|process| process.split(' ').next()?.parse().ok());
     read_run(seen, records);
+    seen.kubelet_reason = records.text("kubelet_error").and_then(|line| super::kubelet::reason(&line));
     seen.fenced = records.text("fence").is_some() && !live;
 }
 

@@ -14,21 +14,9 @@ at_boot=$root/manifest-at-boot
 boot_unit=/etc/systemd/system/etcdops-manifest.service
 boot_wish=/etc/systemd/system/kubelet.service.wants/etcdops-manifest.service
 defines='^[[:space:]]*-[[:space:]]+["'\'']?(/[^"'\'' ]*/)?etcd["'\'']?([[:space:]]+#.*)?[[:space:]]*$|command"?:[[:space:]]*\[[[:space:]]*["'\'']?(/[^"'\'', ]*/)?etcd["'\'', ]|^[[:space:]]*"(/[^"]*/)?etcd",?[[:space:]]*$'
-kubelet_flag() { tr '\0' '\n' <"/proc/$kubelet/cmdline" | sed -n "/^--*$1\$/ { n; p; }; s/^--*$1=//p" | tail -n 1; }
 # Finds the manifests with etcd. $in: those in kubelet's folder, $out: those that were moved away.
 find_manifests() {
-  manifests= kubelet_config=
-  # Its flags decide which manifests root reads and moves.
-  kubelet=
-  for candidate in $(pids_named kubelet); do
-    [ -n "$kubelet" ] || [ "$(process_uid "$candidate")" != 0 ] || kubelet=$candidate
-  done
-  if [ -n "$kubelet" ]; then manifests=$(kubelet_flag pod-manifest-path) kubelet_config=$(kubelet_flag config); fi
-  [ -n "$manifests" ] || manifests=$(sed -n 's/^ *"\{0,1\}staticPodPath"\{0,1\}: *["'\'']\{0,1\}\([^"'\''#, ]*\).*/\1/p' "${kubelet_config:-/var/lib/kubelet/config.yaml}" 2>/dev/null | tail -n 1)
-  manifests=${manifests:-/etc/kubernetes/manifests} manifests=${manifests%/}
-  aside=$manifests.etcdops
-  # $aside must be on the same file system, so that moving a manifest is a rename and never leaves half a file.
-  [ "$(stat -c '%d %m' -- "$manifests" 2>/dev/null)" = "$(stat -c '%d %m' -- "${manifests%/*}/" 2>/dev/null)" ] || aside=$manifests/.etcdops
+  find_kubelet
   in=$(grep -slE "$defines" -- "$manifests"/*)
   out=$(grep -slE "$defines" -- "$aside"/*)
   link= next=
@@ -100,6 +88,8 @@ put_in() {
   take_changes
   # Waits until kubelet has removed the folder of the last pod, which takes a second or two. Otherwise the next pod starts up to 12 s later.
   n=0
+  # The start restarts kubelet then, so there is nothing to wait for.
+  ! plane_is_stopped || n=50
   for old in $(ls -d /var/log/pods/*_"${pod:-etcd}"-* 2>/dev/null); do
     while [ $n -lt 50 ] && [ -d "/var/lib/kubelet/pods/${old##*_}" ]; do n=$((n + 1)); sleep 0.1; done
   done
@@ -144,10 +134,41 @@ is_down() {
   [ -z "$pid" ] || return 1
   [ -z "$data_of_pod" ] || [ ! -f "$data_of_pod/member/snap/db" ] || flock -n -s "$data_of_pod/member/snap/db" true
 }
+plane_is_stopped() { [ -d "$aside/control-plane" ]; }
+is_stopping() {
+  ! is_down || return 0
+  newest=$(ls -t /var/log/pods/*_"${pod:-etcd}"-*/*/*.log 2>/dev/null | head -n 1)
+  tail -n 100 -- "$newest" 2>/dev/null | grep -qE 'received (terminated )?signal'
+}
+# kubelet stops no pod before it has reached an API server, nor while it waits for one. Without the restart, it might start etcd again.
+signal_etcd() {
+  [ -n "$pid" ] && in_static_pod "$pid" || return 0
+  signaled=$pid
+  restart_kubelet
+  kill -s TERM "$signaled" 2>/dev/null
+}
+# A new log counts too, because etcd may have exited at once.
+has_started() {
+  find_etcd
+  [ -n "$pid" ] || [ -n "$(find /var/log/pods/*_"${pod:-etcd}"-* -name '*.log' -newermt "@$1" 2>/dev/null)" ]
+}
+# The API server crashes while etcd is down, so it probably is in a back-off of up to 5 minutes.
+api_server_is_down() { manifests_of kube-apiserver "$manifests"/* >/dev/null && ! pod_runs kube-apiserver; }
+# Starts etcd. kubelet is restarted if its back-off or a request to the API server delays the pod.
+start_pod() {
+  since=$(date +%s.%N)
+  put_in
+  find_etcd
+  [ -z "$pid" ] || return 0
+  if plane_is_stopped || api_server_is_down || ! within 5 has_started "$since"; then restart_kubelet; fi
+}
 # Kubelet gives etcd 30 s to end.
 wait_down() {
-  latest=$(($(date +%s) + 60))
+  latest=$(($(date +%s) + 60)) signaled=
+  if plane_is_stopped; then patience=1; else patience=5; fi
+  within $patience is_stopping || signal_etcd
   until is_down; do
+    [ -z "$signaled" ] || [ "$pid" != "$signaled" ] || [ "$(date +%s)" -lt $((latest - 25)) ] || kill -s KILL "$pid" 2>/dev/null
     [ "$(date +%s)" -lt $latest ] || fail refused "etcd still runs 60 s after its manifest was moved to $out: journalctl -u kubelet"
     sleep 0.1
   done
@@ -160,7 +181,7 @@ op_start() {
   manifest
   [ "$unfence" = no ] || try rm -f "$fence"
   ! fenced || fail refused "etcd is fenced on this host: $fence"
-  put_in
+  start_pod
   disarm_again
 }
 op_stop() {
@@ -173,7 +194,7 @@ op_stop() {
 op_restart() {
   manifest
   ! fenced || fail refused "etcd is fenced on this host: $fence"
-  take_out; wait_down; put_in
+  take_out; wait_down; start_pod
 }
 # A fenced member is not started at boot, because kubelet does not have its manifest.
 op_fence() {
@@ -229,6 +250,7 @@ $(cat -- "$l")"
     s=$(cat "/proc/$pid/stat"); set -- ${s##*) }; put process "$pid ${20}"
   else
     { cat "$last_log" 2>/dev/null; pod_logs; } | awk '!s[$0]++' | cut -d' ' -f2- | log_since_start | pute log
+    [ -z "$in" ] || kubelet_error "${pod:-etcd}" | pute kubelet_error
   fi
 }
 find_program() { :; }

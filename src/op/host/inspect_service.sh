@@ -199,6 +199,8 @@ $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/
   listen=$(cat <&6)
   put listen "$listen"
   start_needs
+  # Only the inspection itself has the functions for kubelet.
+  ! command -v api_server_facts >/dev/null || (api_server_facts)
   traces
   versions "$binary"
   v2_entries

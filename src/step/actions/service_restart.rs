@@ -51,7 +51,7 @@ impl Action for ServiceRestart {
         if !is_between_processes(service) {
             service_start::check_not_ended(site, seen, service, before)?;
         }
-        not_yet(format!("unit is {} ({})", service.active, service.sub))
+        not_yet(service.pod_state().unwrap_or_else(|| format!("unit is {} ({})", service.active, service.sub)))
     }
 
     /// systemd restarts a unit after the call has returned. A second call would stop the new process.

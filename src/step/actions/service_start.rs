@@ -68,7 +68,7 @@ impl Action for ServiceStart {
             return Ok(json!({ "invocation": service.invocation }));
         }
         check_not_ended(site, seen, service, before)?;
-        not_yet(format!("unit is {}", service.active))
+        not_yet(service.pod_state().unwrap_or_else(|| format!("unit is {}", service.active)))
     }
 
     fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 pub(super) use self::needs::new_flags;
 use super::frame::Frame;
-use crate::cluster::host::Host;
+use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::version::Version;
 use crate::host::service::{self, ServiceSeen, Traces, leases, titled};
 use crate::host::settings::{self, ConfigSeen, Doubt};
@@ -38,6 +38,10 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
     service.overrides = overrides.collect();
     (service.leases, service.leases_given_up) = leases(frame);
     service.starts_again = frame.yes("starts_again");
+    // k3s and rke2 start and stop their control plane themselves.
+    if let Some(urls) = frame.filled("api_server_endpoints").filter(|_| service.kind != ServiceKind::K3s) {
+        service.api_server_endpoints = urls.split(',').map(str::to_owned).collect();
+    }
     service.traces = Traces {
         kubeadm: frame.yes("kubeadm"),
         usual_data: frame.yes("usual_data"),

@@ -15,7 +15,7 @@ use super::wire::{Exchange, ExchangeError, Flow, Sudo};
 use super::{HostCall, Values, inspect, lease, local, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
-use crate::host::service::{ServiceSeen, manager, signs};
+use crate::host::service::{ServiceSeen, kubelet, manager, signs};
 use crate::host::settings::ConfigSeen;
 use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::check_flags::EtcdBinary;
@@ -211,7 +211,7 @@ impl HostCall<'_> {
     ) -> Result<ServiceSeen, CallError> {
         let host = &self.state.host;
         let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
-        let functions = [manager(host).script(), FILE, inspect_service::FUNCTIONS];
+        let functions = [kubelet::FUNCTIONS, manager(host).script(), FILE, inspect_service::FUNCTIONS];
         let mut peer_links = Vec::new();
         loop {
             let known = lock(&self.state.programs).clone();

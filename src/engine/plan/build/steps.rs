@@ -6,7 +6,7 @@ use crate::engine::plan::bind::{self, Scope};
 use crate::engine::plan::types::HoldRole;
 use crate::engine::registry;
 use crate::engine::runbook::scope::plain;
-use crate::engine::runbook::types::{Keyed, Runbook, Step, Unreachable};
+use crate::engine::runbook::types::{Allow, Keyed, Runbook, Step, Unreachable};
 use crate::step::{Action, Named};
 
 use super::Builder;
@@ -92,13 +92,34 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    /// Plans the include, action or group of a step that applies.
+    /// Plans a step that applies, with its holds.
     fn body(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
+        let inside = |builder: &mut Self, scope: &mut Scope<'a>| builder.with_also(step, path, hosts, scope);
+        match &step.hold {
+            Some(hold) => self.holding((hold, step.allow.as_slice()), path, hosts, scope, inside),
+            None => inside(self, scope),
+        }
+    }
+
+    /// Plans the work of a step inside its `also` hold. The paths of inner steps do not depend on that hold.
+    fn with_also(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
+        let inside = |builder: &mut Self, scope: &mut Scope<'a>| builder.work(step, path, hosts, scope);
+        let Some(also) = &step.also else { return inside(self, scope) };
+        let held = self.known_hosts(&bind::names(scope.value(&also.hosts)?)?)?;
+        if held.is_empty() {
+            return inside(self, scope);
+        }
+        self.holding((&also.hold, &[][..]), &format!("{path}/also"), &held, scope, inside)
+    }
+
+    /// Plans the include, action or group of a step.
+    fn work(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
         if let Some(name) = &step.include {
             return self.include(name, step, path, hosts, scope);
         }
         let Some(action) = &step.action else {
-            return self.group(step, path, hosts, scope);
+            self.walk(&step.steps, path, hosts, scope);
+            return Ok(());
         };
         if step.is_declaration() {
             return self.declare(action, hosts, scope);
@@ -131,12 +152,16 @@ impl<'a> Builder<'a> {
         value.as_bool().ok_or_else(|| format!("`{when}` is neither true nor false"))
     }
 
-    fn group(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
-        let Some(hold) = &step.hold else {
-            self.walk(&step.steps, path, hosts, scope);
-            return Ok(());
-        };
-        let take = Step { id: "hold".to_owned(), allow: step.allow.clone(), ..Step::default() };
+    /// Plans `inside` between the steps that take this hold and give it back.
+    fn holding(
+        &mut self,
+        (hold, allow): (&Keyed, &[Allow]),
+        path: &str,
+        hosts: &[String],
+        scope: &mut Scope<'a>,
+        inside: impl FnOnce(&mut Self, &mut Scope<'a>) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let take = Step { id: "hold".to_owned(), allow: allow.to_vec(), ..Step::default() };
         let places = self.places_to_hold(hold, path, hosts, scope)?;
         let taken_at = self.steps.len();
         if !places.is_empty() {
@@ -146,8 +171,7 @@ impl<'a> Builder<'a> {
         }
         let Some(taken) = self.steps.get_mut(taken_at) else {
             // Nothing is held, but the steps inside are still needed.
-            self.walk(&step.steps, path, hosts, scope);
-            return Ok(());
+            return inside(self, scope);
         };
         let mut releases = Vec::new();
         for call in &taken.calls {
@@ -164,8 +188,9 @@ impl<'a> Builder<'a> {
         let given: Vec<(Option<String>, Named)> = releases.into_iter().map(|(host, _, named)| (host, named)).collect();
         let around = self.held.len();
         self.held.extend(given.iter().cloned());
-        self.walk(&step.steps, path, hosts, scope);
+        let planned = inside(self, scope);
         self.held.truncate(around);
+        planned?;
         let given_at = self.steps.len();
         scope.follow(self.expression_cache());
         self.planned(&Step::default(), &format!("{path}/give-back"), given, scope)?;

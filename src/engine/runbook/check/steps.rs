@@ -50,7 +50,7 @@ impl<'a> Checker<'a> {
 
     fn misplaced(&mut self, step: &Step, pointer: &str) {
         let (what, wrong): (&str, Vec<&str>) = if step.is_declaration() {
-            ("a `plan.*` action", ACTION_ONLY.iter().copied().chain(["hold", "with", "phase"]).collect())
+            ("a `plan.*` action", ACTION_ONLY.iter().copied().chain(["hold", "also", "with", "phase"]).collect())
         } else if step.action.is_some() {
             ("an action", GROUP_ONLY.iter().copied().chain(["with"]).collect())
         } else if step.include.is_some() {
@@ -70,7 +70,7 @@ impl<'a> Checker<'a> {
                 ("hosts", _) => "an included runbook takes its hosts as a parameter",
                 ("phase", _) => "move it to the first step that runs in this phase",
                 ("with", _) => "`with` gives an included runbook its parameters",
-                ("for_each" | "as" | "hold", _) => "put the step into a group: `steps:`",
+                ("for_each" | "as" | "hold" | "also", _) => "put the step into a group: `steps:`",
                 (_, "a group") => "move it to the steps inside the group",
                 _ => "move it to a step that has `do`",
             };
@@ -115,6 +115,12 @@ impl<'a> Checker<'a> {
         }
         if let Some(hold) = &step.hold {
             self.hold(hold, &child(pointer, "hold"), seen);
+        }
+        if let Some(also) = &step.also {
+            let (at, mut there) = (child(pointer, "also"), seen.clone());
+            self.hosts(&also.hosts, &child(&at, "hosts"), &there);
+            there.on_hosts = true;
+            self.hold(&also.hold, &child(&at, "hold"), &there);
         }
         if let Some(action) = &step.action {
             self.action(action, &child(pointer, "do"), seen, Timing::Deferred);

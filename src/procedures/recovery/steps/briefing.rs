@@ -18,8 +18,6 @@ pub(super) const NEXT_STEPS: Output =
 pub(super) const LOSS: Output = Output::text("loss", "The loss and the warnings as one paragraph.");
 pub(super) const AFTERWARDS: Output = Output::text("afterwards", "The loss and the next steps as one paragraph.");
 
-const RESTART_PODS: &str = "crictl stop $(crictl ps -q --name 'kube-(apiserver|controller-manager|scheduler)')";
-
 /// Collects the texts of one recovery. Every statement about its loss comes from one [`Loss`].
 pub(super) struct Briefing<'a> {
     site: &'a Site<'a>,
@@ -120,7 +118,7 @@ impl<'a> Briefing<'a> {
 
     /// These controllers exit when they cannot renew their leases. In static pods, kubelet starts them again.
     pub(super) fn check_controllers(&mut self) {
-        if !self.remains.has_static_pods() {
+        if !self.remains.has_static_pods() && !self.remains.has_control_plane {
             self.next(
                 "Check that kube-controller-manager and kube-scheduler are running. They exit when etcd is down.",
                 "",
@@ -129,8 +127,11 @@ impl<'a> Briefing<'a> {
     }
 
     pub(super) fn restart_clients(&mut self) {
-        if self.remains.has_static_pods() {
-            self.next("On each control plane host, restart the clients that saw later data", RESTART_PODS);
+        if self.remains.has_control_plane {
+            self.next(
+                "Restart other clients that saw later data, such as kubelet on workers and API servers elsewhere.",
+                "",
+            );
         } else {
             self.next("Restart clients that saw later data, such as kube-apiserver.", "");
         }

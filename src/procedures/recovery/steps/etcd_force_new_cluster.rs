@@ -144,7 +144,8 @@ impl Action for EtcdForce {
             return not_yet(format!("etcd runs without {SETTING}"));
         }
         check_not_ended(site, seen, service, before)?;
-        not_yet(format!("unit is {}; its member is not alone in the cluster", service.active))
+        let state = service.pod_state().unwrap_or_else(|| format!("unit is {}", service.active));
+        not_yet(format!("{state}; its member is not alone in the cluster"))
     }
 
     fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {

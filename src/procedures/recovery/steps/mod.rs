@@ -3,6 +3,9 @@
 mod briefing;
 mod builders;
 pub mod cluster_report;
+pub mod control_plane_inspect;
+pub mod control_plane_start;
+pub mod control_plane_stop;
 mod enable_auth;
 pub mod etcd_delete_data;
 pub mod etcd_force_new_cluster;

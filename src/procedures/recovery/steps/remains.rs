@@ -8,6 +8,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::{self, Answered, CopySeen, Observations};
 use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup};
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
+use crate::step::api_server::ApiServer;
 use crate::step::{Site, Undone};
 
 /// The last look at the cluster and its backups. `library`: `None` if it cannot be read.
@@ -50,6 +51,8 @@ pub(super) struct Remains<'a> {
     pub(super) model: Model,
     /// `None`: it cannot be read.
     pub(super) library: Option<&'a Shelf>,
+    /// One of the hosts has an API server that the recovery stops and starts.
+    pub(super) has_control_plane: bool,
 }
 
 impl<'a> Remains<'a> {
@@ -60,7 +63,9 @@ impl<'a> Remains<'a> {
             service: seen.service(name).ok(),
             copy: seen.ask(name, op::ReadCopy),
         });
-        Ok(Self { hosts: hosts.collect(), library: seen.library().ok(), model: seen.cluster()?.model() })
+        let hosts: Vec<_> = hosts.collect();
+        let has_control_plane = hosts.iter().any(|host| ApiServer::on(site.cluster, host.name, seen).is_some());
+        Ok(Self { hosts, has_control_plane, library: seen.library().ok(), model: seen.cluster()?.model() })
     }
 
     pub(super) fn assess(&self, site: &Site<'a>, known: &Remembered) -> Assessment<'a> {

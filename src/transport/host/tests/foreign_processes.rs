@@ -8,7 +8,8 @@ use crate::transport::process;
 
 const CONTAINER: &str = include_str!("../../../host/service/container.sh");
 const K3S: &str = include_str!("../../../host/service/k3s.sh");
-const STATIC_POD: &str = include_str!("../../../host/service/static_pod.sh");
+const STATIC_POD: &str =
+    concat!(include_str!("../../../host/service/kubelet.sh"), include_str!("../../../host/service/static_pod.sh"));
 
 /// `./etcd` and `./kubelet` are copies of bash. `start NAME COMMAND...` runs a command, and sets `$started` to the new process named `NAME`.
 const SETUP: &str = r#"

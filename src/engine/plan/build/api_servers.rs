@@ -1,0 +1,44 @@
+//! Warns about the Kubernetes API servers that a plan interrupts.
+
+use std::collections::BTreeSet;
+
+use super::Builder;
+use crate::base::counted::and_list;
+use crate::engine::plan::types::PlannedCall;
+use crate::procedures::recovery::steps::control_plane_stop;
+use crate::step::api_server::ApiServer;
+
+impl Builder<'_> {
+    pub(super) fn warn_about_api_servers(&mut self) {
+        let stopped = self.hosts_with(|call| call.action.name == control_plane_stop::KIND.name);
+        let now = self.observed.model();
+        let mut interrupted = self.hosts_with(|call| call.takes_member_down);
+        interrupted.retain(|host| {
+            let api = ApiServer::on(self.request.cluster, host, self.known);
+            let serves = now.has_quorum() && now.on_host(host).is_some_and(|member| member.up);
+            serves && !stopped.contains(host) && api.is_some_and(|api| api.uses_only_local_member())
+        });
+        if !stopped.is_empty() {
+            self.warn_once(format!(
+                "The Kubernetes control plane on {} is stopped first. It is started again afterwards, and kubelet is restarted.",
+                and_list(&stopped)
+            ));
+        }
+        match interrupted.as_slice() {
+            [] => {}
+            [host] => self.warn_once(format!(
+                "The API server on {host} is interrupted while etcd is down there, because it uses only the local member."
+            )),
+            hosts => self.warn_once(format!(
+                "The API servers on {} use only their local members. Each is interrupted while its member is down.",
+                and_list(hosts)
+            )),
+        }
+    }
+
+    /// The hosts of the matching calls, sorted by name.
+    fn hosts_with(&self, matches: impl Fn(&PlannedCall) -> bool) -> Vec<String> {
+        let calls = self.steps.iter().flat_map(|step| &step.calls).filter(|call| matches(call));
+        calls.filter_map(|call| call.host.clone()).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+}

@@ -1,0 +1,66 @@
+//! Reads kubelet's log messages about static pods.
+
+use super::ServiceSeen;
+use crate::cluster::host::ServiceKind;
+
+/// The shell functions for kubelet and its static pods.
+pub const FUNCTIONS: &str = include_str!("kubelet.sh");
+
+/// The most characters of a reason.
+const LONGEST: usize = 300;
+
+/// The reason in a line of kubelet's log, such as `CrashLoopBackOff: back-off 5m0s restarting failed container=etcd`.
+pub fn reason(line: &str) -> Option<String> {
+    let (_, message) = line.split_once("] ")?;
+    let (summary, error) = message.split_once(" err=").unwrap_or((message, ""));
+    let plain = |text: &str| text.split(" pod=").next().unwrap_or_default().replace(['\\', '"'], "").trim().to_owned();
+    let (summary, error) = (plain(summary), plain(error));
+    let reason = match error.strip_prefix("failed to StartContainer for ").and_then(|rest| rest.split_once(" with ")) {
+        Some((_, cause)) => cause.to_owned(),
+        None if error.is_empty() => summary,
+        None => format!("{summary}: {error}"),
+    };
+    (!reason.is_empty()).then(|| reason.chars().take(LONGEST).collect())
+}
+
+/// The state of a pod that has a manifest but no process.
+pub fn not_started(what: &str, reason: Option<&str>) -> String {
+    let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
+    format!("kubelet has not started {what} yet{reason}")
+}
+
+impl ServiceSeen {
+    /// The state of a static pod, for a wait. `None`: etcd is not a static pod.
+    pub fn pod_state(&self) -> Option<String> {
+        (self.kind == ServiceKind::StaticPod).then(|| match (self.is_active(), self.main_pid.is_some()) {
+            (true, false) => not_started("etcd", self.kubelet_reason.as_deref()),
+            (true, true) => "etcd is running".to_owned(),
+            (false, true) => "kubelet is stopping etcd".to_owned(),
+            (false, false) => "etcd is stopped".to_owned(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BACK_OFF: &str = r#"E1226 16:55:01.100000     412 pod_workers.go:1324] "Error syncing pod, skipping" err="failed to \"StartContainer\" for \"etcd\" with CrashLoopBackOff: \"back-off 5m0s restarting failed container=etcd pod=etcd-a_kube-system(f0b7)\"" pod="kube-system/etcd-a" podUID="f0b7""#;
+    const MIRROR: &str = r#"E1226 16:33:29.100000     412 mirror_client.go:139] "Failed deleting a mirror pod" err="Timeout: request did not complete" pod="kube-system/etcd-a""#;
+
+    #[test]
+    fn the_reason_is_quoted_without_the_fields_of_the_log() {
+        assert_eq!(reason(BACK_OFF).unwrap(), "CrashLoopBackOff: back-off 5m0s restarting failed container=etcd");
+        assert_eq!(reason(MIRROR).unwrap(), "Failed deleting a mirror pod: Timeout: request did not complete");
+        assert_eq!(reason(""), None);
+    }
+
+    #[test]
+    fn a_wait_for_a_pod_quotes_kubelet() {
+        let unit =
+            ServiceSeen { active: "activating".to_owned(), kubelet_reason: reason(BACK_OFF), ..ServiceSeen::default() };
+        assert_eq!(unit.pod_state(), None);
+        let state = ServiceSeen { kind: ServiceKind::StaticPod, ..unit }.pod_state().unwrap();
+        assert!(state.starts_with("kubelet has not started etcd yet (CrashLoopBackOff"), "{state}");
+    }
+}

@@ -1,0 +1,119 @@
+//! Inspects the static pods of the Kubernetes control plane, and queries the API server's `/readyz` on its host.
+
+use super::script::{CONTROL_PLANE, Script};
+use super::{Op, Query};
+use crate::base::frame::Frame;
+use crate::cluster::host::Host;
+use crate::host::service::kubelet;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct InspectControlPlane {
+    /// Also query `/readyz`.
+    pub readyz: bool,
+}
+
+/// The state of the API server, the controller manager and the scheduler on a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ControlPlaneSeen {
+    /// The run that holds their manifests. It is empty if that run is unknown.
+    pub held_by: Option<String>,
+    /// The run that has started them last since the host booted.
+    pub started_by: Option<String>,
+    /// At least one of their manifests is in kubelet's directory.
+    pub enabled: bool,
+    /// At least one of them has a process.
+    pub running: bool,
+    /// The binaries that have a manifest but no process.
+    pub missing: Vec<String>,
+    /// `None`: it was not queried.
+    pub readiness: Option<Readiness>,
+}
+
+/// The result of `/readyz`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Readiness {
+    Ready,
+    /// With the evidence.
+    NotReady(String),
+    /// Readiness cannot be determined on this host, for this reason.
+    Unverified(&'static str),
+}
+
+impl Op for InspectControlPlane {
+    fn what(&self) -> String {
+        "check the control plane".to_owned()
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        let functions = [CONTROL_PLANE, include_str!("inspect_control_plane.sh")];
+        Ok(Script::new(&functions, "op_inspect_control_plane").flag("readyz", self.readyz))
+    }
+}
+
+impl Query for InspectControlPlane {
+    type Answer = ControlPlaneSeen;
+
+    fn read(records: &Frame) -> Result<ControlPlaneSeen, String> {
+        Ok(ControlPlaneSeen {
+            held_by: records.text("held"),
+            started_by: records.filled("started"),
+            enabled: records.yes("enabled"),
+            running: records.yes("running"),
+            missing: records.all("missing"),
+            readiness: readiness(records),
+        })
+    }
+}
+
+fn readiness(records: &Frame) -> Option<Readiness> {
+    if !records.yes("api_server") {
+        return Some(Readiness::Unverified("kubelet has no manifest of the API server"));
+    }
+    if records.yes("no_client") {
+        return Some(Readiness::Unverified("the host has neither curl nor openssl"));
+    }
+    if let Some(response) = records.text("readyz") {
+        return Some(from_response(&response));
+    }
+    let mut why = kubelet::not_started("the API server", kubelet::reason(&records.text("kubelet_error")?).as_deref());
+    if let Some(line) = records.filled("last_line") {
+        why.push_str(&format!(". Last log line: {}", line.trim()));
+    }
+    Some(Readiness::NotReady(why))
+}
+
+fn from_response(response: &str) -> Readiness {
+    let status = response.strip_prefix("HTTP/").and_then(|rest| rest.split_ascii_whitespace().nth(1));
+    let failed = response.lines().filter_map(|line| line.strip_prefix("[-]")?.split(' ').next());
+    let failed: Vec<&str> = failed.collect();
+    Readiness::NotReady(match (status, failed.as_slice()) {
+        (Some("200"), _) => return Readiness::Ready,
+        (Some("401"), _) => return Readiness::Unverified("the API server accepts none of the host's certificates"),
+        (None, _) => "the API server is running, but does not respond yet".to_owned(),
+        (Some(status), []) => format!("the API server responds to /readyz with status {status}"),
+        (Some(_), [check]) => format!("the API server fails the readiness check {check}"),
+        (Some(_), [check, others @ ..]) => {
+            format!("the API server fails the readiness check {check} and {} more", others.len())
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_status_200_is_ready() {
+        assert_eq!(from_response("HTTP/1.1 200 OK\r\n\r\nok"), Readiness::Ready);
+        assert!(matches!(from_response("HTTP/1.0 401 Unauthorized\r\n\r\n"), Readiness::Unverified(_)));
+        for (response, evidence) in [
+            ("", "does not respond"),
+            ("HTTP/1.1 403 Forbidden\r\n\r\n", "status 403"),
+            ("HTTP/1.1 500 Error\r\n\r\n[+]ping ok\n[-]informer-sync failed: reason withheld\n", "check informer-sync"),
+            ("HTTP/1.1 500 Error\r\n\r\n[-]etcd failed\n[-]etcd-readiness failed\n", "check etcd and 1 more"),
+        ] {
+            let found = from_response(response);
+            assert!(matches!(&found, Readiness::NotReady(why) if why.contains(evidence)), "{found:?}");
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! Starts the static pods of the Kubernetes control plane again, and restarts kubelet to reset their back-off.
+
+use super::script::{CONTROL_PLANE, Script};
+use super::stop_control_plane::HELD;
+use super::{HostPrompt, Op};
+use crate::cluster::host::Host;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct StartControlPlane {
+    /// Also restart pods that are not held, unless this run has started them.
+    pub fresh: bool,
+}
+
+impl Op for StartControlPlane {
+    fn what(&self) -> String {
+        "start the control plane".to_owned()
+    }
+
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        let functions = [CONTROL_PLANE, include_str!("start_control_plane.sh")];
+        Ok(Script::new(&functions, "op_start_control_plane").flag("fresh", self.fresh))
+    }
+
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+        Some(if self.fresh {
+            vec!["kubectl --kubeconfig /etc/kubernetes/admin.conf get --raw /readyz".to_owned()]
+        } else {
+            vec![format!("cd {HELD} && mv -n -- * /etc/kubernetes/manifests/"), "systemctl restart kubelet".to_owned()]
+        })
+    }
+}

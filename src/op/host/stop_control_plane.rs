@@ -1,0 +1,38 @@
+//! Stops the static pods of the Kubernetes control plane, and arms their return.
+
+use super::script::{CONTROL_PLANE, Script};
+use super::{HostPrompt, Op};
+use crate::base::quote::quote;
+use crate::cluster::host::Host;
+
+/// The host starts the pods again after this many minutes without a sign of the run.
+pub const IDLE_MINUTES: u64 = 2;
+
+/// The directory of the held manifests, if kubelet uses its default directory.
+pub(super) const HELD: &str = "/etc/kubernetes/manifests.etcdops/control-plane";
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct StopControlPlane;
+
+impl Op for StopControlPlane {
+    fn what(&self) -> String {
+        "stop the control plane".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let return_script = format!("root={}\n{CONTROL_PLANE}return_unattended \"$1\"\n", quote(&host.state_root()));
+        Ok(Script::new(&[CONTROL_PLANE, include_str!("stop_control_plane.sh")], "op_stop_control_plane")
+            .with("return_script", return_script)
+            .with("idle_minutes", IDLE_MINUTES))
+    }
+
+    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+        Some(vec![
+            format!("mkdir -p {HELD}"),
+            format!(
+                "cd /etc/kubernetes/manifests && mv kube-apiserver.yaml kube-controller-manager.yaml kube-scheduler.yaml {HELD}/"
+            ),
+            "while pgrep -x kube-apiserver; do sleep 1; done".to_owned(),
+        ])
+    }
+}

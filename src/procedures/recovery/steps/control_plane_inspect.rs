@@ -1,0 +1,41 @@
+//! The action `control_plane.inspect`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::op::Observations;
+use crate::step::api_server::ApiServer;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+
+/// Finds the hosts with a Kubernetes API server that is a static pod and uses this cluster. Read-only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ControlPlaneInspect {
+    /// The hosts to check. Unreachable hosts are skipped.
+    #[schemars(extend("x-host" = true))]
+    pub among: Vec<String>,
+    /// List only the API servers that use a member on one of these hosts. Default: any member.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub members: Vec<String>,
+}
+
+pub const KIND: ActionKind = ActionKind::of::<ControlPlaneInspect>("control_plane.inspect")
+    .gives(&[Output::list("hosts", "The hosts with such an API server.")]);
+
+impl Action for ControlPlaneInspect {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "find the API servers that are static pods".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let reachable = self.among.iter().filter(|host| !site.dead.contains(host) && seen.service(host).is_ok());
+        let found = reachable.filter_map(|host| ApiServer::on(site.cluster, host, seen));
+        let served = found.filter(|api| self.members.is_empty() || api.is_served_by(&self.members));
+        Ok(json!({ "hosts": served.map(|api| api.host).collect::<Vec<_>>() }))
+    }
+}

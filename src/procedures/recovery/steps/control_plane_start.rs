@@ -1,0 +1,90 @@
+//! The action `control_plane.start`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::counted::and_list;
+use crate::base::duration::Span;
+use crate::op::host::inspect_control_plane::{ControlPlaneSeen, Readiness};
+use crate::op::{self, Answered, Call, Observations};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
+
+/// The timeout of a start or stop, which waits for kubelet and for the processes.
+pub const CALL_TIMEOUT: Span = Span::seconds(90);
+
+/// Starts the static pods that `control_plane.stop` has stopped, and restarts kubelet to reset their back-off.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ControlPlaneStart {
+    /// Wait for the API server's `/readyz`. Pods that this run has not started are restarted first, because they may
+    /// have cached older data.
+    pub ready: bool,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStart>("control_plane.start").gives(&[Output::SAYS]);
+
+impl ControlPlaneStart {
+    fn inspect<'s>(&self, site: &Site<'_>, seen: &'s Observations) -> Answered<'s, ControlPlaneSeen> {
+        seen.ask(site.host_name(), op::InspectControlPlane { readyz: self.ready })
+    }
+
+    /// Why a start is needed. A pod that still does not run after one start has another problem than its back-off.
+    fn why_start(&self, site: &Site<'_>, plane: &ControlPlaneSeen, has_tried: bool) -> Option<String> {
+        if plane.held_by.is_some() {
+            return Some("the control plane is stopped".to_owned());
+        }
+        if self.ready && plane.started_by.as_deref() != Some(site.run.as_str()) {
+            return Some("the control plane may have cached older data".to_owned());
+        }
+        (self.ready && !has_tried && !plane.missing.is_empty()).then(|| not_running(plane))
+    }
+
+    fn start(&self, site: &Site<'_>) -> Call {
+        observation::slow_on_host(site, op::StartControlPlane { fresh: self.ready }, CALL_TIMEOUT)
+    }
+}
+
+fn not_running(plane: &ControlPlaneSeen) -> String {
+    format!("kubelet has not started {} yet", and_list(&plane.missing))
+}
+
+impl Action for ControlPlaneStart {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        if self.ready { "wait for the Kubernetes API server" } else { "start the Kubernetes control plane" }.to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let plane = self.inspect(site, seen)?;
+        if let Some(why) = self.why_start(site, plane, before.is_some()) {
+            return not_yet(why);
+        }
+        let says = match plane.readiness.as_ref().filter(|_| self.ready) {
+            Some(Readiness::NotReady(why)) => return not_yet(why.clone()),
+            Some(Readiness::Unverified(why)) => Some(format!("/readyz was not checked, because {why}")),
+            Some(Readiness::Ready) => (!plane.missing.is_empty()).then(|| not_running(plane)),
+            None => None,
+        };
+        Ok(json!({ SAYS: says }))
+    }
+
+    /// The probe tells from this whether a start was tried.
+    fn before(&self, _site: &Site<'_>, _seen: &Observations) -> Value {
+        json!({})
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        self.why_start(site, self.inspect(site, seen).ok()?, false).map(|_| self.start(site))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        vec![self.start(site)]
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+
+    fn ignores_cluster_state(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,45 @@
+//! The action `control_plane.stop`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::control_plane_start::{self, CALL_TIMEOUT};
+use crate::op::{self, Call, Observations};
+use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, Site, not_yet, observation};
+
+/// Stops the static pods of the Kubernetes API server, controller manager and scheduler. The host starts them again at
+/// boot, and if the run has been silent for 2 minutes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ControlPlaneStop {}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStop>("control_plane.stop").held();
+
+impl Action for ControlPlaneStop {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "stop the Kubernetes control plane".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let plane = seen.ask(site.host_name(), op::InspectControlPlane { readyz: false })?;
+        if plane.enabled || plane.held_by.as_deref() != Some(site.run.as_str()) {
+            return not_yet("the control plane is not stopped");
+        }
+        if plane.running {
+            return not_yet("the control plane is still running");
+        }
+        Ok(json!({}))
+    }
+
+    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+        Some(observation::slow_on_host(site, op::StopControlPlane, CALL_TIMEOUT))
+    }
+
+    fn release(&self) -> Option<(ReleaseWhen, Named)> {
+        Some((ReleaseWhen::Always, Named { name: control_plane_start::KIND.name.to_owned(), with: json!({}) }))
+    }
+
+    fn repeatable(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,95 @@
+//! Which members an API server in a static pod uses, according to its `--etcd-servers`.
+
+use crate::cluster::host::{ClusterConfig, Host};
+use crate::cluster::inventory::address::{Address, parse_url};
+use crate::host::service::ServiceSeen;
+use crate::op::{Look, Observations};
+
+/// The port of etcd's client URLs if nothing names another.
+const CLIENT_PORT: u16 = 2379;
+
+/// An API server that stores its data in this cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ApiServer<'a> {
+    /// The host that it runs on.
+    pub host: &'a str,
+    /// For each of its endpoints, the host of that member. `None`: the host is unknown, as behind a load balancer.
+    backends: Vec<Option<&'a str>>,
+}
+
+impl<'a> ApiServer<'a> {
+    /// The API server on this host. `None`: there is none, it uses another etcd cluster, or the host was not inspected.
+    pub fn on(cluster: &'a ClusterConfig, name: &str, seen: &Observations) -> Option<Self> {
+        let service = |host: &Host| seen.peek::<ServiceSeen>(&Look::service(&host.name));
+        let own = cluster.host(name)?;
+        let addresses: Vec<Address> =
+            service(own)?.api_server_endpoints.iter().filter_map(|url| parse_url(url)).collect();
+        let backend = |address: &Address| {
+            let serves = |host: &&Host| {
+                let known = client_addresses(host, service(host));
+                let has_port = known.iter().any(|known| known.port == address.port)
+                    || known.is_empty() && address.port == CLIENT_PORT;
+                let is_named = address.host == host.name || known.iter().any(|known| known.host == address.host);
+                has_port && if address.is_loopback() { host.name == own.name } else { is_named }
+            };
+            cluster.hosts.iter().find(serves).map(|host| host.name.as_str())
+        };
+        let backends: Vec<Option<&str>> = addresses.iter().map(backend).collect();
+        let mut endpoints = cluster.endpoints.iter().filter_map(|url| parse_url(url));
+        let is_listed = endpoints.any(|endpoint| {
+            addresses
+                .iter()
+                .any(|address| !address.is_loopback() && address.host_and_port() == endpoint.host_and_port())
+        });
+        (is_listed || backends.iter().any(Option::is_some)).then_some(Self { host: &own.name, backends })
+    }
+
+    /// Whether it fails while the member on its own host is down.
+    pub fn uses_only_local_member(&self) -> bool {
+        self.backends.iter().all(|backend| *backend == Some(self.host))
+    }
+
+    /// Whether it can work with the members on these hosts.
+    pub fn is_served_by(&self, members: &[String]) -> bool {
+        let is_member = |host: &&str| members.iter().any(|member| member == host);
+        self.backends.iter().flatten().any(is_member) || self.backends.iter().all(Option::is_none)
+    }
+}
+
+/// The addresses at which clients reach etcd on this host.
+fn client_addresses(host: &Host, service: Option<&ServiceSeen>) -> Vec<Address> {
+    let settings = ["listen-client-urls", "advertise-client-urls"].into_iter().filter_map(|key| service?.setting(key));
+    settings.flat_map(|urls| urls.split(',')).chain(host.client_url.as_deref()).filter_map(parse_url).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::op::Observation;
+
+    /// For an API server on `a`: whether it uses only the local member, and whether `b` can serve it.
+    fn judged(endpoints: &str) -> Option<(bool, bool)> {
+        let host = |name: &str| Host { client_url: Some(format!("https://{name}.example:2379")), ..Host::named(name) };
+        let cluster = ClusterConfig {
+            endpoints: vec!["https://balancer:2379".to_owned()],
+            hosts: vec![host("a"), host("b")],
+            ..ClusterConfig::default()
+        };
+        let api_server_endpoints = endpoints.split(',').map(str::to_owned).collect();
+        let service = ServiceSeen { api_server_endpoints, ..ServiceSeen::default() };
+        let seen: Observations = [(Look::service("a"), Observation::Host(service.into()))].into_iter().collect();
+        let found = ApiServer::on(&cluster, "a", &seen)?;
+        Some((found.uses_only_local_member(), found.is_served_by(&["b".to_owned()])))
+    }
+
+    #[test]
+    fn an_api_server_belongs_to_the_cluster_that_its_endpoints_name() {
+        assert_eq!(judged("https://127.0.0.1:2379"), Some((true, false)));
+        assert_eq!(judged("https://a.example:2379"), Some((true, false)));
+        assert_eq!(judged("https://a.example:2379,https://b.example:2379"), Some((false, true)));
+        assert_eq!(judged("https://balancer:2379"), Some((false, true)));
+        assert_eq!(judged("https://127.0.0.1:4001"), None, "another etcd on the same host");
+        assert_eq!(judged("https://elsewhere:2379"), None);
+        assert_eq!(judged(""), None);
+    }
+}
