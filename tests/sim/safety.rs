@@ -7,6 +7,7 @@ mod cases;
 mod cold;
 mod consent;
 mod content;
+mod control_plane;
 pub mod harness;
 mod members;
 mod order;
@@ -165,6 +166,7 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
     sweep.struck_at_every_change();
     sweep.kills();
     sweep.never_resumed();
+    sweep.control_planes_return();
     sweep.ctrl_c();
     sweep.refusals_at_questions();
     sweep.kills_in_the_middle();

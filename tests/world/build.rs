@@ -256,6 +256,7 @@ impl Builder {
                 starts: 0,
             },
             process: None,
+            control_plane: None,
             agent: self.agent,
             frozen: false,
             marker: None,

@@ -35,6 +35,8 @@ impl State {
                     self.later(BOOT, Later::HostReturns(host));
                 }
             }
+            // `change_control_plane` has done these.
+            HostOp::StopControlPlane(_) | HostOp::StartControlPlane(_) => {}
             HostOp::Upgrade(upgrade) => self.upgrade(host, upgrade)?,
             HostOp::Reload(_) => self.hosts[host].unit.stale = false,
             HostOp::DropOverride(op::DropOverride { name }) => {

@@ -84,6 +84,7 @@ impl State {
                 Later::SpaceReturns(host) => self.hosts[host].disk_free = self.hosts[host].disk_total / 2,
                 Later::StartAgain(host) => self.start_again(host),
                 Later::Kubelet(host) => self.kubelet_starts(host),
+                Later::ControlPlaneWatch(host) => self.watch_control_plane(host),
                 Later::SudoReturns(host) => self.hosts[host].sudo = true,
                 Later::OtherLeaves(host) => self.hosts[host].marker = None,
             }

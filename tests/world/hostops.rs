@@ -101,6 +101,7 @@ impl State {
         if !op.is_change() {
             return self.look(host, op);
         }
+        self.change_control_plane(host, op);
         let answer = self.change(host, op);
         // Nothing of the cluster follows from our own bookkeeping, and that is most of what is done on hosts.
         let own = matches!(op, HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_));
@@ -118,6 +119,7 @@ impl State {
                 seen.ground.v2_before_upgrade = None;
                 seen.into()
             }
+            HostOp::InspectControlPlane(op) => self.inspect_control_plane(host, op.readyz).into(),
             HostOp::InspectForUpgrade(_) => self.inspect(host).into(),
             HostOp::InspectWithLinks(op) => self.inspect_with_links(host, op).into(),
             HostOp::CheckFlags(check) => HostAnswer::Ran(self.check_flags(host, check)),

@@ -38,6 +38,7 @@ impl State {
         self.hosts[host].boots += 1;
         self.hosts[host].unit.stale = false;
         self.manifest_at_boot(host);
+        self.control_plane_at_boot(host);
         if self.hosts[host].unit.enabled && self.hosts[host].unit.exists {
             self.start_unit(host);
         }

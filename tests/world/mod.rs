@@ -10,6 +10,7 @@ mod certificates;
 mod change;
 mod clock;
 mod container;
+mod control_plane;
 mod copy;
 mod corruption;
 mod data;

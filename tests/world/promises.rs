@@ -118,6 +118,7 @@ impl World {
         if ending == Ending::Done {
             let again = state.unfenced().into_iter();
             broken.extend(again.map(|host| format!("{host} would start a removed member at its next boot")));
+            broken.extend(state.broken_control_planes());
             if state.clients_stopped {
                 broken.push("the clients are left stopped".to_owned());
             }

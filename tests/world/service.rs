@@ -250,6 +250,7 @@ impl State {
             overrides: target.overrides.clone(),
             leases: self.leases(host),
             starts_again: target.start_again.is_some(),
+            api_server_endpoints: self.api_server_endpoints(host),
             last_log: self.last_lines(host),
             exit_status: if process.is_some() { None } else { target.unit.exit_status },
             at_next_start: settings::changes(settings, &configured),

@@ -129,6 +129,8 @@ pub(super) enum Later {
     OtherLeaves(usize),
     /// Kubelet starts what has ended.
     Kubelet(usize),
+    /// The watchdog of a stopped control plane checks the run.
+    ControlPlaneWatch(usize),
 }
 
 #[derive(Clone, Debug)]
@@ -160,6 +162,7 @@ pub(super) struct SimHost {
     pub(super) defrag_left: BTreeMap<String, u64>,
     pub(super) unit: Unit,
     pub(super) process: Option<Process>,
+    pub(super) control_plane: Option<super::control_plane::ControlPlane>,
     /// There is a configuration management agent, and how to freeze it is configured.
     pub(super) agent: bool,
     pub(super) frozen: bool,

@@ -23,6 +23,8 @@ use serde_json::{Value, json};
 
 use super::harness::Job;
 
+pub use pods::KUBEADM;
+
 const VERSIONS: [Version; 6] = [
     Version::new(3, 3, 25),
     Version::new(3, 4, 23),
@@ -148,6 +150,7 @@ fn ways(name: &str) -> Vec<Way> {
         .unwrap_or_else(|| panic!("nobody has said how to try the runbook {name}"));
     found.extend(leases::ways(name));
     found.extend(pods::ways(name));
+    found.extend(pods::with_control_planes(name));
     found.extend(containers::ways(name));
     found
 }

@@ -80,3 +80,48 @@ pub(super) fn ways(name: &str) -> Vec<Way> {
         _ => Vec::new(),
     }
 }
+
+/// The label of the scenarios in which every host has a control plane.
+pub const KUBEADM: &str = "on kubeadm nodes";
+
+pub(super) fn with_control_planes(name: &str) -> Option<Way> {
+    const NODES: Way = Way { label: KUBEADM, on: |_, version| version == VERSIONS[1], ..POD };
+    Some(match name {
+        "recover-from-backup" => Way {
+            prepare: |world, _| {
+                world.take_backup("2026-11-20-1200-k3f9-take");
+                world.add_control_planes();
+            },
+            ..NODES
+        },
+        "recover-from-survivor" => Way {
+            sizes: &[2],
+            prepare: |world, size| {
+                super::lose(world, 2..=size);
+                world.add_control_planes();
+            },
+            dead: |size| (2..=size).map(host).collect(),
+            ..NODES
+        },
+        "recover-start" => Way {
+            prepare: |world, size| {
+                world.allow_quorum_loss();
+                (1..=size).for_each(|number| world.stop_etcd(&host(number)));
+                world.add_control_planes();
+            },
+            ..NODES
+        },
+        // As with kubespray, etcd is a systemd unit here.
+        "recover-put-back" => Way {
+            sizes: &[1],
+            runs: |world| world,
+            prepare: |world, _| {
+                world.allow_quorum_loss();
+                world.put_data_aside("etcd-1");
+                world.add_control_planes();
+            },
+            ..NODES
+        },
+        _ => return None,
+    })
+}

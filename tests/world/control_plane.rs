@@ -1,0 +1,132 @@
+//! The static pods of a Kubernetes control plane. Each API server uses only the member on its own host, as with kubeadm.
+
+use super::World;
+use super::build::client_url;
+use super::state::{Later, State};
+use etcdops::op::host::inspect_control_plane::{ControlPlaneSeen, Readiness};
+use etcdops::op::host::stop_control_plane::IDLE_MINUTES;
+use etcdops::op::host::{HostOp, Marker};
+
+/// The silence of a run after which a host starts the pods again, in milliseconds.
+const IDLE: u64 = IDLE_MINUTES * 60_000;
+
+#[derive(Clone, Debug)]
+pub(super) struct ControlPlane {
+    pods: Pods,
+    /// The run that has started the pods last since the host booted.
+    started_by: Option<String>,
+    /// The time of the last change or journal record on the host.
+    last_activity: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Pods {
+    Running,
+    /// They have kept running while etcd's data was replaced.
+    Stale,
+    /// They have crashed, and only a restart of kubelet starts them in time.
+    BackingOff,
+    /// This run has moved their manifests.
+    Held(String),
+}
+
+impl State {
+    pub(super) fn api_server_endpoints(&self, host: usize) -> Vec<String> {
+        let target = &self.hosts[host];
+        target.control_plane.iter().map(|_| client_url(&target.name)).collect()
+    }
+
+    pub(super) fn inspect_control_plane(&self, host: usize, readyz: bool) -> ControlPlaneSeen {
+        let Some(plane) = &self.hosts[host].control_plane else { return ControlPlaneSeen::default() };
+        let held_by = if let Pods::Held(run) = &plane.pods { Some(run.clone()) } else { None };
+        let running = matches!(plane.pods, Pods::Running | Pods::Stale);
+        let has_etcd = self.hosts[host].process.as_ref().is_some_and(|process| process.leader.is_some());
+        let readiness = match (running, has_etcd) {
+            (true, true) => Readiness::Ready,
+            (true, false) => Readiness::NotReady("the API server fails the readiness check etcd".to_owned()),
+            (false, _) => Readiness::NotReady("kubelet has not started the API server yet".to_owned()),
+        };
+        ControlPlaneSeen {
+            enabled: held_by.is_none(),
+            held_by,
+            started_by: plane.started_by.clone(),
+            running,
+            missing: (plane.pods == Pods::BackingOff).then(|| "kube-apiserver".to_owned()).into_iter().collect(),
+            readiness: readyz.then_some(readiness),
+        }
+    }
+
+    /// The effect of any change on a host on the control planes.
+    pub(super) fn change_control_plane(&mut self, host: usize, op: &HostOp) {
+        let forces = matches!(op, HostOp::SetOverride(set) if set.name == "force-new-cluster");
+        if forces || matches!(op, HostOp::Swap(_)) {
+            let planes = self.hosts.iter_mut().filter_map(|host| host.control_plane.as_mut());
+            planes.filter(|plane| plane.pods == Pods::Running).for_each(|plane| plane.pods = Pods::Stale);
+        }
+        let (now, target) = (self.now, &mut self.hosts[host]);
+        let Some(plane) = &mut target.control_plane else { return };
+        let run = target.marker.as_ref().map(|Marker { run, .. }| run.to_string());
+        plane.last_activity = now;
+        match op {
+            HostOp::StopControlPlane(_) => {
+                (plane.pods, plane.started_by) = (Pods::Held(run.unwrap_or_default()), None);
+                self.later(IDLE, Later::ControlPlaneWatch(host));
+            }
+            HostOp::StartControlPlane(start) => {
+                if matches!(plane.pods, Pods::Held(_)) || start.fresh && plane.started_by != run {
+                    (plane.pods, plane.started_by) = (Pods::Running, run);
+                } else if start.fresh && plane.pods == Pods::BackingOff {
+                    plane.pods = Pods::Running;
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The host's watchdog.
+    pub(super) fn watch_control_plane(&mut self, host: usize) {
+        let (now, target) = (self.now, &mut self.hosts[host]);
+        let Some(plane) = target.control_plane.as_mut().filter(|plane| matches!(plane.pods, Pods::Held(_))) else {
+            return;
+        };
+        let due = plane.last_activity + IDLE;
+        if due > now {
+            self.later(due - now, Later::ControlPlaneWatch(host));
+        } else if target.up {
+            plane.pods = Pods::Running;
+        }
+    }
+
+    pub(super) fn control_plane_at_boot(&mut self, host: usize) {
+        if let Some(plane) = &mut self.hosts[host].control_plane {
+            (plane.pods, plane.started_by) = (Pods::Running, None);
+        }
+    }
+
+    /// The control planes that are stopped, crash-looping or stale.
+    pub(super) fn broken_control_planes(&self) -> Vec<String> {
+        let broken = self.hosts.iter().filter(|host| host.up).filter_map(|host| {
+            let pods = &host.control_plane.as_ref()?.pods;
+            (*pods != Pods::Running).then(|| format!("the control plane on {} is left {pods:?}", host.name))
+        });
+        broken.collect()
+    }
+}
+
+impl World {
+    /// Every host gets a control plane. It is in kubelet's back-off where etcd is down.
+    pub fn add_control_planes(&self) {
+        for host in &mut self.state().hosts {
+            let pods = if host.process.is_some() { Pods::Running } else { Pods::BackingOff };
+            host.control_plane = Some(ControlPlane { pods, started_by: None, last_activity: 0 });
+        }
+    }
+
+    /// The running hosts on which the manifests of the control plane are moved away.
+    pub fn held_control_planes(&self) -> Vec<String> {
+        let state = self.state();
+        let is_held = |plane: &ControlPlane| matches!(plane.pods, Pods::Held(_));
+        let held = state.hosts.iter().filter(|host| host.up && host.control_plane.as_ref().is_some_and(is_held));
+        held.map(|host| host.name.clone()).collect()
+    }
+}
