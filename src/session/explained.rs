@@ -13,7 +13,7 @@ use crate::session::Context;
 /// The effect of a call on the cluster's data and members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// A restore or a new cluster. The operator has chosen the data.
+    /// A restore, old data that is put back, or a new cluster. The operator has chosen the data.
     ReplacesData,
     /// `force-new-cluster`, which continues this cluster ID with the data of one member.
     KeepsSurvivor {
@@ -36,7 +36,7 @@ impl Effect {
             let text = |key: &str| with.get(key).and_then(Value::as_str).map(str::to_owned);
             match call.action.name.as_str() {
                 "etcd.swap" => Some(Self::ReplacesData),
-                "etcd.restore" if starts => Some(Self::ReplacesData),
+                "etcd.restore" | "file.swap" if starts => Some(Self::ReplacesData),
                 "etcd.configure" if with["state"] == "new" => Some(Self::ReplacesData),
                 "etcd.force_new_cluster" => Some(Self::KeepsSurvivor { cluster: text("cluster").unwrap_or_default() }),
                 "member.remove" => Some(Self::RemovesMember(text("member"))),
