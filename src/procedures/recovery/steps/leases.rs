@@ -59,7 +59,7 @@ impl LeasePlan {
         leased: &Leased,
         revoke: Revoke,
         loss: &Loss,
-        copies: impl Iterator<Item = &'a CopySeen> + Clone,
+        copies: impl Iterator<Item = &'a CopySeen>,
     ) -> Self {
         // If no write is lost, every lock still has its rightful holder.
         if loss.is_nothing() && revoke != Revoke::All {
@@ -70,19 +70,20 @@ impl LeasePlan {
                            or locks, such as Patroni, until their leases have expired.";
             return Self { warnings: vec![warning.to_owned()], ..Self::default() };
         }
-        let mut leases: Vec<u64> = match revoke {
+        let mut ids: Vec<u64> = match revoke {
             Revoke::None => return Self { warnings: warnings(leased, revoke), ..Self::default() },
             Revoke::Locks => leased.locks.iter().map(|lock| lock.lease).collect(),
             Revoke::All => leased.leases.clone(),
         };
-        leases.sort_unstable();
-        leases.dedup();
+        ids.sort_unstable();
+        ids.dedup();
+        let everywhere: Vec<&Patroni> = copies.flat_map(|copy| &copy.leased.patroni).collect();
         let patroni = leased.patroni.iter().map(|cluster| {
-            let everywhere = copies.clone().flat_map(|copy| &copy.leased.patroni);
-            let same = everywhere.filter(|other| other.prefix == cluster.prefix && other.system == cluster.system);
+            let same =
+                everywhere.iter().filter(|other| other.prefix == cluster.prefix && other.system == cluster.system);
             Patroni { optime: same.map(|other| other.optime).fold(cluster.optime, u64::max), ..cluster.clone() }
         });
-        let revocation = Revocation { alarms: leased.alarms.clone(), leases, patroni: patroni.collect() };
+        let revocation = Revocation { alarms: leased.alarms.clone(), leases: ids, patroni: patroni.collect() };
         Self { revocation, warnings: warnings(leased, revoke) }
     }
 

@@ -137,8 +137,8 @@ impl Restoration<'_> {
             briefing.warn(warning);
         }
         self.warnings(&mut briefing);
-        let leases = LeasePlan::new(leased, self.wanted.leases, &loss, self.remains.copies());
-        leases.brief(&mut briefing);
+        let lease_plan = LeasePlan::new(leased, self.wanted.leases, &loss, self.remains.copies());
+        lease_plan.brief(&mut briefing);
         self.next_steps(&mut briefing);
         briefing.add_to(json!({
             "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
@@ -154,7 +154,7 @@ impl Restoration<'_> {
             "initial_cluster": entries.collect::<Vec<_>>().join(","),
             "bump": self.revisions.bump,
             "revision": self.revisions.after,
-            "revoke": leases.revoke(),
+            "revoke": lease_plan.revoke(),
         }))
     }
 

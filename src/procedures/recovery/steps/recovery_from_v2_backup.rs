@@ -76,14 +76,14 @@ impl Action for RecoveryFromV2Backup {
         briefing.replaces_data(backup);
         briefing.unfenced_hosts(recovery_dead::have_quorum(site, &self.known, Some(backup), remains.copies()));
         let leased = leases::of_backup(seen, backup, self.leases)?;
-        let leases = LeasePlan::new(&leased, self.leases, &loss, remains.copies());
-        leases.brief(&mut briefing);
+        let lease_plan = LeasePlan::new(&leased, self.leases, &loss, remains.copies());
+        lease_plan.brief(&mut briefing);
         briefing.next("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");
         briefing.restart_clients();
         briefing.grow_back(&recovered, members.len(), &fenced);
         briefing
             .next("Take a backup that includes the v2 data", format!("etcdops backup --offline {}", quote(&self.host)));
         briefing.old_data(&recovered);
-        Ok(briefing.add_to(json!({ "stopped": stopped, "joiners": joiners, "revoke": leases.revoke() })))
+        Ok(briefing.add_to(json!({ "stopped": stopped, "joiners": joiners, "revoke": lease_plan.revoke() })))
     }
 }
