@@ -121,7 +121,8 @@ fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
         let backup = list["backups"][0]["name"].as_str().unwrap();
 
         locked.control(0, &["put", "/db/demo/status", r#"{"optime":900}"#]);
-        locked.run("restart --yes");
+        // A snapshot makes etcd write its pending changes to the database.
+        locked.run("backup --yes");
         locked.unlocks(&format!("recover --from-backup {backup} --bump-revision --yes"));
         assert_eq!(locked.value("/db/demo/optime/leader"), "900", "{version}: the later position is kept");
 
