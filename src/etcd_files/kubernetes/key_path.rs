@@ -35,9 +35,8 @@ impl<'k> KeyPath<'k> {
             .iter()
             .find_map(|(resource, stored)| Some((*resource, path.strip_prefix(*stored)?.strip_prefix('/')?)));
         let (group, (resource, rest)) = match (irregular, path.split_once('/')?) {
-            (Some(found), _) => (None, found),
             (None, (group, rest)) if group.contains('.') => (Some(group), rest.split_once('/')?),
-            (None, found) => (None, found),
+            (Some(found), _) | (None, found) => (None, found),
         };
         let (namespace, name) = rest.split_once('/').map_or((None, rest), |(namespace, name)| (Some(namespace), name));
         (!name.contains('/')).then_some(Self { group, resource, namespace, name })
