@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_client::{Client, PutOptions, Txn, TxnOp};
+use etcd_client::{Client, ConnectOptions, PutOptions, Txn, TxnOp};
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::{Become, ClusterConfig, Host, ServiceKind, Shell};
 use etcdops::cluster::inventory::ClusterEntry;
@@ -38,23 +38,40 @@ struct State {
     leases: Vec<i64>,
 }
 
+/// Waits until the member serves. On a busy machine, an election can interrupt any request.
 fn state(etcds: &Etcds, index: usize) -> State {
-    wait_until("the member serves", || etcds.etcdctl(index, &["get", "first"]).status.success());
-    Runtime::new().unwrap().block_on(async {
-        let mut client = Client::connect([etcds.url(index)], None).await.unwrap();
-        let hashed = client.hash_kv(0).await.unwrap();
-        let header = hashed.header().unwrap();
-        let listed = client.member_list().await.unwrap();
-        State {
-            cluster_id: header.cluster_id(),
-            member_id: header.member_id(),
-            revision: header.revision().unsigned_abs(),
-            hash: hashed.hash(),
-            members: listed.members().iter().map(|member| (member.id(), member.peer_urls().to_vec())).collect(),
-            users: client.user_list().await.unwrap().users().to_vec(),
-            leases: client.leases().await.unwrap().leases().iter().map(etcd_client::LeaseStatus::id).collect(),
-        }
+    let (runtime, mut found) = (Runtime::new().unwrap(), None);
+    wait_until("the member serves", || {
+        found = runtime.block_on(read_state(&etcds.url(index))).ok();
+        found.is_some()
+    });
+    found.unwrap()
+}
+
+async fn read_state(url: &str) -> Result<State, etcd_client::Error> {
+    let options = ConnectOptions::new().with_timeout(Duration::from_secs(10));
+    let mut client = Client::connect([url], Some(options)).await?;
+    client.get("first", None).await?;
+    let hashed = client.hash_kv(0).await?;
+    let header = hashed.header().unwrap();
+    let listed = client.member_list().await?;
+    Ok(State {
+        cluster_id: header.cluster_id(),
+        member_id: header.member_id(),
+        revision: header.revision().unsigned_abs(),
+        hash: hashed.hash(),
+        members: listed.members().iter().map(|member| (member.id(), member.peer_urls().to_vec())).collect(),
+        users: client.user_list().await?.users().to_vec(),
+        leases: client.leases().await?.leases().iter().map(etcd_client::LeaseStatus::id).collect(),
     })
+}
+
+/// Repeats a change until it succeeds, or until an attempt that timed out has taken effect.
+fn change(etcds: &Etcds, words: &[&str]) {
+    wait_until(&words.join(" "), || {
+        let ended = etcds.etcdctl(0, words);
+        ended.status.success() || String::from_utf8_lossy(&ended.stderr).contains("already exist")
+    });
 }
 
 /// A stopped member and its snapshot, which has a tree of three levels, history, a compaction, a lease and a user.
@@ -69,10 +86,10 @@ fn backed_up(version: &str) -> (Etcds, PathBuf, Keys) {
         }
         let lease = client.lease_grant(3600, None).await.unwrap().id();
         client.put("leased", "1", Some(PutOptions::new().with_lease(lease))).await.unwrap();
-        client.user_add("operator", "password", None).await.unwrap();
         client.compact(4, None).await.unwrap();
         client.delete("key/0", None).await.unwrap();
     });
+    change(&etcds, &["user", "add", "operator:password"]);
     let (known, saved) = (keys(&etcds.url(0)), etcds.path("saved.db"));
     etcds.control(0, &["snapshot", "save", saved.to_str().unwrap()]);
     etcds.kill(0);
@@ -162,16 +179,17 @@ fn compare(version: &str) {
     assert!(String::from_utf8_lossy(&old.stderr).contains("has been compacted"), "{version}: {old:?}");
     assert_eq!(raised, State { revision: plain.revision + BUMP, hash: raised.hash, ..plain }, "{version}");
 
-    etcds.control(1, &["put", "later", "1"]);
+    change(&etcds, &["put", "later", "1"]);
     for index in 0..2 {
         etcds.kill(index);
         etcds.start_again(index);
     }
     let restarted = state(&etcds, 0);
-    assert_eq!((restarted.revision, &restarted.members), (raised.revision + 1, &raised.members), "{version}");
+    assert!(restarted.revision > raised.revision, "{version}");
+    assert_eq!(restarted.members, raised.members, "{version}");
 
     let added = etcds.prepare("e3");
-    etcds.control(0, &["member", "add", "e3", "--peer-urls", &etcds.peer_url(added)]);
+    change(&etcds, &["member", "add", "e3", "--peer-urls", &etcds.peer_url(added)]);
     etcds.start_again(added);
     let joined = state(&etcds, added);
     assert_eq!(joined.members.len(), 3, "{version}");
@@ -190,8 +208,12 @@ fn every_version_serves_the_same_as_after_a_restore_with_its_own_tool() {
     assert!(versions.len() >= 5, "{versions:?}");
     // Most of the time is spent waiting for elections.
     std::thread::scope(|scope| {
-        for version in &versions {
-            scope.spawn(|| compare(version));
+        for some in versions.chunks(3) {
+            scope.spawn(move || {
+                for version in some {
+                    compare(version);
+                }
+            });
         }
     });
 }
