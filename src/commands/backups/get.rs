@@ -145,7 +145,7 @@ impl Entry<'_> {
     }
 
     fn restore_hint(&self) -> String {
-        format!("restore it, then read it with kubectl: {}", self.command("restore-keys"))
+        format!("restore it into the live cluster: {}", self.command("restore-keys"))
     }
 
     /// Shows the value on a terminal.
