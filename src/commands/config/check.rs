@@ -228,10 +228,9 @@ fn missing_etcd(host: &Host, seen: &ServiceSeen, is_new: bool) -> String {
             format!("{unnamed}. If the host was rebuilt: etcdops remove-member {name}")
         }
         Some(absence @ (Absence::Reset | Absence::ManifestMissing)) => {
-            // A hint must not name this command itself.
             let hint = for_member(&absence.hint(), name, name);
-            let lines = hint.lines().filter(|line| line.commands().all(|command| command.name() != "config check"));
-            let lines: Vec<String> = lines.map(|line| line.to_string()).collect();
+            let lines: Vec<String> =
+                hint.lines().map(|line| line.to_string().trim_end_matches(['.', ' ']).to_owned()).collect();
             format!("{}; {}", absence.text(), lines.join(". "))
         }
         _ => unnamed,

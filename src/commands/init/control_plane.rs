@@ -15,7 +15,7 @@ use crate::session::{Context, Failure};
 /// The time limit for the members to present their certificates.
 const BOUND: Span = Span::seconds(3);
 
-/// The draft, the secrets and the members. `None`: this is no control-plane node, or another cluster is meant.
+/// The draft, the secrets and the members. `None`: this is not a control-plane node, or another cluster is meant.
 pub(super) async fn begin(
     context: &Context,
     args: &InitArgs,

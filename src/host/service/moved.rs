@@ -42,8 +42,8 @@ impl ServiceSeen {
 
     /// The change of address that has made one of these comma-separated URLs stale.
     ///
-    /// A router may forward an address that the host lacks. Such an address is in another network. kubeadm never
-    /// sets that up, so a static pod is given the benefit of the doubt only for a public address on a private host.
+    /// An address in another network is not stale, because a router may forward it. kubeadm does not set up such
+    /// forwarding, so for a static pod this applies only if one address is public and the other private.
     pub fn address_change(&self, urls: &str) -> Option<AddressChange> {
         let old = addresses(urls).find(|address| self.has_address(*address) == Some(false))?;
         let is_pod = self.kind == ServiceKind::StaticPod;

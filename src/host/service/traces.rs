@@ -17,6 +17,8 @@ pub struct Traces {
     pub kubeadm: bool,
     /// There is a member's data in `/var/lib/etcd`.
     pub usual_data: bool,
+    /// The client certificate that the API server's manifest names.
+    pub api_server_certificate: Option<String>,
     /// On a Kubernetes node, the certificate files next to those of etcd and kubeadm, by path.
     pub certificates: BTreeMap<String, PemFile>,
 }
@@ -45,16 +47,18 @@ impl Absence {
     /// The remedy for a member on such a host, with template variables.
     pub fn hint(self) -> Hint {
         let remove = etcdops("remove-member").arg(MEMBER);
-        let other_unit = Hint::when("If the unit has another name", etcdops("config check"));
+        let in_unit = "If etcd runs in a systemd unit, set `service: {unit: NAME}` in the inventory.";
         match self {
-            Self::Reset => Hint::from(remove).line(format!("Then, on {SINGLE_HOST}: kubeadm join --control-plane ...")),
+            Self::Reset => Hint::from(remove)
+                .line(format!("Then, on {SINGLE_HOST}: kubeadm join --control-plane ..."))
+                .line(in_unit),
             Self::ManifestMissing => {
                 Hint::text(format!("On {SINGLE_HOST}, put etcd.yaml back into /etc/kubernetes/manifests."))
-                    .line(Hint::when("If etcd runs in a systemd unit", etcdops("config check")))
+                    .line(in_unit)
             }
             Self::NotInstalled => Hint::when("If the host was rebuilt", remove)
                 .line(format!("Then add {SINGLE_HOST} again with the tool that installed the cluster."))
-                .line(other_unit),
+                .line(Hint::when("If the unit has another name", etcdops("config check"))),
         }
     }
 }
@@ -65,6 +69,8 @@ pub struct ClientCertificate<'a> {
     pub path: &'a str,
     pub certificate: Certificate,
     pub file: &'a PemFile,
+    /// The API server uses it. The others may be unused.
+    pub is_of_api_server: bool,
 }
 
 impl ServiceSeen {
@@ -95,7 +101,9 @@ impl ServiceSeen {
         let issued = others.filter_map(|(path, file)| {
             let certificate = Certificate::first(&file.certificates).filter(|first| !first.authority)?;
             let is_issued = authorities.iter().any(|authority| chains_to(&file.certificates, authority, &[]));
-            is_issued.then_some(ClientCertificate { path, certificate, file })
+            let named = self.traces.api_server_certificate.as_ref();
+            let is_of_api_server = named.map_or(path.ends_with("/apiserver-etcd-client.crt"), |named| named == path);
+            is_issued.then_some(ClientCertificate { path, certificate, file, is_of_api_server })
         });
         issued.collect()
     }

@@ -8,7 +8,10 @@ traces() {
   each_line add_pki_dirs "$needs"
   [ -n "$pki_dirs" ] || return 0
   each_line add_certificates_in "$pki_dirs"
-  each_line add_certificate "$(sed -n 's|^[^#]*--etcd-certfile=\(/[^ "'\'',]*\).*|\1|p' /etc/kubernetes/manifests*/kube-apiserver.y*ml 2>/dev/null)"
+  f=$(sed -n 's|^[^#]*--etcd-certfile=\(/[^ "'\'',]*\).*|\1|p' /etc/kubernetes/manifests*/kube-apiserver.y*ml 2>/dev/null)
+  f=${f%%"$nl"*}
+  put api_server_certificate "$f"
+  add_certificate "$f"
   [ -z "$nearby" ] || put nearby_pem "$(nearby_pem)"
 }
 # On a Kubernetes node, adds the directories that may have client certificates. $1 is a need of etcd.

@@ -77,7 +77,7 @@ mod tests {
 
     fn problems(service: ServiceSeen, client: &str, peer: &str) -> Vec<(Code, String)> {
         let (client_urls, peer_urls) = (vec![format!("https://{client}:2379")], vec![format!("https://{peer}:2380")]);
-        let member = Some(Member { client_urls, peer_urls, ..sample::member(1) });
+        let member = Some(Member { peer_urls, client_urls, ..sample::member(1) });
         let seen =
             MemberSeen { member, host: Some("cp".to_owned()), standing: Standing::Healthy, ..MemberSeen::default() };
         let observed = Observed { members: vec![seen], ..Observed::default() };

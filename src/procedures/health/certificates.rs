@@ -83,28 +83,24 @@ impl Peer<'_> {
         Timestamp::from_second(i64::try_from(now).ok()?).ok()
     }
 
-    /// The certificates for clients on the host that have expired, or else those that expire soon.
+    /// The client certificate on the host that expires first. The API server's comes before the others, which may be unused.
     fn of_clients(&self) -> Option<Problem> {
-        let (now, found) = (self.now()?, self.service.client_certificates());
-        let first = found.iter().map(|one| one.certificate.not_after).min()?;
-        let has_expired = first < now;
-        let latest = if has_expired { now } else { now.checked_add(SOON).ok()? };
-        let paths: Vec<&str> =
-            found.iter().filter(|one| one.certificate.not_after < latest).map(|one| one.path).collect();
-        let (host, at) = (self.host, rfc3339(first));
-        let (what, expire) = match paths.as_slice() {
-            [] => return None,
-            [path] => (format!("certificate {path}"), "expires"),
-            paths => (format!("certificates {}", and_list(paths)), "expire"),
-        };
+        let (now, host) = (self.now()?, self.host);
+        let mut found = self.service.client_certificates();
+        found.retain(|one| one.certificate.not_after.duration_since(now) <= SOON);
+        let first = found.iter().min_by_key(|one| (!one.is_of_api_server, one.certificate.not_after))?;
+        let (path, end) = (first.path, first.certificate.not_after);
+        let text = |verb: &str| format!("The client certificate {path} on {host} {verb} at {}.", rfc3339(end));
         let hint = Hint::from(etcdops("certs renew").arg(host))
             .line("For the other Kubernetes certificates, run on the node: kubeadm certs check-expiration");
-        Some(if has_expired {
-            let text =
-                format!("The client {what} on {host} expired at {at}. etcd rejects new connections of that client.");
-            critical(Code::ClientCertificateExpired, text, hint)
-        } else {
-            warning(Code::CertificateExpiring, format!("The client {what} on {host} {expire} at {at}."), hint)
+        Some(match (end < now, first.is_of_api_server) {
+            (true, true) => critical(
+                Code::ClientCertificateExpired,
+                text("expired") + " The API server cannot connect to etcd.",
+                hint,
+            ),
+            (true, false) => warning(Code::ClientCertificateExpired, text("expired"), hint),
+            (false, _) => warning(Code::CertificateExpiring, text("expires"), hint),
         })
     }
 
@@ -178,6 +174,7 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Member;
     use crate::findings::Report;
+    use crate::findings::problem::Severity;
     use crate::host::settings::next_start::needs::PemFile;
     use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
     use crate::observe::sample;
@@ -229,6 +226,10 @@ mod tests {
             service.traces.certificates = nearby.map(|(path, pem)| (path.to_owned(), file(pem))).into();
             let problem = Peer { host: "cp", service: &service, seen: &MemberSeen::default() }.of_clients()?;
             assert!(problem.text.contains("certificate /apiserver-etcd-client.crt on cp"), "{}", problem.text);
+            assert_eq!(problem.severity == Severity::Critical, problem.code == Code::ClientCertificateExpired);
+            service.traces.api_server_certificate = Some("/another.crt".to_owned());
+            let unused = Peer { host: "cp", service: &service, seen: &MemberSeen::default() }.of_clients()?;
+            assert_eq!(unused.severity, Severity::Warning);
             Some(problem.code)
         };
         assert_eq!(found((2030, 1)), Some(Code::ClientCertificateExpired));

@@ -4,7 +4,7 @@ use super::alert::Alert;
 use super::verdict::{ClusterVerdict, Health};
 use crate::cluster::observed::{Observed, Standing};
 
-use crate::findings::problem::Code;
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Check, CheckResult, Effect, Gap, Outcome};
 use crate::op::comparison::{place_of, votes};
 
@@ -40,7 +40,9 @@ pub(super) fn apply(health: &mut Health, observed: &Observed) {
         health.verdict = ClusterVerdict::Degraded;
     }
     // etcd serves, but the API server cannot connect to it.
-    if health.has(Code::ClientCertificateExpired) && health.verdict == ClusterVerdict::Healthy {
+    let locks_out =
+        |problem: &Problem| (problem.code, problem.severity) == (Code::ClientCertificateExpired, Severity::Critical);
+    if health.report.problems().any(locks_out) && health.verdict == ClusterVerdict::Healthy {
         health.verdict = ClusterVerdict::Degraded;
         health.alert.get_or_insert(Alert::ClientCertificateExpired);
     }

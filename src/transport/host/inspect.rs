@@ -45,6 +45,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
     service.traces = Traces {
         kubeadm: frame.yes("kubeadm"),
         usual_data: frame.yes("usual_data"),
+        api_server_certificate: frame.filled("api_server_certificate"),
         certificates: needs::pem_files(&frame.text("nearby_pem").unwrap_or_default()),
     };
     service

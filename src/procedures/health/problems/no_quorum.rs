@@ -68,7 +68,7 @@ pub(super) fn no_quorum(
         first.push(etcdops("certs renew").args(expired).into());
     }
     if first.is_empty() {
-        // A service that restarts in vain counts as active, so it is not among the stopped ones.
+        // A service in a crash loop counts as active, so it is not among the stopped ones.
         let has_moved = evidence.services.values().flatten().any(|service| service.lost_listen_address().is_some());
         let repair = only.filter(|group| has_moved && group.reason() == Some(Reason::CannotStart));
         first.push(repair.map_or_else(|| recover(evidence, quorum), |group| group.hint()));

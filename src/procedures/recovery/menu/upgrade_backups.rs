@@ -50,7 +50,8 @@ impl Findings {
                 standing: BackupStanding::Other,
             },
             v2: false,
-            doubt: foreign.map(|id| format!("{} is of cluster {id}, which is no known predecessor", backup.path)),
+            doubt: foreign
+                .map(|id| format!("{} belongs to cluster {id}, which is not a known predecessor", backup.path)),
             fell: None,
             lacks: None,
             members: copy.members.clone(),

@@ -130,7 +130,7 @@ fn an_address_that_the_node_has_lost_is_not_its_endpoint() {
     let world = node("");
     // No machine has this address, which is reserved for documentation.
     world.write(MANIFEST, &manifest_text(&world, "192.0.2.1"));
-    assert_eq!(found(&world, &[]).config.endpoints[0], "https://127.0.0.12:2379");
+    assert_eq!(found(&world, &[]).config.endpoints[0], "https://127.0.0.1:2379");
 }
 
 #[test]
