@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::backups;
 use super::backups::keys::{Lines, SelectionArgs, key_parser, readable};
+use crate::base::id::{RunId, RunIdError, resolve};
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::begin;
@@ -105,11 +106,16 @@ fn backup(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<Option<Stor
     Ok(found)
 }
 
+/// `run` may be abbreviated, as for `runs show`.
 fn undo_record(library: &Library, run: &str) -> Result<StoredBackup, Failure> {
     let records = library.undoable();
-    let newest = records.first().map(|record| record.manifest.name.clone());
-    records.into_iter().find(|record| record.manifest.name == run).ok_or_else(|| {
-        let hint = newest.map_or_else(
+    let runs: Vec<RunId> = records.iter().filter_map(|record| record.manifest.name.parse().ok()).collect();
+    let name = match resolve(run, &runs) {
+        Err(error @ RunIdError::Ambiguous { .. }) => return Err(Failure::of(Exit::Usage, &error)),
+        resolved => resolved.ok().map(RunId::as_str),
+    };
+    records.into_iter().find(|record| Some(record.manifest.name.as_str()) == name).ok_or_else(|| {
+        let hint = runs.first().map_or_else(
             || "list the runs: etcdops runs list".to_owned(),
             |newest| format!("to undo the latest run: etcdops restore-keys --undo {newest}"),
         );

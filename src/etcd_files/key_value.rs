@@ -99,7 +99,7 @@ fn number_field(message: &mut Vec<u8>, tag: u8, number: u64) {
     }
 }
 
-fn varint(message: &mut Vec<u8>, mut number: u64) {
+pub(super) fn varint(message: &mut Vec<u8>, mut number: u64) {
     while number > 0x7f {
         message.push(number.to_le_bytes()[0] | 0x80);
         number >>= 7;

@@ -3,6 +3,7 @@
 use serde_json::Value as Json;
 
 use super::object::{ClaimReference, MAGIC, Object};
+use crate::etcd_files::key_value::varint as push_varint;
 use crate::etcd_files::proto;
 
 /// The numbers of the fields `raw`, `metadata` and `ownerReferences`, each inside the previous one.
@@ -52,14 +53,6 @@ fn without_field(message: &[u8], path: &[u64]) -> Option<Vec<u8>> {
         }
     }
     Some(kept)
-}
-
-fn push_varint(message: &mut Vec<u8>, mut number: u64) {
-    while number > 0x7f {
-        message.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    message.push(number.to_le_bytes()[0]);
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(super) async fn deleted_again(
     progress: &WrittenKeys,
     member: AskedMember<'_>,
 ) -> Result<DeletedAgain, CallError> {
-    member.watch.line("waits 10s to verify that Kubernetes keeps the objects");
+    member.watch.line("Waiting 10s to verify that Kubernetes keeps the objects");
     tokio::time::sleep(DELAY).await;
     let unwritten: HashSet<u64> = progress.unwritten.iter().copied().collect();
     let mut found = DeletedAgain::default();

@@ -32,9 +32,10 @@ pub(super) async fn find(survey: &Survey, member: AskedMember<'_>) -> Result<Obj
         warnings
             .push("For up to 3 minutes, the API server may assign a restored node port to a new service.".to_owned());
     }
+    let terminating = terminating(survey, member, &mut warnings).await?;
     warnings.extend(erased_volumes(survey, member).await?);
     Ok(ObjectFindings {
-        terminating: terminating(survey, member).await?,
+        terminating,
         terminating_in_backup: survey.terminating.iter().take(MAX_CONFLICTS).cloned().collect(),
         unused_encryption_keys: unused_encryption_keys(survey, member).await?,
         taken_addresses: taken_addresses(survey, member).await?,
@@ -68,16 +69,26 @@ async fn any_live(
     }
 }
 
-async fn terminating(survey: &Survey, member: AskedMember<'_>) -> Result<Vec<String>, CallError> {
-    let mut found = BTreeSet::new();
+async fn terminating(
+    survey: &Survey,
+    member: AskedMember<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<String>, CallError> {
+    let (mut found, mut encrypted) = (BTreeSet::new(), BTreeSet::new());
     let keys: Vec<Vec<u8>> = survey.containers.iter().cloned().collect();
     member
         .read(keys, 0, |key, _, content| {
             if Object::parse(content.value.expose()).is_some_and(|object| object.metadata.deletion_time.is_some()) {
                 found.insert(kubectl_name(&key));
+            } else if Encryption::of(content.value.expose()).is_some() {
+                encrypted.insert(kubectl_name(&key));
             }
         })
         .await?;
+    if !encrypted.is_empty() {
+        let names = some_of(encrypted.into_iter());
+        warnings.push(format!("Encrypted objects may be terminating. Check {names} with kubectl."));
+    }
     Ok(found.into_iter().take(MAX_CONFLICTS).collect())
 }
 

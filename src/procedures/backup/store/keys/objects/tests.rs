@@ -136,8 +136,8 @@ fn a_chain_of_custom_resources_waits_for_the_discovery_of_a_new_crd() {
         encrypted("secrets/n/secret"),
         owned(WIDGETS, &[]),
     ];
-    assert_eq!(sequence(&objects), "widgets.example.com |35| c +b |1| a secret");
-    assert_eq!(sequence(&objects[..4]), "c +b |1| a secret");
+    assert_eq!(sequence(&objects), "widgets.example.com |35| c +b |1| a |1| secret");
+    assert_eq!(sequence(&objects[..4]), "c +b |1| a |1| secret");
 }
 
 #[test]
