@@ -1,10 +1,11 @@
 //! Builds the data directory for a restore that does not use etcd's tools.
 
+use std::fs::File;
 use std::path::Path;
 
 use super::{Library, refused};
-use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::restore::{Restoration, build};
+use crate::etcd_files::source::FileSource;
 use crate::op::host::restore::Build;
 use crate::op::{CallError, Restore};
 use crate::step::restoring::parse_initial_cluster;
@@ -27,7 +28,8 @@ impl Library {
 /// The operation, with the archive that is built from this backup file.
 pub fn with_archive(restore: &Restore, file: &Path) -> Result<Restore, String> {
     let Some(wanted) = restore.build.as_deref() else { return Ok(restore.clone()) };
-    let source = DatabasePart::open(file).map_err(|damage| damage.to_string())?;
+    // The host patches this very file, so a database inside an archive must not be accepted.
+    let source = File::open(file).and_then(FileSource::new).map_err(|error| format!("{}: {error}", file.display()))?;
     let restoration = Restoration {
         members: &parse_initial_cluster(&restore.initial_cluster)?,
         name: &restore.name,

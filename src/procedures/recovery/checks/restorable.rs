@@ -133,7 +133,7 @@ impl Condition for Restorable {
             let hint = if unnamed {
                 format!("{UNIT_HINT}; or leave the host out: --members HOST,…")
             } else if self.build || self.tools_fit(&services, help) {
-                "or leave the host out: --members HOST,…".to_owned()
+                "to restore without a host, name the others: --members HOST,…".to_owned()
             } else {
                 HINT.to_owned()
             };
