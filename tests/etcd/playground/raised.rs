@@ -1,12 +1,13 @@
 //! Recoveries raise the revision of data with keys under `/registry/`, on every version of etcd.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::Value;
 
 use super::{Play, etcd};
 use crate::support::etcd::etcdctl;
+use crate::support::wait_until;
 
 const BILLION: u64 = 1_000_000_000;
 
@@ -60,7 +61,7 @@ impl Cluster {
         };
         let revisions: Vec<u64> = self.urls.iter().map(revision).collect();
         assert_eq!(revisions, [revisions[0]; 3]);
-        self.run("health");
+        wait_until("the cluster is healthy", || self.play.run(&["health"]).code == 0);
         revisions[0]
     }
 
@@ -69,7 +70,7 @@ impl Cluster {
         self.run("backup --yes");
         let list: Value = serde_json::from_str(&self.play.run(&["backups", "list", "-o", "json"]).stdout).unwrap();
         let name = list["backups"][0]["name"].as_str().unwrap();
-        let path = Path::new(list["folder"].as_str().unwrap()).join(name).join("manifest.json");
+        let path = self.play.cli.folder("state").join("etcdops/backups/playground").join(name).join("manifest.json");
         let mut manifest: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         assert_eq!(manifest.as_object_mut().unwrap().remove("clients").unwrap()["kubernetes"], true);
         etcdops::base::files::replace(&path, manifest.to_string().as_bytes()).unwrap();

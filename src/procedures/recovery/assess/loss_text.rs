@@ -52,7 +52,7 @@ impl Loss {
         text.to_owned()
     }
 
-    /// The revisions that an earlier recovery has skipped are no writes, so a difference that may contain them is not shown.
+    /// A count this large probably includes revisions that an earlier recovery skipped, so it is not shown.
     fn lost_revisions(&self) -> String {
         if self.revisions >= LEAST_BUMP {
             return "all later writes".to_owned();

@@ -106,7 +106,7 @@ impl<'a> Briefing<'a> {
         }
     }
 
-    /// What becomes of the caches of Kubernetes when its data goes back in time. `raised`: the new revision.
+    /// Says whether Kubernetes reloads its caches after its data has gone back in time. `raised`: the new revision.
     pub(super) fn kubernetes_caches(&mut self, raised: Option<u64>) {
         self.warn(match raised {
             Some(revision) => {

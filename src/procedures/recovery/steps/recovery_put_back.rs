@@ -147,7 +147,7 @@ impl Action for RecoveryPutBack {
 /// raised separately, so the others must join it. `None`: that could lose an acknowledged write or a member.
 fn first_member<'a>(old: &OldData<'a>) -> Option<(&'a str, &'a SetAsideData, &'a Member)> {
     let all = &old.directories;
-    // Of equally new ones it is the first in the inventory.
+    // On a tie, the first host in the inventory wins.
     let (host, newest) = *all.iter().rev().max_by_key(|(_, data)| data.rank())?;
     let member = newest.members.iter().find(|member| Some(member.id) == newest.member)?;
     // An entry was acknowledged only if a quorum has it.
