@@ -131,7 +131,7 @@ steps:
         phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
         include: parts/prove-members
         with: {hosts: "${{ members }}"}
-  - id: control_plane
+  - id: api_servers
     when: facts.plane.hosts | length > 0
     include: parts/await-control-plane
     with: {hosts: "${{ facts.plane.hosts }}", members: "${{ members }}"}

@@ -19,4 +19,4 @@ steps:
     do: {control_plane.start: {ready: true}}
     within: 3m
     if_stuck: >-
-      etcd is recovered, and only the API server is not ready; to finish without it: etcdops runs abandon ${{ run.id }}
+      etcd is recovered. To finish without the API server: etcdops runs abandon ${{ run.id }}

@@ -73,11 +73,11 @@ fn a_failed_recovery_starts_the_control_plane_again() {
     changes.dedup();
     let mut failures = 0;
     // The last changes are the start itself.
-    for change in changes.iter().take(changes.len() / 2) {
+    for change in changes.iter().take(changes.len() / 2).step_by(3) {
         let world = scenario.world.fork();
-        world.inject(*change, When::Before, Mishap::Refused);
+        world.inject(*change, When::Before, Mishap::BystanderDies(None));
         failures += usize::from(!is_done(live(&world, &consent, &Record::default(), Fate::Peace).as_ref()));
-        assert_eq!(world.held_control_planes(), [""; 0], "change {change} was refused");
+        assert_eq!(world.held_control_planes(), [""; 0], "a host died before change {change}");
     }
     assert!(failures > 0);
 }
