@@ -30,16 +30,21 @@ impl Appendix {
         let records = entries.map(|((of_type, data), index)| (kind::ENTRY, fields(of_type, term, index, data)));
         let mut frames = Vec::new();
         for (kind, data) in records.chain([(kind::STATE, fields(term, vote, commit, Vec::new()))]) {
-            crc = crc::append(crc, &data);
-            let record = Record { kind, crc, data }.encode_to_vec();
-            let padding = record.len().next_multiple_of(8) - record.len();
-            let mark = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
-            frames.extend_from_slice(&(record.len() as u64 | mark).to_le_bytes());
-            frames.extend_from_slice(&record);
-            frames.resize(frames.len() + padding, 0);
+            push_frame(&mut frames, &mut crc, kind, data);
         }
         frames
     }
+}
+
+/// Appends one record, and continues the checksum with its data.
+pub(super) fn push_frame(frames: &mut Vec<u8>, crc: &mut u32, kind: u64, data: Vec<u8>) {
+    *crc = crc::append(*crc, &data);
+    let record = Record { kind, crc: *crc, data }.encode_to_vec();
+    let padding = record.len().next_multiple_of(8) - record.len();
+    let mark = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
+    frames.extend_from_slice(&(record.len() as u64 | mark).to_le_bytes());
+    frames.extend_from_slice(&record);
+    frames.resize(frames.len() + padding, 0);
 }
 
 /// `walpb.Record`. Like etcd, this writes numbers even if they are 0.

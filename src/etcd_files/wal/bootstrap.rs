@@ -2,6 +2,7 @@
 
 use prost::encoding::encode_varint;
 
+use super::append::push_frame;
 use super::message::{ENTRY_CONF_CHANGE, kind};
 
 /// The term in which a restored cluster begins.
@@ -29,20 +30,21 @@ impl Bootstrap<'_> {
 
     /// The segment without its preallocated space.
     pub fn segment(&self) -> Vec<u8> {
-        let mut segment = Segment::default();
-        segment.frame(&Proto::default().number(1, kind::CRC).number(2, 0));
-        segment.record(kind::METADATA, &Proto::default().number(1, self.member).number(2, self.cluster));
-        segment.record(kind::SNAPSHOT, &Proto::default().number(1, 0).number(2, 0));
+        let (mut frames, mut crc) = (Vec::new(), 0);
+        let mut record = |kind: u64, data: Proto| push_frame(&mut frames, &mut crc, kind, data.0);
+        record(kind::CRC, Proto::default());
+        record(kind::METADATA, Proto::default().number(1, self.member).number(2, self.cluster));
+        record(kind::SNAPSHOT, Proto::default().number(1, 0).number(2, 0));
         for (index, (id, json)) in (1..).zip(self.voters) {
             let add_node = Proto::default().number(1, 0).number(2, 0).number(3, *id).bytes(4, json.as_bytes());
             let entry = Proto::default().number(1, ENTRY_CONF_CHANGE).number(2, FIRST_TERM).number(3, index);
-            segment.record(kind::ENTRY, &entry.bytes(4, &add_node.0));
+            record(kind::ENTRY, entry.bytes(4, &add_node.0));
         }
         let vote = self.voters.first().map_or(0, |(id, _)| *id);
-        segment.record(kind::STATE, &Proto::default().number(1, FIRST_TERM).number(2, vote).number(3, self.index()));
+        record(kind::STATE, Proto::default().number(1, FIRST_TERM).number(2, vote).number(3, self.index()));
         let snapshot = Proto::default().number(1, self.index()).number(2, FIRST_TERM);
-        segment.record(kind::SNAPSHOT, &snapshot.bytes(3, &self.conf_state().0));
-        segment.bytes
+        record(kind::SNAPSHOT, snapshot.bytes(3, &self.conf_state().0));
+        frames
     }
 
     /// The `.snap` file with this v2 store.
@@ -73,27 +75,5 @@ impl Proto {
         encode_varint(value.len() as u64, &mut self.0);
         self.0.extend_from_slice(value);
         self
-    }
-}
-
-#[derive(Default)]
-struct Segment {
-    bytes: Vec<u8>,
-    crc: u32,
-}
-
-impl Segment {
-    fn record(&mut self, kind: u64, data: &Proto) {
-        self.crc = crc32c::crc32c_append(self.crc, &data.0);
-        self.frame(&Proto::default().number(1, kind).number(2, self.crc.into()).bytes(3, &data.0));
-    }
-
-    fn frame(&mut self, record: &Proto) {
-        let length = record.0.len();
-        let padding = length.next_multiple_of(8) - length;
-        let marker = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
-        self.bytes.extend((marker | length as u64).to_le_bytes());
-        self.bytes.extend(&record.0);
-        self.bytes.resize(self.bytes.len() + padding, 0);
     }
 }
