@@ -197,13 +197,12 @@ fn etcd_is_not_waited_for() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", silent.local_addr().unwrap());
     cli.write("etcdops.yaml", &format!("clusters: {{silent: {{endpoints: ['{url}']}}}}\n"));
-    let mut tries = (0..5).map(|_| {
+    // A call that waits for etcd is slow each time; a busy machine is not.
+    wait_until("an answer without etcd", || {
         let began = Instant::now();
         assert_eq!(offered(&cli, &["run", "own-say", "--set", "who="]), ["who=127.0.0.1"]);
-        began.elapsed()
+        began.elapsed() < Duration::from_secs(1)
     });
-    // A call that waits for etcd is slow each time; a busy machine is not.
-    assert!(tries.any(|took| took < Duration::from_secs(1)));
 }
 
 /// An earlier look has told them: etcd is not even connected to, be it out of reach or not.
