@@ -36,9 +36,6 @@ impl Op for AppendWal {
 
     fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         let (path, offset) = (quote(&self.end.segment), self.end.offset);
-        Some(vec![format!(
-            "echo {} | base64 -d | dd of={path} seek={offset} oflag=seek_bytes conv=fsync",
-            self.encoded()
-        )])
+        Some(vec![format!("truncate -s {offset} {path}"), format!("echo {} | base64 -d >>{path}", self.encoded())])
     }
 }
