@@ -4,9 +4,10 @@ use std::net::IpAddr;
 
 use super::ServiceSeen;
 use super::signs::SINGLE_HOST;
-use crate::base::hint::Hint;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::inventory::address::parse_url;
+use crate::host::settings::next_start::uses_certificates;
 
 const LISTEN: [&str; 2] = ["listen-peer-urls", "listen-client-urls"];
 const ADVERTISE: [&str; 2] = ["initial-advertise-peer-urls", "advertise-client-urls"];
@@ -66,9 +67,14 @@ impl ServiceSeen {
         files.sort();
         files.dedup();
         let files = if files.is_empty() { "etcd's configuration".to_owned() } else { files.join(" and ") };
-        let new = new.map_or_else(|| "the new address".to_owned(), |new| new.to_string());
-        Hint::text(format!("On {SINGLE_HOST}, replace every {old} in {files} with {new}."))
-            .line(self.kubernetes_address())
+        let named = new.map_or_else(|| "the new address".to_owned(), |new| new.to_string());
+        let mut hint = Hint::text(format!("On {SINGLE_HOST}, replace every {old} in {files} with {named}."));
+        // With a known new address, etcd already serves there.
+        if new.is_none() && uses_certificates(&self.config) {
+            let renew = etcdops("certs renew").arg(SINGLE_HOST);
+            hint = hint.line(Hint::when("Add the new address to etcd's certificates", renew));
+        }
+        hint.line(self.kubernetes_address())
     }
 
     /// The reminder that kubeadm wrote the node's address into other files too. Empty on other hosts.

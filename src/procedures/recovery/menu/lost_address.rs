@@ -18,7 +18,10 @@ pub struct LostAddress {
 impl LostAddress {
     pub(super) fn of((host, service): &(String, ServiceSeen)) -> Option<Self> {
         let address = service.lost_listen_address()?;
-        let advice = for_member(&service.replace_address(address, None), host, host).to_string().replace('\n', " ");
+        let hint = for_member(&service.replace_address(address, None), host, host);
+        let sentences: Vec<String> =
+            hint.lines().map(|line| line.to_string().trim_end_matches('.').to_owned()).collect();
+        let advice = format!("{}.", sentences.join(". "));
         Some(Self { host: host.clone(), address, advice })
     }
 }
