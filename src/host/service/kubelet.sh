@@ -72,5 +72,5 @@ restart_kubelet() {
 kubelet_error() {
   [ -n "$kubelet" ] || return 0
   timeout 3 journalctl -q -b --no-pager -o cat --since -6min -n 2000 "_PID=$kubelet" 2>/dev/null |
-    grep '^E[0-9]' | grep -F "/$1-" | tail -n 1 | cut -c1-2000
+    grep '^E[0-9]' | grep -vF 'No need to create a mirror pod' | grep -F "/$1-" | tail -n 1 | cut -c1-2000
 }

@@ -156,11 +156,14 @@ has_started() {
 api_server_is_down() { manifests_of kube-apiserver "$manifests"/* >/dev/null && ! pod_runs kube-apiserver; }
 # Starts etcd. kubelet is restarted if its back-off or a request to the API server delays the pod.
 start_pod() {
-  since=$(date +%s.%N)
+  since=$(date +%s.%N) patience=5
+  # If the manifest is in place already, an earlier call may have restarted kubelet just now.
+  if [ -z "$in" ] && { plane_is_stopped || api_server_is_down; }; then patience=; fi
   put_in
-  find_etcd
-  [ -z "$pid" ] || return 0
-  if plane_is_stopped || api_server_is_down || ! within 5 has_started "$since"; then restart_kubelet; fi
+  if [ -n "$patience" ] && within "$patience" has_started "$since"; then return 0; fi
+  restart_kubelet
+  within 10 has_started "$since"
+  return 0
 }
 # Kubelet gives etcd 30 s to end.
 wait_down() {

@@ -17,7 +17,7 @@ use etcdops::cluster::model::ModelMember;
 use etcdops::cluster::observed::Remembered;
 use etcdops::engine::event::{CallEnd, Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::engine::plan::request::{Refusal, Request};
-use etcdops::engine::plan::types::Plan;
+use etcdops::engine::plan::types::{Plan, PlannedStep};
 use etcdops::engine::run::begin::{RunContext, begin, go_on, resume};
 use etcdops::engine::run::consent::{Ask, Consent, OperatorAnswer, Question, obtain};
 use etcdops::engine::run::driver::Ending;
@@ -198,7 +198,9 @@ impl Record {
 
 /// The steps before which the plan's model differs from the true state.
 fn lies(world: &World, plan: &Plan, path: &str) -> Vec<String> {
-    let step = plan.steps.iter().find(|step| step.path == path);
+    // The control plane is started without waiting for the members, so the plan claims nothing about them there.
+    let starts_pods = |step: &PlannedStep| step.calls.iter().any(|call| call.action.name == "control_plane.start");
+    let step = plan.steps.iter().find(|step| step.path == path && !starts_pods(step));
     let Some(model) = step.and_then(|step| step.model_before.as_ref()) else {
         return Vec::new();
     };

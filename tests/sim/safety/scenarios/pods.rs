@@ -94,8 +94,10 @@ pub(super) fn with_control_planes(name: &str) -> Option<Way> {
             },
             ..NODES
         },
+        // As with kubespray, etcd is a systemd unit here.
         "recover-from-survivor" => Way {
             sizes: &[2],
+            runs: |world| world,
             prepare: |world, size| {
                 super::lose(world, 2..=size);
                 world.add_control_planes();
@@ -111,10 +113,8 @@ pub(super) fn with_control_planes(name: &str) -> Option<Way> {
             },
             ..NODES
         },
-        // As with kubespray, etcd is a systemd unit here.
         "recover-put-back" => Way {
             sizes: &[1],
-            runs: |world| world,
             prepare: |world, _| {
                 world.allow_quorum_loss();
                 world.put_data_aside("etcd-1");
