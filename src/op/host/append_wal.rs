@@ -1,9 +1,8 @@
 //! Appends records to the WAL of a stopped member.
 
+use super::Op;
 use super::script::Script;
-use super::{HostPrompt, Op};
 use crate::base::frame::encode_base64;
-use crate::base::quote::quote;
 use crate::cluster::host::Host;
 use crate::etcd_files::wal::Appendix;
 use crate::op::copy::WalEnd;
@@ -12,12 +11,6 @@ use crate::op::copy::WalEnd;
 pub struct AppendWal {
     pub end: WalEnd,
     pub appendix: Appendix,
-}
-
-impl AppendWal {
-    fn encoded(&self) -> String {
-        encode_base64(&self.appendix.frames(self.end.crc))
-    }
 }
 
 impl Op for AppendWal {
@@ -31,11 +24,6 @@ impl Op for AppendWal {
     }
 
     fn input(&self) -> Result<Option<String>, String> {
-        Ok(Some(self.encoded()))
-    }
-
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        let (path, offset) = (quote(&self.end.segment), self.end.offset);
-        Some(vec![format!("truncate -s {offset} {path}"), format!("echo {} | base64 -d >>{path}", self.encoded())])
+        Ok(Some(encode_base64(&self.appendix.frames(self.end.crc))))
     }
 }

@@ -130,6 +130,7 @@ fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
         "etcd.compact",
         "config.thaw",
         "etcd.log_level",
+        "etcd.revoke_leases",
         "file.move_aside",
         "keys.restore",
         "leader.move",
