@@ -123,6 +123,9 @@ fn assert_control_plane_works(lab: &Lab, nodes: &[&str], namespace: &str) {
     nothing_is_left(lab, nodes);
     for node in nodes {
         assert_eq!(lab.exec(node, "ls -A /etc/kubernetes/manifests | grep -v kubelet-keep"), MANIFESTS, "{node}");
+        let hold = "ls -d /var/lib/etcdops/control-plane* /etc/systemd/system/etcdops-control-plane.service \
+            /etc/kubernetes/manifests.etcdops/control-plane 2>/dev/null; true";
+        assert_eq!(lab.exec(node, hold), "", "{node}");
     }
     lab.kubectl(NODE, &["create", "namespace", namespace]);
     wait_until("the controller manager creates a service account", || {
