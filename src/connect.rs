@@ -159,7 +159,7 @@ impl RealTransport {
         let op = sendable.as_ref().map_or(op, |(op, _)| op);
         let access = HostAccess { hosts, dialer: &self.dialer, host, bound, watch };
         let call = Box::pin(async {
-            match access.perform(op, tag).await {
+            match Box::pin(access.perform(op, tag)).await {
                 Some(ended) => ended,
                 None => hosts.perform(host, op, tag, bound, watch).await,
             }

@@ -37,7 +37,7 @@ impl HostAccess<'_> {
             HostOp::ServiceRecords(op::ServiceRecords { name }) => {
                 self.service_records(name).await.map(HostAnswer::ServiceRecords)
             }
-            HostOp::MakeCertificates(making) => self.make(making, tag).await.map(|()| HostAnswer::Done),
+            HostOp::MakeCertificates(making) => Box::pin(self.make(making, tag)).await.map(|()| HostAnswer::Done),
             _ => return None,
         })
     }
