@@ -49,4 +49,4 @@ steps:
   - {id: result, when: facts.keys.total > 0, do: {plan.result: {text: "Undid run ${{ of }}"}}}
   - id: redo
     when: facts.keys.total > 0
-    do: {plan.next_step: {text: To restore the keys again, command: "etcdops restore-keys --undo ${{ run.id }}"}}
+    do: {plan.next_step: {text: To revert this undo, command: "etcdops restore-keys --undo ${{ run.id }}"}}

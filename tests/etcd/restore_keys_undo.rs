@@ -35,7 +35,7 @@ fn a_run_without_a_backup_is_undone_and_later_changes_are_kept() {
     let short = undo[2].rsplit('-').next().unwrap();
     let _ = cli.run(["restore-keys", "--undo", short, "--yes"]).code(0).shows(&["Nothing to undo"]);
 
-    let _ = cli.run(suggested(&undone, "To restore the keys again")).code(0);
+    let _ = cli.run(suggested(&undone, "To revert this undo")).code(0);
     assert_eq!(values(), ["1", "1", "later", ""]);
     let _ = cli.run(["restore-keys", "--undo", "../before", "--yes"]).code(3).says(&["no undo record"]);
     assert!(!cli.run(["backups", "list"]).code(0).stdout.contains("restore-keys.undo"));
