@@ -8,7 +8,7 @@ use crate::host::service::kubelet;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectControlPlane {
-    /// Also query `/readyz`.
+    /// Report `missing` and `readiness` instead of `enabled` and `running`.
     pub readyz: bool,
 }
 
@@ -66,7 +66,7 @@ impl Query for InspectControlPlane {
 }
 
 fn readiness(records: &Frame) -> Option<Readiness> {
-    if !records.yes("api_server") {
+    if records.text("api_server")? != "yes" {
         return Some(Readiness::Unverified("kubelet has no manifest of the API server"));
     }
     if records.yes("no_client") {

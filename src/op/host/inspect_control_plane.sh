@@ -24,8 +24,10 @@ report_readyz() {
     return 0
   fi
   response=$(get_readyz '' '')
-  retry_with "$(manifest_flag kubelet-client-certificate "$api_manifest")" "$(manifest_flag kubelet-client-key "$api_manifest")"
-  retry_with /var/lib/kubelet/pki/kubelet-client-current.pem /var/lib/kubelet/pki/kubelet-client-current.pem
+  if is_denied "$response"; then
+    retry_with "$(manifest_flag kubelet-client-certificate "$api_manifest")" "$(manifest_flag kubelet-client-key "$api_manifest")"
+    retry_with /var/lib/kubelet/pki/kubelet-client-current.pem /var/lib/kubelet/pki/kubelet-client-current.pem
+  fi
   printf '%s' "$response" | pute readyz
 }
 report_why_down() {
@@ -36,14 +38,18 @@ report_why_down() {
 op_inspect_control_plane() {
   find_control_plane
   ! plane_is_held || put held "$(head -n 1 "$plane_state" 2>/dev/null)"
-  [ -z "$(plane_manifests)" ] || put enabled yes
-  plane_is_down || put running yes
   put started "$(cat "$plane_started" 2>/dev/null)"
-  for binary in $(plane_missing); do put missing "$binary"; done
+  # A node that starts its control plane is busy, so each mode reports only what its caller needs.
+  if [ "$readyz" != yes ]; then
+    [ -z "$(plane_manifests)" ] || put enabled yes
+    plane_is_down || put running yes
+    return 0
+  fi
+  missing=$(plane_missing)
+  for binary in $missing; do put missing "$binary"; done
   api_manifest=$(manifests_of kube-apiserver "$manifests"/* | head -n 1)
+  put api_server "${api_manifest:+yes}"
   [ -n "$api_manifest" ] || return 0
-  put api_server yes
-  [ "$readyz" = yes ] || return 0
-  if pod_runs kube-apiserver; then report_readyz; else report_why_down; fi
+  case $missing in *kube-apiserver*) report_why_down ;; *) report_readyz ;; esac
   return 0
 }

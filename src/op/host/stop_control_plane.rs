@@ -12,7 +12,10 @@ pub const IDLE_MINUTES: u64 = 2;
 pub(super) const HELD: &str = "/etc/kubernetes/manifests.etcdops/control-plane";
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct StopControlPlane;
+pub struct StopControlPlane {
+    /// The number of earlier stops. A run does not repeat an equal call, but a pod that was being created needs another stop.
+    pub earlier: u32,
+}
 
 impl Op for StopControlPlane {
     fn what(&self) -> String {

@@ -18,7 +18,7 @@ plane_manifests() {
   done
 }
 plane_pids() {
-  for plane_pid in $(pids_named kube-apiserver) $(pids_named kube-controller) $(pids_named kube-scheduler); do
+  for plane_pid in $(pids_named 'kube-\(apiserver\|controller\|scheduler\)'); do
     ! in_static_pod "$plane_pid" || echo "$plane_pid"
   done
 }
@@ -37,8 +37,13 @@ signal_plane() { plane_pids | while read -r target; do kill -s "$1" "$target" 2>
 end_plane() {
   signal_plane TERM
   within 1 plane_is_down && return 0
+  within 10 kill_plane
+}
+# This is repeated, because a container that kubelet was creating starts later.
+kill_plane() {
+  ! plane_is_down || return 0
   signal_plane KILL
-  within 10 plane_is_down
+  plane_is_down
 }
 # Moves the manifests back. A manifest that was written again in the meantime is newer, and stays.
 return_manifests() {

@@ -15,6 +15,9 @@ pub struct ControlPlaneStop {}
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStop>("control_plane.stop").held();
 
+/// How often the stop is repeated if a process appears again.
+const MOST_REPEATS: u32 = 3;
+
 impl Action for ControlPlaneStop {
     fn describe(&self, _site: &Site<'_>) -> String {
         "stop the Kubernetes control plane".to_owned()
@@ -32,7 +35,8 @@ impl Action for ControlPlaneStop {
     }
 
     fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        Some(observation::slow_on_host(site, op::StopControlPlane, CALL_TIMEOUT))
+        let stop = op::StopControlPlane { earlier: site.attempts.min(MOST_REPEATS) };
+        Some(observation::slow_on_host(site, stop, CALL_TIMEOUT))
     }
 
     fn release(&self) -> Option<(ReleaseWhen, Named)> {
