@@ -29,8 +29,7 @@ const MOST_PHASES: usize = 7;
 const WITHOUT_SCREEN: [&str; 1] = ["debug-log-status"];
 
 /// The first scenario of each runbook has a golden file. These have one too.
-const MORE_SCREENS: [(&str, &str, &str); 7] = [
-    ("recover-from-backup", scenarios::KUBEADM, "recover-from-backup-kubeadm"),
+const MORE_SCREENS: [(&str, &str, &str); 6] = [
     ("replace-member", "whose data is lost, on its own host", "replace-member-same-host"),
     ("replace-member", "that is alive, on another host", "replace-member-healthy"),
     ("remove-member", "that is dead", "remove-member-unreachable"),
