@@ -42,11 +42,10 @@ pub fn come_back_through_another_host(lab: &Lab) {
 pub fn come_back_without_any_tool(lab: &Lab) {
     let taken = take(lab, &HOSTS);
     destroyed(lab, &HOSTS);
-    let words = ["recover", "--from-backup", "--yes", "-v"];
-    let done = lab.etcdops(&words);
-    let said = format!("{}{}", done.stdout, done.stderr);
-    assert_eq!(done.code, Some(0), "{said}");
-    assert!(said.contains("restored with etcdops"), "{said}");
+    let planned = lab.etcdops(&["recover", "--from-backup", "--plan", "-v"]).good();
+    let flat = planned.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(flat.contains("etcd-1: etcdops builds its data directory"), "{planned}");
+    recovered(lab);
     is_clean(lab);
     give_back(lab, &taken);
 }
