@@ -10,7 +10,6 @@ use crate::etcd_files::StoredBackup;
 use crate::etcd_files::leased::{KeyList, Leased, Lock, Patroni};
 use crate::etcd_files::revocation::Revocation;
 use crate::op::{CopySeen, Observations};
-use crate::procedures::recovery::assess::Loss;
 use crate::step::{Output, Undone};
 
 pub(super) const REVOKE: Output =
@@ -54,15 +53,15 @@ pub(super) struct LeasePlan {
 }
 
 impl LeasePlan {
-    /// `copies`: the data on all hosts, which may have a later position of a Patroni primary.
+    /// `rewinds`: the data may go back in time. `copies`: the data on all hosts, which may have a later position of a Patroni primary.
     pub(super) fn new<'a>(
         leased: &Leased,
         revoke: Revoke,
-        loss: &Loss,
+        rewinds: bool,
         copies: impl Iterator<Item = &'a CopySeen>,
     ) -> Self {
         // If no write is lost, every lock still has its rightful holder.
-        if loss.is_nothing() && revoke != Revoke::All {
+        if !rewinds && revoke != Revoke::All {
             return Self::default();
         }
         if leased.unread {
@@ -184,14 +183,14 @@ mod tests {
         }
     }
 
-    fn plan(revoke: Revoke, lost: u64, copies: &[CopySeen]) -> LeasePlan {
-        LeasePlan::new(&data(7, 100), revoke, &Loss { revisions: lost, ..Loss::default() }, copies.iter())
+    fn plan(revoke: Revoke, rewinds: bool, copies: &[CopySeen]) -> LeasePlan {
+        LeasePlan::new(&data(7, 100), revoke, rewinds, copies.iter())
     }
 
     #[test]
     fn the_choice_decides_which_leases_are_revoked_and_the_keys_are_always_listed() {
         for (revoke, leases) in [(Revoke::Locks, vec![1]), (Revoke::All, vec![1, 2, 3]), (Revoke::None, vec![])] {
-            let plan = plan(revoke, 1, &[]);
+            let plan = plan(revoke, true, &[]);
             let text = plan.warnings.join(" ");
             assert_eq!(plan.revocation.leases, leases);
             assert_eq!(plan.revoke().is_null(), revoke == Revoke::None);
@@ -201,14 +200,14 @@ mod tests {
 
     #[test]
     fn a_recovery_without_loss_revokes_only_on_request() {
-        let unasked = plan(Revoke::Locks, 0, &[]);
+        let unasked = plan(Revoke::Locks, false, &[]);
         assert!(unasked.revoke().is_null() && unasked.warnings.is_empty());
-        assert_eq!(plan(Revoke::All, 0, &[]).revocation.leases, [1, 2, 3]);
+        assert_eq!(plan(Revoke::All, false, &[]).revocation.leases, [1, 2, 3]);
     }
 
     #[test]
     fn the_latest_position_of_the_same_database_is_kept() {
         let copies = [data(7, 900), data(8, 5000)].map(|leased| CopySeen { leased, ..CopySeen::default() });
-        assert_eq!(plan(Revoke::Locks, 1, &copies).revocation.patroni[0].optime, 900);
+        assert_eq!(plan(Revoke::Locks, true, &copies).revocation.patroni[0].optime, 900);
     }
 }

@@ -137,7 +137,7 @@ impl Restoration<'_> {
             briefing.warn(warning);
         }
         self.warnings(&mut briefing);
-        let lease_plan = LeasePlan::new(leased, self.wanted.leases, &loss, self.remains.copies());
+        let lease_plan = LeasePlan::new(leased, self.wanted.leases, !loss.is_nothing(), self.remains.copies());
         lease_plan.brief(&mut briefing);
         self.next_steps(&mut briefing);
         briefing.add_to(json!({

@@ -148,7 +148,8 @@ impl<'a> Rebuild<'a> {
             .iter()
             .zip(1..)
             .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
-        let leases = LeasePlan::new(&self.copy.leased, self.wanted.leases, &self.loss, self.remains.copies());
+        let leases =
+            LeasePlan::new(&self.copy.leased, self.wanted.leases, !self.loss.is_nothing(), self.remains.copies());
         self.briefing(&leases).add_to(json!({
             "revoke": leases.revoke(),
             "survivor": self.survivor.name,

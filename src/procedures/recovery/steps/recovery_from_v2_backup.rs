@@ -76,7 +76,7 @@ impl Action for RecoveryFromV2Backup {
         briefing.replaces_data(backup);
         briefing.unfenced_hosts(recovery_dead::have_quorum(site, &self.known, Some(backup), remains.copies()));
         let leased = leases::of_backup(seen, backup, self.leases)?;
-        let lease_plan = LeasePlan::new(&leased, self.leases, &loss, remains.copies());
+        let lease_plan = LeasePlan::new(&leased, self.leases, !loss.is_nothing(), remains.copies());
         lease_plan.brief(&mut briefing);
         briefing.next("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");
         briefing.restart_clients();

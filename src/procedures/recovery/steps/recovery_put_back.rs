@@ -96,8 +96,9 @@ impl Action for RecoveryPutBack {
             Some((host, data, _)) => FirstVoters { hosts: vec![host], leased: &data.leased, term: 0 },
             None => FirstVoters::of(old, &copies.read).ok_or_else(|| "no old data was found".to_owned())?,
         };
-        let mut leases =
-            LeasePlan::new(first.leased, self.leases, &old.loss, copies.read.iter().map(|(_, copy)| *copy));
+        // Nothing may have recorded the writes after the data was set aside, so its locks are never trusted.
+        let rewinds = !old.loss.is_nothing() || !first.leased.locks.is_empty();
+        let mut leases = LeasePlan::new(first.leased, self.leases, rewinds, copies.read.iter().map(|(_, copy)| *copy));
         leases.keep_alarms();
         if !is_stale && leases.is_empty() {
             return Ok(output);
