@@ -17,7 +17,8 @@ use etcdops::cluster::model::ModelMember;
 use etcdops::cluster::observed::Remembered;
 use etcdops::engine::event::{CallEnd, Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::engine::plan::request::{Refusal, Request};
-use etcdops::engine::plan::types::{Plan, PlannedStep};
+use etcdops::engine::plan::types::{Plan, PlannedCall};
+use etcdops::engine::registry;
 use etcdops::engine::run::begin::{RunContext, begin, go_on, resume};
 use etcdops::engine::run::consent::{Ask, Consent, OperatorAnswer, Question, obtain};
 use etcdops::engine::run::driver::Ending;
@@ -198,9 +199,9 @@ impl Record {
 
 /// The steps before which the plan's model differs from the true state.
 fn lies(world: &World, plan: &Plan, path: &str) -> Vec<String> {
-    // The control plane is started without waiting for the members, so the plan claims nothing about them there.
-    let starts_pods = |step: &PlannedStep| step.calls.iter().any(|call| call.action.name == "control_plane.start");
-    let step = plan.steps.iter().find(|step| step.path == path && !starts_pods(step));
+    // No guard waits for the model before such an action, so the plan claims nothing about the members there.
+    let is_unguarded = |call: &PlannedCall| registry::action(&call.action).is_ok_and(|it| it.ignores_cluster_state());
+    let step = plan.steps.iter().find(|step| step.path == path && !step.calls.iter().any(is_unguarded));
     let Some(model) = step.and_then(|step| step.model_before.as_ref()) else {
         return Vec::new();
     };
