@@ -50,6 +50,9 @@ const WORDS: &[(&str, &str)] = &[
     ("backup.verify", "verify the backup"),
     ("backup.prune", "remove old backups"),
     ("backup.send", "copy backups off-site"),
+    ("etcd.raise_revision", "raise the revision"),
+    ("etcd.revoke_leases", "revoke leases"),
+    ("control_plane.stop", "stop the Kubernetes control plane"),
     ("clients.stop", "stop the clients"),
     ("clients.start", "start the clients"),
 ];
@@ -142,6 +145,7 @@ mod tests {
         "member.remove",
         "members.tell",
         "confirm",
+        "control_plane.start",
         "note",
         "plan.warn",
         "plan.impact",
