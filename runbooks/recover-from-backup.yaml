@@ -181,7 +181,10 @@ steps:
                 state: new
                 name: "${{ facts.etcd.name }}"
                 token: "etcdops-${{ run.id }}"
-          - {id: revoke, when: facts.restore.revoke is not none, hosts: "${{ members }}", do: {etcd.revoke_leases: {revoke: "${{ facts.restore.revoke }}"}}}
+          - id: revoke
+            when: facts.restore.revoke is not none
+            hosts: ${{ members }}
+            do: {etcd.revoke_leases: {revoke: "${{ facts.restore.revoke }}"}}
           - id: start
             when: not facts.restore.in_turn
             hosts: ${{ members }}

@@ -54,12 +54,12 @@ steps:
       - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
       - {id: prove, do: {etcd.prove: {}}, within: 1m}
   - id: grow
+    for_each: others
+    as: joiner
     phase:
       title: Add ${{ others | join(', ') }} back to the cluster
       running: Adding ${{ others | join(', ') }} back to the cluster
       done: Added ${{ others | join(', ') }} back to the cluster
-    for_each: others
-    as: joiner
     steps:
       - id: join
         include: join-member
