@@ -106,7 +106,8 @@ impl<'p> Guarded<'p> {
         let mut links = report.links.clone();
         for untested in model.members.iter().filter(|member| !is_tested(member)) {
             for other in &model.members {
-                links.tested.insert((link_name(untested), link_name(other)), Outcome::Passed);
+                let pair = (link_name(untested, &report.links), link_name(other, &report.links));
+                links.tested.insert(pair, Outcome::Passed);
             }
         }
         links
@@ -145,11 +146,13 @@ impl<'p> Guarded<'p> {
 
     fn loses_quorum(&self, report: &Report, links: &Links, model: &Model) -> Option<Concern> {
         let (remaining, needed) = self.remaining_voters(model)?;
+        let remaining: Vec<String> = remaining.into_iter().map(|voter| link_name(voter, links)).collect();
         let none: [&str; 0] = [];
         match links.quorum_without(&remaining, &none, needed) {
             Outcome::Passed => None,
             Outcome::Failed(cause) => {
-                let without = and_list(&self.leaving(model).into_iter().map(link_name).collect::<Vec<_>>());
+                let leaving = self.leaving(model).into_iter().map(|member| link_name(member, links));
+                let without = and_list(&leaving.collect::<Vec<_>>());
                 let finding = report.results.iter().find_map(|result| match &result.outcome {
                     Outcome::Failed(problem) if result.check == Check::PeerLinks => Some(problem.hint.clone()),
                     _ => None,
@@ -196,13 +199,13 @@ impl<'p> Guarded<'p> {
 
     /// The voters on whose links the quorum depends, and how many of them it needs. `None`: no healthy voter leaves,
     /// or the outcome does not depend on links.
-    fn remaining_voters(&self, model: &Model) -> Option<(Vec<String>, usize)> {
+    fn remaining_voters<'m>(&self, model: &'m Model) -> Option<(Vec<&'m ModelMember>, usize)> {
         let leaving = self.leaving(model);
         if !leaving.iter().any(|member| member.up && !member.learner) || self.is_outage_agreed() {
             return None;
         }
-        let remaining = model.voters().filter(|voter| voter.up && !leaving.contains(voter));
-        let remaining: Vec<String> = remaining.map(link_name).collect();
+        let remaining: Vec<&ModelMember> =
+            model.voters().filter(|voter| voter.up && !leaving.contains(voter)).collect();
         let needed = needed(model.voter_count() - usize::from(self.change == Change::Remove));
         (needed > 1 && remaining.len() >= needed).then_some((remaining, needed))
     }
@@ -253,9 +256,10 @@ fn replaces_cluster(step: &PlannedStep) -> bool {
     })
 }
 
-/// The member's name in [`Links`].
-fn link_name(member: &ModelMember) -> String {
-    member.host.as_ref().or(member.client_urls.first()).unwrap_or(&member.name).clone()
+/// The member's name in `links`. Without a host, that is the client URL at which the member was contacted.
+fn link_name(member: &ModelMember, links: &Links) -> String {
+    let is_known = |url: &&String| links.tested.keys().any(|(from, to)| from == *url || to == *url);
+    member.host.as_ref().or_else(|| member.client_urls.iter().find(is_known)).unwrap_or(&member.name).clone()
 }
 
 #[cfg(test)]
