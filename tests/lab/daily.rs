@@ -73,6 +73,7 @@ fn day(version: &str) {
 }
 
 #[test]
+#[ignore = "the same with another version: make soak"]
 fn a_day_of_care_with_etcd_3_4_survives_kills_and_lost_hosts() {
     day("3.4.23");
 }
