@@ -1,6 +1,7 @@
 //! Hosts as configured: every value resolved, without secrets (only their sources). Their cluster is in `cluster`.
 
 mod cluster;
+mod engine;
 mod install;
 mod off_site;
 
@@ -13,6 +14,7 @@ use cluster::{omit_command, omit_optional_command};
 pub use cluster::{
     AuthUser, Backups, Clients, ClusterConfig, Credentials, Discovery, Encrypt, Keep, Route, TlsFiles, cluster_word,
 };
+pub use engine::Engine;
 pub use install::Install;
 pub use off_site::OffSite;
 
@@ -43,6 +45,8 @@ pub enum ServiceKind {
     Systemd,
     /// A container of podman or docker that a systemd unit starts.
     Container,
+    /// A container of docker or podman that no unit starts, as `docker compose up` creates it.
+    StandaloneContainer,
     /// A pod that kubelet runs from a manifest on the host.
     StaticPod,
     /// A part of k3s or rke2, which alone may change it.
@@ -53,9 +57,10 @@ pub enum ServiceKind {
 
 impl ServiceKind {
     /// The names in inventories.
-    pub const NAMES: [(&'static str, Self); 5] = [
+    pub const NAMES: [(&'static str, Self); 6] = [
         ("systemd", Self::Systemd),
         ("container", Self::Container),
+        ("standalone-container", Self::StandaloneContainer),
         ("static-pod", Self::StaticPod),
         ("k3s", Self::K3s),
         ("process", Self::Process),
@@ -79,12 +84,27 @@ pub struct Service {
     /// The inventory does not name the kind, so it is detected on the host.
     #[serde(default, skip_serializing_if = "is_false")]
     pub assumed: bool,
-    /// Unit name without `.service`; for processes the name under the playground's folder.
+    /// Unit name without `.service`; for processes the name under the playground's folder; for a standalone container its name.
     pub unit: String,
     /// The environment file that the unit reads, if the inventory names one; otherwise found in the unit.
     pub env_file: Option<String>,
     /// Process kind only: the folder with `argv`, `pid` and `log`.
     pub process_dir: Option<PathBuf>,
+    /// Standalone containers only. `None`: the first installed engine that has the container.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub engine: Option<Engine>,
+}
+
+impl Service {
+    /// A container that no unit starts.
+    pub fn of_container(name: &str, engine: Option<Engine>) -> Self {
+        Self { kind: ServiceKind::StandaloneContainer, unit: name.to_owned(), engine, ..Self::default() }
+    }
+
+    /// The name of the container, if no unit starts it.
+    pub fn container(&self) -> Option<&str> {
+        (self.kind == ServiceKind::StandaloneContainer).then_some(self.unit.as_str())
+    }
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde gives the field as it is")]

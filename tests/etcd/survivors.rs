@@ -28,6 +28,7 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
                 unit: node.name.clone(),
                 env_file: None,
                 process_dir: Some(node.folder.clone()),
+                engine: None,
             },
             data_dir: Some(node.folder.join("data").to_string_lossy().into_owned()),
             ..Host::named(&node.name)

@@ -4,7 +4,7 @@ use super::address;
 use super::keys::{self, Key};
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::expr::Template;
-use crate::cluster::host::{Become, FreezeCommands, Host, Route, Service, ServiceKind, Shell, TlsFiles};
+use crate::cluster::host::{Become, Engine, FreezeCommands, Host, Route, Service, ServiceKind, Shell, TlsFiles};
 
 /// Reads the keys of a host and of its cluster. Origins are recorded below the path of its own keys.
 pub(super) struct HostKeys<'r, 'a> {
@@ -41,8 +41,17 @@ impl<'a> HostKeys<'_, 'a> {
 
     fn service(&self) -> Service {
         let reader = self.reader;
-        let service = self.section("service", keys::SERVICE);
+        let own = reader.section(self.own, "service", keys::SERVICE);
+        let cluster = reader.section(self.cluster, "service", keys::SERVICE);
+        // A host may have a unit although the others have a container, or the reverse.
+        let is_container = |fields: &Fields<'a>| fields.get("container").is_some();
+        let differs = if is_container(&cluster) { own.get("unit").is_some() } else { is_container(&own) };
+        let inherits = !differs || cluster.get("engine").is_some() && !is_container(&cluster);
+        let service = if inherits { own.or(cluster) } else { own };
         let kind = reader.given(&service, "kind", |reader, node| reader.choice(node, &ServiceKind::NAMES));
+        if let Some(container) = self.container(&service, kind) {
+            return container;
+        }
         let unit = reader.given(&service, "unit", |reader, node| {
             let name = reader.valid_text(node, |text| address::name("unit", text))?;
             Some(name.strip_suffix(".service").unwrap_or(&name).to_owned())
@@ -57,7 +66,31 @@ impl<'a> HostKeys<'_, 'a> {
             unit: unit.unwrap_or_else(|| "etcd".into()),
             env_file: env_file.or_else(in_process_dir),
             process_dir,
+            engine: None,
         }
+    }
+
+    /// The service, if the keys name a container that no unit starts.
+    fn container(&self, service: &Fields<'a>, kind: Option<ServiceKind>) -> Option<Service> {
+        let reader = self.reader;
+        let engine = reader.given(service, "engine", |reader, node| reader.choice(node, &Engine::NAMES));
+        if service.get("container").is_none() {
+            let key = if kind == Some(ServiceKind::StandaloneContainer) { "kind" } else { "engine" };
+            let hint = "name the container as `docker ps` lists it: service: {container: NAME}".to_owned();
+            reader.refuse_key(service.get(key)?, "the key `container` is missing", Some(hint));
+            return None;
+        }
+        let fits = matches!(kind, None | Some(ServiceKind::Container | ServiceKind::StandaloneContainer));
+        for key in ["unit", "env_file", "process_dir"].into_iter().chain((!fits).then_some("kind")) {
+            if let Some(node) = service.get(key) {
+                let hint = "`container` is for a container that no unit starts; otherwise set only `unit`".to_owned();
+                reader.refuse_key(node, format!("`{key}` conflicts with `container`"), Some(hint));
+            }
+        }
+        let name = reader.given(service, "container", |reader, node| {
+            reader.valid_text(node, |text| address::name("container", text))
+        });
+        Some(Service::of_container(&name?, engine))
     }
 
     fn shell(&self) -> (Shell, Become) {

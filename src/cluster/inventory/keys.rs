@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use self::Content::{Bool, Choice, Count, Either, List, Mapping, Named, Nothing, Number, Text};
-use crate::cluster::host::{Become, Route, ServiceKind};
+use crate::cluster::host::{Become, Engine, Route, ServiceKind};
 
 /// A name, the form of its value, and its meaning.
 #[derive(Clone, Copy)]
@@ -93,6 +93,8 @@ pub(super) const TLS: &[Key] = &[
 pub(super) const SERVICE: &[Key] = &[
     Key("kind", Choice(|| words(&ServiceKind::NAMES)), "How etcd runs (default: found on the host)."),
     Key("unit", Text, "The unit of systemd (default: etcd)."),
+    Key("container", Text, "The name of a container that no unit starts, as with docker compose."),
+    Key("engine", Choice(|| words(&Engine::NAMES)), "The engine of that container (default: found on the host)."),
     Key("env_file", Text, "The file with the unit's settings (default: found in the unit)."),
     Key("process_dir", Text, "For the kind `process`: the folder of the playground's host."),
 ];

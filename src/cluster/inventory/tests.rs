@@ -351,3 +351,22 @@ proptest::proptest! {
         let _ = load(&text);
     }
 }
+
+#[test]
+fn a_container_without_a_unit_is_a_service() {
+    use crate::cluster::host::{Engine, Service};
+    let hosts = "hosts: {a: {}, b: {service: {container: other}}, c: {service: {unit: etcd-main}}}";
+    let inventory = load(&with(&format!("service: {{container: etcd-1, engine: podman}}\n    {hosts}"))).unwrap();
+    let hosts = &inventory.cluster("c").unwrap().config.hosts;
+    assert_eq!(hosts[0].service, Service::of_container("etcd-1", Some(Engine::Podman)));
+    assert_eq!(hosts[1].service, Service::of_container("other", Some(Engine::Podman)));
+    assert_eq!((hosts[2].service.container(), hosts[2].service.unit.as_str()), (None, "etcd-main"));
+    for (service, message) in [
+        ("{container: a, unit: b}", "`unit` conflicts with `container`"),
+        ("{container: a, kind: k3s}", "`kind` conflicts with `container`"),
+        ("{engine: docker}", "the key `container` is missing"),
+        ("{kind: standalone-container}", "the key `container` is missing"),
+    ] {
+        assert_eq!(problems(&with(&format!("service: {service}")))[0].message, message);
+    }
+}

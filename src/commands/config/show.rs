@@ -84,7 +84,11 @@ impl List<'_> {
         }
         self.add(key("ssh.become"), host.elevate);
         self.add(key("service.kind"), host.service.kind);
-        self.add(key("service.unit"), &host.service.unit);
+        match host.service.container() {
+            Some(name) => self.add(key("service.container"), name),
+            None => self.add(key("service.unit"), &host.service.unit),
+        }
+        self.add(key("service.engine"), host.service.engine);
         self.add(key("service.env_file"), &host.service.env_file);
         self.add(key("service.process_dir"), &host.service.process_dir);
         self.add(key("data_dir"), &host.data_dir);

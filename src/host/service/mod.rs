@@ -98,7 +98,7 @@ pub fn manager(host: &Host) -> &'static dyn ServiceManager {
 pub fn of_kind(kind: ServiceKind) -> &'static dyn ServiceManager {
     match kind {
         ServiceKind::Systemd => &systemd::Systemd { in_container: false },
-        ServiceKind::Container => &systemd::Systemd { in_container: true },
+        ServiceKind::Container | ServiceKind::StandaloneContainer => &systemd::Systemd { in_container: true },
         ServiceKind::StaticPod => &static_pod::StaticPod,
         ServiceKind::K3s => &k3s::K3s,
         ServiceKind::Process => &process::Process,

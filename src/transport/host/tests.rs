@@ -49,6 +49,7 @@ fn cluster(folder: &Path) -> Arc<ClusterConfig> {
             unit: "etcd".to_owned(),
             env_file: None,
             process_dir: Some(folder.to_owned()),
+            engine: None,
         },
         freeze: Some(FreezeCommands {
             on: format!("touch {}/frozen", folder.display()),
