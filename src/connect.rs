@@ -210,6 +210,18 @@ impl Transport for RealTransport {
         }
     }
 
+    fn await_login<'a>(&'a self, to: &To, bound: Duration) -> Option<Pin<Box<dyn Future<Output = bool> + Send + 'a>>> {
+        let hosts = self.hosts.as_ref().filter(|_| self.simulation.is_none())?;
+        let host = match to {
+            To::Host { host, .. } => host,
+            To::Etcd { endpoint, .. } => self.dialer.ssh_host_for(endpoint)?,
+            To::Http(request) => self.dialer.ssh_host_for(&request.url)?,
+            To::Library(_) | To::Bastion { .. } => return None,
+        };
+        let host = host.to_owned();
+        Some(Box::pin(async move { hosts.await_proxied_login(&host, bound).await }))
+    }
+
     fn reaches_hosts(&self) -> bool {
         self.hosts.is_some()
     }

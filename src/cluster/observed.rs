@@ -54,6 +54,10 @@ pub enum Symptom {
     LoginRejected,
     /// sshd rejects the login, as opposed to etcd.
     SshDenied,
+    /// sshd responds, but one of its limits refuses the connection or the session.
+    SshRestricted,
+    /// sshd responds, but does not forward connections to etcd's port.
+    ForwardingDisabled,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

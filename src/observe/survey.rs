@@ -8,6 +8,7 @@ mod logs;
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -70,6 +71,8 @@ pub struct Survey<'a> {
     pending: Pending<'a>,
     /// The longest time that an answer took.
     slowest: Duration,
+    /// Each pending query that a login through a proxy delays holds a clone. Its member is not silent yet.
+    delayed: Arc<()>,
 }
 
 impl<'a> Survey<'a> {
@@ -92,6 +95,7 @@ impl<'a> Survey<'a> {
             strays: Vec::new(),
             pending: FuturesUnordered::new(),
             slowest: Duration::ZERO,
+            delayed: Arc::default(),
         }
     }
 
@@ -168,6 +172,9 @@ impl<'a> Survey<'a> {
         {
             return response;
         }
+        if Arc::strong_count(&self.delayed) > 1 {
+            return self.pending.next().await;
+        }
         for (endpoint, question) in std::mem::take(&mut self.outstanding) {
             let place = &mut self.answers.endpoints[endpoint];
             if question == EndpointQuestion::Status && place.status.is_none() {
@@ -221,7 +228,14 @@ impl<'a> Survey<'a> {
             return;
         }
         let transport = self.transport;
+        let login = transport.await_login(&to, self.remaining().saturating_sub(timeout + pause));
+        let mut delayed = login.is_some().then(|| self.delayed.clone());
         self.pending.push(Box::pin(async move {
+            if let Some(login) = login
+                && !login.await
+            {
+                delayed = None;
+            }
             if !pause.is_zero() {
                 transport.pause(pause).await;
             }
@@ -229,6 +243,7 @@ impl<'a> Survey<'a> {
             let before = transport.now();
             let reply = transport.perform(&call, &Unwatched).await;
             let took_ms = transport.now().duration_since(before).as_secs_f64() * 1000.0;
+            drop(delayed);
             Response { endpoint, question, took_ms, reply }
         }));
     }

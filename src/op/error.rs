@@ -54,6 +54,10 @@ pub const THIS_MACHINE: &str = "this machine";
 /// The advice if the other side cannot be reached, or does not answer.
 pub const FIND_OUT: &str = "test the connections: etcdops config check";
 
+/// The advice if sshd does not forward connections to etcd.
+pub const ALLOW_FORWARDING: &str =
+    "set `AllowTcpForwarding local` in sshd_config on the etcd hosts, or open etcd's client port and use `api: direct`";
+
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what} on {place}: {message}")]
 pub struct CallError {
@@ -92,6 +96,12 @@ impl CallError {
     /// The host is up, but an obstacle that the operator can remove prevents the look. Such a host cannot be declared dead.
     pub fn is_removable_obstacle(&self) -> bool {
         matches!(self.fault, Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Missing | Fault::Masked)
+            || self.is_ssh_limit()
+    }
+
+    /// The host's sshd responded, and its configuration refused the request.
+    pub fn is_ssh_limit(&self) -> bool {
+        matches!(self.symptom, Some(Symptom::SshRestricted | Symptom::ForwardingDisabled))
     }
 
     /// Whether the failure is on the machine that runs etcdops, so that another host would not help.
@@ -106,7 +116,7 @@ impl CallError {
 
     /// Whether the other side could not be reached at all.
     pub fn is_unreachable(&self) -> bool {
-        self.is_connection_fault() || matches!(self.fault, Fault::Name | Fault::Silent)
+        !self.is_ssh_limit() && (self.is_connection_fault() || matches!(self.fault, Fault::Name | Fault::Silent))
     }
 
     /// What the operator can do about it.
@@ -118,6 +128,7 @@ impl CallError {
     pub fn remedy(&self) -> Option<String> {
         let place = &self.place;
         Some(match self.fault {
+            _ if self.symptom == Some(Symptom::ForwardingDisabled) => ALLOW_FORWARDING.to_owned(),
             Fault::Tls => "check --cacert, --cert and --key, or `tls:` in the inventory".to_owned(),
             Fault::Auth if self.symptom != Some(Symptom::SshDenied) => "check --user and --password-file".to_owned(),
             Fault::Sudo => "grant the SSH user sudo, or use -K to enter the password\n\
@@ -142,6 +153,7 @@ impl CallError {
 
     pub fn cause(&self) -> Cause {
         let kind = match self.fault {
+            _ if self.is_ssh_limit() => CauseKind::Shell,
             Fault::Name => CauseKind::Dns,
             Fault::Connect | Fault::Lost => CauseKind::Connect,
             Fault::Timeout | Fault::Silent => CauseKind::Timeout,

@@ -14,7 +14,7 @@ mod observations;
 
 pub use answer::{Answer, answer_in};
 pub use copy::{CopySeen, MemberRole};
-pub use error::{CallError, FIND_OUT, Fault, THIS_MACHINE};
+pub use error::{ALLOW_FORWARDING, CallError, FIND_OUT, Fault, THIS_MACHINE};
 pub use etcd::{EtcdAnswer, EtcdOp};
 pub use host::all::*;
 pub use host::{HostAnswer, HostOp, Op, Query, Tag};

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -20,7 +19,7 @@ pub mod silent;
 
 use self::host_settings::HostSettings;
 use self::silent::Silent;
-use super::host::Hosts;
+use super::host::{Forward, Hosts};
 use super::lock;
 use super::stream::{Sniffed, Socket, Stream, inner_tls};
 use super::target::{DialError, target_of};
@@ -119,6 +118,12 @@ impl Dialer {
         target.map_or(Duration::ZERO, |target| self.silent.silent_for(&target.host_and_port()))
     }
 
+    /// The host through whose ssh a connection to this URL may go.
+    pub fn ssh_host_for(&self, url: &str) -> Option<&str> {
+        let target = target_of(url).ok().filter(|target| self.route_to(target) != Route::Direct)?;
+        Some(&self.hosts.as_ref()?.serving(&target.host, target.port)?.name)
+    }
+
     /// Connects, with TLS if the URL requires it.
     pub async fn dial(&self, target: &Address, protocol: Protocol, notes: &SharedNotes) -> Result<Stream, DialError> {
         // The last error is kept until a connection works: parallel calls read it at different times.
@@ -154,12 +159,12 @@ impl Dialer {
         with_notes(&notes, |notes| match notes.first_bytes.as_slice() {
             [0x15 | 0x16, 0x03, ..] if looks_plain => Some(tls_required()),
             _ if looks_refused => notes.broke.clone().filter(|broke| broke.fault == Fault::Tls),
-            _ => None,
+            _ => notes.broke.clone().filter(|broke| broke.fault == Fault::Connect && notes.stage == Stage::Accepted),
         })
     }
 
     async fn attempt(&self, target: &Address, protocol: Protocol, notes: &SharedNotes) -> Result<Stream, DialError> {
-        let socket = self.socket(target, notes).await?;
+        let (socket, forward) = self.socket(target, notes).await?;
         with_notes(notes, |notes| notes.stage = Stage::Accepted);
         let plain = Sniffed::new(socket, notes.clone());
         if !target.is_https {
@@ -174,7 +179,7 @@ impl Dialer {
         let stream = TlsConnector::from(config)
             .connect(name, plain)
             .await
-            .map_err(|error| tls_failure(&error, target, notes, tls))?;
+            .map_err(|error| tls_failure(&error, target, notes, tls, forward.as_ref()))?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| Certificate::read(chain.first()?));
         with_notes(notes, |notes| {
             notes.stage = Stage::Secured;
@@ -184,14 +189,14 @@ impl Dialer {
         Ok(Stream { inner: Box::new(stream), notes: notes.clone(), tls })
     }
 
-    async fn socket(&self, target: &Address, notes: &SharedNotes) -> Result<Box<dyn Socket>, DialError> {
+    async fn socket(&self, target: &Address, notes: &SharedNotes) -> Result<Connected, DialError> {
         match (self.route_to(target), &self.hosts) {
             (Route::Ssh, Some(hosts)) => connect_through_ssh(hosts, target, notes).await,
             (Route::Auto, Some(hosts)) => match tokio::time::timeout(DIRECT_BOUND, self.direct(target, notes)).await {
-                Ok(Ok(socket)) => Ok(socket),
+                Ok(Ok(socket)) => Ok((socket, None)),
                 _ => connect_through_ssh(hosts, target, notes).await,
             },
-            _ => self.direct(target, notes).await,
+            _ => Ok((self.direct(target, notes).await?, None)),
         }
     }
 
@@ -212,8 +217,11 @@ impl Dialer {
     }
 }
 
+/// A socket, and the forward that it belongs to if it leads through ssh.
+type Connected = (Box<dyn Socket>, Option<Forward>);
+
 /// The local Unix socket that leads to the target through ssh.
-async fn forward_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNotes) -> Result<PathBuf, DialError> {
+async fn forward_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNotes) -> Result<Forward, DialError> {
     with_notes(notes, |notes| notes.stage = Stage::Connecting);
     let way = hosts.forward_to(&target.host, target.port).await;
     way.map_err(|error| {
@@ -221,15 +229,11 @@ async fn forward_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNote
     })
 }
 
-async fn connect_through_ssh(
-    hosts: &Hosts,
-    target: &Address,
-    notes: &SharedNotes,
-) -> Result<Box<dyn Socket>, DialError> {
+async fn connect_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNotes) -> Result<Connected, DialError> {
     let way = forward_through_ssh(hosts, target, notes).await?;
-    let socket = UnixStream::connect(&way).await;
+    let socket = UnixStream::connect(&way.socket).await;
     let socket = socket.map_err(|error| DialError::new(Fault::Connect, format!("through ssh: {error}")))?;
-    Ok(Box::new(socket))
+    Ok((Box::new(socket), Some(way)))
 }
 
 async fn resolve(target: &Address, notes: &SharedNotes) -> Result<Vec<SocketAddr>, DialError> {
@@ -278,12 +282,21 @@ fn connect_error(address: &SocketAddr, error: &io::Error) -> DialError {
     DialError::new(Fault::Connect, message).with_symptom(is_refused.then_some(Symptom::ConnectionRefused))
 }
 
-fn tls_failure(error: &io::Error, target: &Address, notes: &SharedNotes, tls: &Tls) -> DialError {
+fn tls_failure(
+    error: &io::Error,
+    target: &Address,
+    notes: &SharedNotes,
+    tls: &Tls,
+    forward: Option<&Forward>,
+) -> DialError {
     if let Some(error) = inner_tls(error) {
         return tls::explain(error, &target.host, tls.own().as_deref());
     }
     let nothing_came = with_notes(notes, |notes| notes.first_bytes.is_empty());
     if nothing_came {
+        if let Some(failure) = forward.and_then(Forward::failure) {
+            return failure;
+        }
         return DialError::new(
             Fault::Tls,
             format!("connection closed during the TLS handshake: {error} (try http://)"),

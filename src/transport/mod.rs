@@ -37,6 +37,16 @@ pub trait Transport: Send + Sync {
     /// These hosts will be called soon: connections that take long may be made in the meantime. Nothing is sent to them yet.
     fn expect(&self, _hosts: &[&str]) {}
 
+    /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
+    /// the call. The future tells whether there was such a login. `None`: the call does not use ssh.
+    fn await_login<'a>(
+        &'a self,
+        _to: &To,
+        _bound: Duration,
+    ) -> Option<Pin<Box<dyn Future<Output = bool> + Send + 'a>>> {
+        None
+    }
+
     /// Whether hosts can be called at all, besides etcd's own ports.
     fn reaches_hosts(&self) -> bool {
         true

@@ -37,6 +37,7 @@ mod recovery;
 mod refusals;
 mod runs;
 mod smoke;
+mod ssh_limits;
 mod survivor;
 mod upgrade;
 mod v2;

@@ -30,7 +30,7 @@ impl Dialer {
             .connect_timeout(if first { DIRECT_BOUND } else { ATTEMPT_BOUND });
         let builder = match &self.hosts {
             Some(hosts) if !first && self.route_to(target) != Route::Direct => {
-                builder.unix_socket(forward_through_ssh(hosts, target, notes).await?)
+                builder.unix_socket(forward_through_ssh(hosts, target, notes).await?.socket)
             }
             _ => builder.resolve_to_addrs(&target.host, &resolve(target, notes).await?),
         };

@@ -51,11 +51,11 @@ impl Dialer {
     async fn open_socket(&self, target: &Address, host: &str) -> Result<Box<dyn Socket>, DialError> {
         let direct = self.socket(target, &SharedNotes::default()).await;
         let (Err(_), Some(hosts)) = (&direct, &self.hosts) else {
-            return direct;
+            return direct.map(|(socket, _)| socket);
         };
         let way = hosts.forward(host, &target.host, target.port, BOUND).await;
         let way = way.map_err(|error| DialError::new(error.fault, error.message))?;
-        let socket = UnixStream::connect(way).await;
+        let socket = UnixStream::connect(way.socket).await;
         let socket = socket.map_err(|error| DialError::new(Fault::Connect, error.to_string()))?;
         Ok(Box::new(socket))
     }

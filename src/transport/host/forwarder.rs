@@ -1,8 +1,6 @@
 //! Forwards to etcd's ports through the ssh of the hosts that serve them.
 
-use std::path::PathBuf;
-
-use super::Hosts;
+use super::{Forward, Hosts};
 use crate::base::duration::Span;
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::Address;
@@ -15,7 +13,7 @@ const OPENING: Span = Span::seconds(20);
 impl Hosts {
     /// A Unix socket that leads to `port` of the machine that URLs call `name`. Only our user can use it: a port of this machine would
     /// be open to all its users.
-    pub async fn forward_to(&self, name: &str, port: u16) -> Result<PathBuf, CallError> {
+    pub async fn forward_to(&self, name: &str, port: u16) -> Result<Forward, CallError> {
         let host = self.serving(name, port).ok_or_else(|| {
             let why = "no host in the inventory has this name or URL, so there is no ssh connection to use";
             CallError::new(Fault::Missing, format!("reach {name}:{port} through ssh"), name, why)
@@ -28,7 +26,7 @@ impl Hosts {
     }
 
     /// The host with this URL, or else the one with this name or ssh destination.
-    fn serving(&self, name: &str, port: u16) -> Option<&Host> {
+    pub(in crate::transport) fn serving(&self, name: &str, port: u16) -> Option<&Host> {
         let hosts = &self.cluster.hosts;
         let has_url = |host: &&Host| {
             let urls = [&host.client_url, &host.peer_url].into_iter().flatten();

@@ -24,7 +24,6 @@ mod wire;
 mod tests;
 
 use std::collections::HashMap;
-use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex as PlainMutex};
 use std::time::{Duration, Instant};
@@ -43,8 +42,9 @@ use crate::transport::target::target_of;
 
 pub use manual::manual;
 pub use received::read_all;
+pub use ssh::Forward;
 
-/// Calls to a host at a time: sshd refuses more sessions on one connection than its MaxSessions, 10 by default.
+/// Calls to a host at a time. They fit on one connection if sshd has its default `MaxSessions` of 10.
 const AT_ONCE: usize = 8;
 
 /// The time limit for the first answer of a host, before a long query begins.
@@ -207,7 +207,7 @@ impl Hosts {
     }
 
     /// A Unix socket that leads through ssh to `target` as the host sees it; the same one as long as the connection lasts.
-    pub async fn forward(&self, host: &str, target: &str, port: u16, bound: Duration) -> Result<PathBuf, CallError> {
+    pub async fn forward(&self, host: &str, target: &str, port: u16, bound: Duration) -> Result<Forward, CallError> {
         let what = format!("reach {target}:{port} through ssh");
         let state = self.state_of(host, &what)?;
         let Some(connection) = &state.ssh else {
@@ -237,6 +237,13 @@ impl Hosts {
         {
             connection.connect().await;
         }
+    }
+
+    /// Waits for the login to a host behind a proxy. Returns whether there was one to wait for.
+    pub async fn await_proxied_login(&self, host: &str, bound: Duration) -> bool {
+        let Ok(state) = self.state_of(host, "reach it") else { return false };
+        let Some(connection) = &state.ssh else { return false };
+        connection.await_proxied_login(bound).await
     }
 
     /// The port of etcd on the host, unless ssh may lead to it: then a firewall may be the reason for its silence.

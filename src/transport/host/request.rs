@@ -347,7 +347,10 @@ impl HostCall<'_> {
             let was_idle = shell.is_some();
             let pipes = match (shell, &state.ssh) {
                 (Some(shell), _) => shell,
-                (None, Some(ssh)) => ssh.open(&self.what, &exchange.command_line(), self.left()).await?,
+                (None, Some(ssh)) => match ssh.open(&self.what, &exchange.command_line(), self.left()).await? {
+                    Some(shell) => shell,
+                    None => continue,
+                },
                 (None, None) => local::open(name, &self.what, &exchange.command_line())?,
             };
             let (answer, shell) = exchange.run(pipes).await;

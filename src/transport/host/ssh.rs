@@ -1,26 +1,32 @@
-//! One ssh connection per host, through the user's own `ssh`, so that ssh_config, agent, jump hosts and known_hosts hold.
+//! The ssh connections to a host, through the user's own `ssh`, so that ssh_config, agent, jump hosts and known_hosts hold.
 
 mod cipher;
 mod control;
 mod effective;
 mod forwards;
+mod login;
 mod master;
 mod messages;
 mod port_probe;
 mod session_cache;
+mod sessions;
+mod shells;
 
 use std::path::PathBuf;
 use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
-use openssh::{Session, Stdio};
-use tokio::sync::Mutex;
+use openssh::Session;
+use tokio::sync::{Mutex, OnceCell};
 
 pub(super) use self::control::ControlFolder;
+use self::effective::SshSettings;
+pub use self::forwards::Forward;
 use self::forwards::Forwards;
-use self::messages::{chain, classify, shortened};
+use self::login::Login;
+use self::messages::{classify, shortened};
 use self::session_cache::{Availability, CachedSession, FRESH};
-use super::wire::Pipes;
+use self::sessions::Sessions;
 use crate::base::quote;
 use crate::op::{CallError, Fault};
 use crate::transport::dial::silent::Silent;
@@ -28,6 +34,8 @@ use crate::transport::lock;
 
 /// The longest time to wait for a host that does not answer.
 const CONTACT: Duration = Duration::from_secs(10);
+/// The least time that a login through a jump host or a proxy command may take. A caller with a longer limit gets up to three times as much.
+const PROXIED_CONTACT: Duration = Duration::from_secs(20);
 /// How often a caller that waits for a host checks whether the host is completely silent.
 const GLANCE: Duration = Duration::from_millis(100);
 /// The interval of ssh's keep-alive messages: after three without an answer it gives the connection up.
@@ -89,8 +97,14 @@ pub(super) struct Connection {
     cached: Mutex<CachedSession>,
     forwards: Mutex<Forwards<Session>>,
     availability: std::sync::Mutex<Availability>,
-    /// The address of the ssh port, once ssh has shown it.
-    ssh_port: Mutex<Option<port_probe::SshPort>>,
+    sessions: std::sync::Mutex<Sessions<Session>>,
+    /// The last login, if ssh connects through a proxy.
+    proxied_login: std::sync::Mutex<Option<Login<Session>>>,
+    /// The login for one more connection, while the others have no free session.
+    further_login: std::sync::Mutex<Option<Login<Session>>>,
+    settings: OnceCell<Option<SshSettings>>,
+    /// Held while the ssh port is probed.
+    probing: Mutex<()>,
 }
 
 impl Connection {
@@ -103,28 +117,76 @@ impl Connection {
             cached: Mutex::default(),
             forwards: Mutex::default(),
             availability: std::sync::Mutex::default(),
-            ssh_port: Mutex::default(),
+            sessions: std::sync::Mutex::default(),
+            proxied_login: std::sync::Mutex::default(),
+            further_login: std::sync::Mutex::default(),
+            settings: OnceCell::new(),
+            probing: Mutex::default(),
         }
     }
 
-    /// Starts the command line on the host. If the connection turns out to be dead, it is replaced once.
-    pub(super) async fn open(&self, what: &str, command_line: &str, bound: Duration) -> Result<Pipes, CallError> {
-        let session = self.session(what, bound).await?;
-        if let Ok(pipes) = start(session.clone(), command_line).await {
-            return Ok(pipes);
-        }
-        self.forget(&session).await;
-        let session = self.session(what, bound).await?;
-        let started = start(session, command_line).await;
-        started.map_err(|error| self.failed(what, &chain(&error)))
-    }
-
-    /// Ends the connection.
+    /// Ends the connections.
     pub(super) async fn close(&self) {
-        if let Some(session) = self.cached.lock().await.session.take()
-            && let Ok(session) = Arc::try_unwrap(session)
-        {
-            let _ = session.close().await;
+        let first = self.cached.lock().await.session.take();
+        let logins = [&self.proxied_login, &self.further_login].map(|login| lock(login).take()?.connection());
+        let others = lock(&self.sessions).clear();
+        for session in first.into_iter().chain(logins.into_iter().flatten()).chain(others) {
+            if let Some(session) = Arc::into_inner(session) {
+                let _ = session.close().await;
+            }
+        }
+    }
+
+    /// The settings of ssh for this host. `None`: ssh does not show them.
+    async fn settings(&self) -> Option<&SshSettings> {
+        let read = async || {
+            self.target.checked().ok()?;
+            SshSettings::of(&self.target.arguments()).await
+        };
+        self.settings.get_or_init(read).await.as_ref()
+    }
+
+    /// Whether ssh connects through a proxy. If ssh does not show it, the longer time limits of that case are the safe choice.
+    async fn is_proxied(&self) -> bool {
+        self.settings().await.is_none_or(SshSettings::is_proxied)
+    }
+
+    /// Waits for a login through a proxy. Returns whether there was one to wait for.
+    pub(super) async fn await_proxied_login(&self, bound: Duration) -> bool {
+        let has_connection = lock(&self.proxied_login).as_ref().is_some_and(|login| login.connection().is_some());
+        if has_connection || !self.is_proxied().await {
+            return false;
+        }
+        let _reported_by_the_call = self.proxied_session("reach it", bound).await;
+        true
+    }
+
+    /// Nothing tells a slow proxy from a dead host behind it, so the login gets its whole time limit and continues if the caller gives up.
+    async fn proxied_session(&self, what: &str, bound: Duration) -> Result<Arc<Session>, CallError> {
+        let settings = self.settings().await;
+        let login = {
+            let mut last = lock(&self.proxied_login);
+            let limit = bound.clamp(PROXIED_CONTACT, PROXIED_CONTACT * 3);
+            let login = Login::current(last.take(), || self.log_in(settings, limit));
+            last.insert(login).clone()
+        };
+        // This error is more helpful than the caller's own timeout, so it comes a moment earlier.
+        let outcome = login.wait(bound.saturating_sub(GLANCE)).await;
+        let late = "Connection timed out during the login. If the jump host is slow, raise --timeout";
+        outcome.unwrap_or_else(|| Err(late.to_owned())).map_err(|said| self.failed(what, &said))
+    }
+
+    /// A login that does not borrow the connection, and can therefore run in the background.
+    fn log_in(
+        &self,
+        settings: Option<&SshSettings>,
+        limit: Duration,
+    ) -> impl Future<Output = Result<Session, String>> + use<> {
+        let (target, control, settings) = (self.target.clone(), self.control.clone(), settings.cloned());
+        async move {
+            let folder = control.path().map_err(|error| error.to_string())?;
+            let login = tokio::time::timeout(limit, master::start(&target, settings.as_ref(), &folder, limit));
+            login.await.unwrap_or_else(|_| Err("Connection timed out".to_owned()))
         }
     }
 
@@ -159,11 +221,21 @@ impl Connection {
         let mut cached = self.cached.lock().await;
         if cached.session.as_ref().is_some_and(|session| Arc::ptr_eq(session, dead)) {
             cached.session = None;
+            lock(&self.sessions).clear();
+        }
+        let is_dead =
+            |login: &mut Login<Session>| login.connection().is_some_and(|session| Arc::ptr_eq(&session, dead));
+        if lock(&self.proxied_login).take_if(is_dead).is_some() {
+            lock(&self.sessions).clear();
         }
     }
 
     /// The connection. The time limit for making it depends on how the host answered before.
     async fn session(&self, what: &str, bound: Duration) -> Result<Arc<Session>, CallError> {
+        self.target.checked().map_err(|why| not_sent_error(Fault::Unsupported, what, &self.place, why))?;
+        if self.is_proxied().await {
+            return self.proxied_session(what, bound).await;
+        }
         let going_on = self.cached.try_lock().is_err();
         let patience = self.availability().patience(bound.min(CONTACT), going_on);
         let ended = tokio::select! {
@@ -184,12 +256,10 @@ impl Connection {
         while !self.is_unreachable() {
             if self.probe_time().is_some() {
                 // One probe is enough for all callers that wait.
-                let mut ssh_port = self.ssh_port.lock().await;
-                if ssh_port.is_none() {
-                    *ssh_port = Some(port_probe::ssh_port(&self.target).await);
-                }
-                if let (Some(ssh_port), Some(within)) = (ssh_port.as_ref(), self.probe_time()) {
-                    let answered = port_probe::is_answered(ssh_port, within).await;
+                let _probing = self.probing.lock().await;
+                let ssh_port = port_probe::ssh_port(self.settings().await);
+                if let Some(within) = self.probe_time() {
+                    let answered = port_probe::is_answered(&ssh_port, within).await;
                     self.availability().probed(answered);
                 }
             } else {
@@ -207,11 +277,10 @@ impl Connection {
         if let Some(said) = cached.just_failed(asked) {
             return Err(self.failed(what, said));
         }
-        self.target.checked().map_err(|why| not_sent_error(Fault::Unsupported, what, &self.place, why))?;
-        let control = self.control.path().map_err(|error| self.failed(what, &error.to_string()))?;
+        let settings = self.settings().await;
         let begun = Instant::now();
         self.availability().attempt_started();
-        match master::start(&self.target, &control, patience).await {
+        match self.log_in(settings, patience).await {
             Ok(session) => {
                 self.availability().answered();
                 let session = Arc::new(session);
@@ -244,33 +313,6 @@ impl Connection {
 /// An error of a call that was never sent: the change cannot have happened.
 pub(super) fn not_sent_error(fault: Fault, what: &str, place: &str, message: impl Into<String>) -> CallError {
     CallError { maybe_done: false, ..CallError::new(fault, what, place, message) }
-}
-
-/// The size of the pipe to ssh: it holds data while the next portion of a file is read. A lower limit for unprivileged users does no
-/// harm.
-const PIPE_SIZE: usize = 1024 * 1024;
-
-async fn start(session: Arc<Session>, command_line: &str) -> Result<Pipes, openssh::Error> {
-    let mut child = session
-        .arc_raw_command(command_line)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .await?;
-    let (Some(stdin), Some(stdout), Some(stderr)) =
-        (child.stdin().take(), child.stdout().take(), child.stderr().take())
-    else {
-        return Err(openssh::Error::Disconnected);
-    };
-    let _ = rustix::pipe::fcntl_setpipe_size(&stdin, PIPE_SIZE);
-    Ok(Pipes {
-        first: None,
-        stdin: Box::new(stdin),
-        stdout: Box::new(stdout),
-        stderr: Box::new(stderr),
-        _guard: Box::new(child),
-    })
 }
 
 #[cfg(test)]

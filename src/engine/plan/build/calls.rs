@@ -8,7 +8,6 @@ use crate::engine::plan::scope;
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::{action, asks_steps_host, condition, name_steps_host};
 use crate::engine::runbook::types::{Allow, Keyed, Step};
-use crate::op::Fault;
 use crate::step::checks::quorum::ELSEWHERE;
 use crate::step::{Action, Named, Risk};
 
@@ -150,9 +149,8 @@ impl Builder<'_> {
         }
         if let Some(Err(error)) = self.service(host) {
             let why = format!("failed to access {host}: {}", error.message);
-            // A host that refuses the login is not lost.
-            let hint = Some(match error.fault {
-                Fault::HostKey | Fault::Auth | Fault::Sudo => "test the connection: etcdops config check".to_owned(),
+            let hint = Some(match host {
+                _ if self.responds(host) => "test the connection: etcdops config check".to_owned(),
                 // Nothing can be done there, and it cannot be left out of what is asked for.
                 _ if self.request.words().any(|word| word == host) && self.model.on_host(host).is_some() => format!(
                     "test the connection: etcdops config check\nif {host} is powered off, start it\nif it is gone for good: etcdops replace-member {host}"

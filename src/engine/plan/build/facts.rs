@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use crate::base::quote::quote;
+use crate::cluster::observed::Standing;
 use crate::engine::registry;
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, Keyed, Unreachable};
@@ -81,8 +82,18 @@ impl Builder<'_> {
             || parts.any(|name| (self.request.includes)(name).is_ok_and(|part| part.requires.iter().any(checks)))
     }
 
+    /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds.
+    pub(super) fn responds(&self, host: &str) -> bool {
+        matches!(self.service(host), Some(Err(error)) if error.is_removable_obstacle())
+            || self.observed.on_host(host).is_some_and(|seen| seen.standing != Standing::Unreachable)
+    }
+
     /// How to continue without hosts that do not answer.
     pub(super) fn without(&self, mute: &[&str]) -> String {
+        let mute: Vec<&str> = mute.iter().copied().filter(|host| !self.responds(host)).collect();
+        if mute.is_empty() {
+            return "test the connection: etcdops config check".to_owned();
+        }
         let flags: Vec<String> = mute.iter().map(|host| format!("--dead {}", quote(host))).collect();
         let elsewhere = self.request.runbook.parameters.contains_key("members");
         let first = mute.first().filter(|_| elsewhere).map(|host| quote(host));

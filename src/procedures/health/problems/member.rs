@@ -13,6 +13,7 @@ use crate::findings::Check;
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, Severity, warning};
 use crate::observe::Evidence;
+use crate::op::ALLOW_FORWARDING;
 
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
 use crate::step::explain::{Case, Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
@@ -190,6 +191,11 @@ fn remedy(
 ) -> Hint {
     if let Some(hint) = refused_certificate(seen, evidence.service_of(seen)) {
         return hint;
+    }
+    match seen.symptom() {
+        Some(Symptom::ForwardingDisabled) => return Hint::text(format!("To reach etcd, {ALLOW_FORWARDING}.")),
+        Some(Symptom::SshRestricted) => return Hint::when("Test the connection", etcdops("config check")),
+        _ => {}
     }
     if let Some(why) = why {
         // Nothing is replaced without a quorum.

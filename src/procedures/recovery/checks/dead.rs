@@ -144,10 +144,11 @@ fn has_answered<T>(answer: Answered<'_, T>) -> bool {
 
 /// An error that only a running host can cause: ssh or etcd has answered.
 fn comes_from_host(error: &CallError) -> bool {
-    matches!(
-        error.fault,
-        Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Tls | Fault::Silent | Fault::Garbage | Fault::DiskFull
-    )
+    error.is_ssh_limit()
+        || matches!(
+            error.fault,
+            Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Tls | Fault::Silent | Fault::Garbage | Fault::DiskFull
+        )
 }
 
 /// The text about voters that were given up and may return; `quorum`: they are enough to serve on their own.

@@ -3,13 +3,12 @@
 
 use tokio::sync::OnceCell;
 
-use super::SshTarget;
 use super::effective::SshSettings;
 
 const FAST: &str = "aes128-gcm@openssh.com";
 
 /// ssh's default ciphers, the fast one first. `None`: the user has configured ciphers, or nothing would be gained.
-pub(super) async fn preferred(target: &SshTarget) -> Option<String> {
+pub(super) async fn preferred(settings: Option<&SshSettings>) -> Option<String> {
     static OWN: OnceCell<Option<String>> = OnceCell::const_new();
     let ciphers = |settings: Option<SshSettings>| settings?.get("ciphers").map(str::to_owned);
     let own = OWN.get_or_init(async || {
@@ -19,7 +18,7 @@ pub(super) async fn preferred(target: &SshTarget) -> Option<String> {
         if helps { ciphers(SshSettings::of(&without_configuration).await) } else { None }
     });
     let own = own.await.as_deref()?;
-    let configured = ciphers(SshSettings::of(&target.arguments()).await)?;
+    let configured = settings?.get("ciphers")?;
     (configured == own).then(|| reordered(own)).flatten()
 }
 
@@ -33,8 +32,9 @@ mod tests {
     use super::*;
     use crate::base::files::write_private;
 
-    fn target(config: &std::path::Path) -> SshTarget {
-        SshTarget { destination: "somewhere".to_owned(), user: None, port: None, config: Some(config.to_owned()) }
+    async fn preferred_with(config: &std::path::Path) -> Option<String> {
+        let arguments = ["-F".to_owned(), config.display().to_string(), "somewhere".to_owned()];
+        preferred(SshSettings::of(&arguments).await.as_ref()).await
     }
 
     #[test]
@@ -50,9 +50,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let config = folder.path().join("config");
         write_private(&config, b"Ciphers aes256-ctr\n").unwrap();
-        assert_eq!(preferred(&target(&config)).await, None);
+        assert_eq!(preferred_with(&config).await, None);
         write_private(&config, b"User ops\n").unwrap();
-        let preferred = preferred(&target(&config)).await;
+        let preferred = preferred_with(&config).await;
         assert!(preferred.is_none_or(|list| list.starts_with(FAST)));
     }
 }

@@ -5,9 +5,10 @@ use std::time::Duration;
 use crate::transport::process;
 
 /// `ssh -G` only reads files, unless the user's configuration has it run a command.
-const READING: Duration = Duration::from_secs(1);
+const READING: Duration = Duration::from_secs(5);
 
 /// The settings of `ssh` with these arguments.
+#[derive(Clone)]
 pub(super) struct SshSettings(String);
 
 impl SshSettings {
@@ -16,6 +17,11 @@ impl SshSettings {
         argv.extend(arguments.iter().map(String::as_str));
         let told = process::run(&argv, &[], READING).await.ok()?;
         (told.code == Some(0)).then_some(Self(told.stdout))
+    }
+
+    /// Whether ssh connects through a jump host or a command.
+    pub(super) fn is_proxied(&self) -> bool {
+        ["proxyjump", "proxycommand"].iter().any(|key| self.get(key).is_some_and(|proxy| proxy != "none"))
     }
 
     /// ssh uses the first value of a setting.

@@ -9,8 +9,33 @@ use std::time::Duration;
 use openssh::ForwardType;
 
 use super::Connection;
-use super::messages::chain;
+use super::master::LOG;
+use super::messages::{chain, forward_failure};
 use crate::op::CallError;
+use crate::transport::target::DialError;
+
+/// A Unix socket that leads to a port through ssh.
+#[derive(Debug)]
+pub struct Forward {
+    pub socket: PathBuf,
+    place: String,
+    /// The size of ssh's log before the caller connected.
+    logged: usize,
+}
+
+impl Forward {
+    fn new(socket: PathBuf, host: &str, port: u16) -> Self {
+        let size = std::fs::metadata(socket.with_file_name(LOG)).map_or(0, |file| file.len());
+        Self { socket, place: format!("{host}:{port}"), logged: usize::try_from(size).unwrap_or_default() }
+    }
+
+    /// Why a connection to the socket was closed without any data. ssh accepts every connection, and only its log tells that the host did
+    /// not pass it on.
+    pub fn failure(&self) -> Option<DialError> {
+        let log = std::fs::read(self.socket.with_file_name(LOG)).ok()?;
+        forward_failure(&String::from_utf8_lossy(log.get(self.logged..)?), &self.place)
+    }
+}
 
 /// The sockets of one connection, by the host and port to which they lead. They end with the connection.
 pub(super) struct Forwards<S> {
@@ -42,7 +67,7 @@ impl Connection {
         host: &str,
         port: u16,
         bound: Duration,
-    ) -> Result<PathBuf, CallError> {
+    ) -> Result<Forward, CallError> {
         let what = format!("reach {host}:{port} through ssh");
         let mut forwards = self.forwards.lock().await;
         let mut session = self.session(&what, bound).await?;
@@ -53,7 +78,7 @@ impl Connection {
         let open = forwards.through(&session);
         let place = (host.to_owned(), port);
         if let Some(here) = open.get(&place) {
-            return Ok(here.clone());
+            return Ok(Forward::new(here.clone(), host, port));
         }
         // Next to the connection's own socket, and removed with it.
         let here = session.control_socket().with_file_name(open.len().to_string());
@@ -63,7 +88,7 @@ impl Connection {
             .await
             .map_err(|error| self.failed(&what, &chain(&error)))?;
         open.insert(place, here.clone());
-        Ok(here)
+        Ok(Forward::new(here, host, port))
     }
 }
 

@@ -3,23 +3,57 @@
 
 use std::io;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use openssh::Session;
 use tempfile::TempDir;
 
+use super::effective::SshSettings;
+use super::messages::is_dropped_before_login;
+use super::session_cache::FRESH;
 use super::{ALIVE, IDLE, SshTarget};
 use crate::transport::process;
 
+/// The file in which ssh reports errors, next to its control socket.
+pub(super) const LOG: &str = "log";
+
+/// The pause before another attempt, if sshd has dropped the connection.
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
 /// Logs in and leaves ssh in the background; the error is the message of ssh. `patience`: the time limit, which ssh counts in whole
 /// seconds.
-pub(super) async fn start(target: &SshTarget, control: &Path, patience: Duration) -> Result<Session, String> {
+///
+/// Beyond its `MaxStartups`, sshd drops new connections at random. Such a connection is tried again.
+pub(super) async fn start(
+    target: &SshTarget,
+    settings: Option<&SshSettings>,
+    control: &Path,
+    patience: Duration,
+) -> Result<Session, String> {
+    let (ciphers, started) = (super::cipher::preferred(settings).await, Instant::now());
+    loop {
+        match attempt(target, ciphers.as_deref(), control, patience).await {
+            Err(said)
+                if is_dropped_before_login(&said) && started.elapsed() + RETRY_AFTER < FRESH.min(patience / 2) =>
+            {
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+            ended => return ended,
+        }
+    }
+}
+
+async fn attempt(
+    target: &SshTarget,
+    ciphers: Option<&str>,
+    control: &Path,
+    patience: Duration,
+) -> Result<Session, String> {
     let failed = |error: io::Error| format!("failed to start ssh: {error}");
     // The `openssh` crate expects the socket `master` in this folder, and removes the folder when the session ends.
     let folder = tempfile::Builder::new().prefix("").tempdir_in(control).map_err(failed)?;
-    let [socket, log] = ["master", "log"].map(|name| folder.path().join(name).to_string_lossy().into_owned());
+    let [socket, log] = ["master", LOG].map(|name| folder.path().join(name).to_string_lossy().into_owned());
     let mut argv: Vec<String> = ["ssh", "-E", &log, "-S", &socket, "-M", "-f", "-N"].map(str::to_owned).to_vec();
-    let ciphers = super::cipher::preferred(target).await;
     let options = [
         format!("ControlPersist={IDLE}s"),
         "BatchMode=yes".to_owned(),
@@ -45,7 +79,7 @@ pub(super) async fn start(target: &SshTarget, control: &Path, patience: Duration
 
 /// The content of ssh's log, on one line.
 fn said(folder: &TempDir) -> Option<String> {
-    let bytes = std::fs::read(folder.path().join("log")).ok()?;
+    let bytes = std::fs::read(folder.path().join(LOG)).ok()?;
     let text = String::from_utf8_lossy(&bytes);
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let text = lines.collect::<Vec<_>>().join("; ");

@@ -3,6 +3,7 @@
 use crate::cluster::observed::Symptom;
 use crate::op::Fault;
 use crate::transport::causes;
+use crate::transport::target::DialError;
 
 /// The error with all its causes, without repetitions.
 pub(super) fn chain(error: &openssh::Error) -> String {
@@ -52,6 +53,10 @@ pub(super) fn classify(said: &str) -> (Fault, &'static str) {
         (Fault::Name, "")
     } else if has(&["timed out", "Timeout"]) {
         (Fault::Timeout, "")
+    } else if is_dropped_before_login(said) && has(&[PROXY]) {
+        (Fault::Connect, ". Either the jump host or the host behind it is unreachable")
+    } else if is_dropped_before_login(said) {
+        (Fault::Connect, ". The host responds, but drops the connection. Check MaxStartups in its sshd_config")
     } else {
         (Fault::Connect, "")
     }
@@ -62,6 +67,58 @@ pub(super) fn symptom(fault: Fault, said: &str) -> Option<Symptom> {
     match fault {
         Fault::Auth => Some(Symptom::SshDenied),
         Fault::Connect if said.contains("Connection refused") => Some(Symptom::ConnectionRefused),
+        Fault::Connect if is_dropped_before_login(said) && !said.contains(PROXY) => Some(Symptom::SshRestricted),
         _ => None,
+    }
+}
+
+/// How ssh names the other side if it connects through a proxy.
+const PROXY: &str = "UNKNOWN port 65535";
+
+/// Whether the other side accepted the connection, and closed it without a greeting.
+pub(super) fn is_dropped_before_login(said: &str) -> bool {
+    said.contains("exchange_identification") && !said.contains("timed out")
+}
+
+/// Whether the connection works, but sshd refuses another session on it.
+pub(super) fn is_session_refused(said: &str) -> bool {
+    said.contains("Session open refused")
+}
+
+/// Why the host did not open a forward to `place`, from the newest of these lines of ssh's log that is about one.
+pub(super) fn forward_failure(log: &str, place: &str) -> Option<DialError> {
+    let (_, reason) = log.lines().rev().find_map(|line| line.split_once(": open failed: "))?;
+    let error = |message: String| DialError::new(Fault::Connect, message);
+    Some(if reason.contains("administratively prohibited") {
+        let message = format!("the host responds, but its sshd does not allow forwarding to {place}");
+        error(message).with_symptom(Symptom::ForwardingDisabled)
+    } else if reason.contains("Connection refused") {
+        error(format!("connection refused ({place}, through ssh)")).with_symptom(Symptom::ConnectionRefused)
+    } else {
+        let reason = reason.trim_start_matches("connect failed: ").trim();
+        error(format!("through ssh: the host cannot connect to {place}: {reason}"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dropped_connection_proves_a_live_host_only_without_a_proxy() {
+        let dropped = "kex_exchange_identification: Connection closed by remote host; Connection closed by";
+        assert_eq!(symptom(Fault::Connect, &format!("{dropped} 10.0.0.1 port 22")), Some(Symptom::SshRestricted));
+        assert_eq!(symptom(Fault::Connect, &format!("{dropped} UNKNOWN port 65535")), None);
+    }
+
+    #[test]
+    fn disabled_forwarding_differs_from_a_closed_port() {
+        let symptom = |log: &str| forward_failure(log, "etcd-1:2379").map(|error| error.symptom);
+        let prohibited = "channel 2: open failed: administratively prohibited: open failed\r\n";
+        let refused = "channel 3: open failed: connect failed: Connection refused\r\n";
+        assert_eq!(symptom(prohibited), Some(Some(Symptom::ForwardingDisabled)));
+        assert_eq!(symptom(&format!("{prohibited}{refused}")), Some(Some(Symptom::ConnectionRefused)));
+        assert_eq!(symptom("channel 2: open failed: connect failed: No route to host\r\n"), Some(None));
+        assert_eq!(symptom("Authorized users only\r\n"), None);
     }
 }

@@ -7,7 +7,6 @@ use futures_util::stream::FuturesUnordered;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::SshTarget;
 use super::effective::SshSettings;
 
 /// The interval of attempts. TCP alone tries again only after a second, and a lost packet must not make a host look dead.
@@ -40,16 +39,14 @@ pub(super) async fn is_answered(ssh_port: &SshPort, within: Duration) -> bool {
 }
 
 /// The address to which ssh connects.
-pub(super) async fn ssh_port(target: &SshTarget) -> SshPort {
-    let settings = SshSettings::of(&target.arguments()).await;
-    let ssh_port = settings.as_ref().and_then(destination);
+pub(super) fn ssh_port(settings: Option<&SshSettings>) -> SshPort {
+    let ssh_port = settings.and_then(destination);
     ssh_port.map_or(SshPort::Indirect, |(name, port)| SshPort::Direct(name, port))
 }
 
 /// `None`: ssh does not connect directly.
 fn destination(settings: &SshSettings) -> Option<(String, u16)> {
-    let through = |key: &str| settings.get(key).is_some_and(|way| way != "none");
-    if through("proxyjump") || through("proxycommand") {
+    if settings.is_proxied() {
         return None;
     }
     Some((settings.get("hostname")?.to_owned(), settings.get("port")?.parse().ok()?))
@@ -57,6 +54,7 @@ fn destination(settings: &SshSettings) -> Option<(String, u16)> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::SshTarget;
     use super::*;
 
     #[test]
@@ -83,7 +81,7 @@ mod tests {
             port: Some(listener.local_addr().unwrap().port()),
             config: Some("/dev/null".into()),
         };
-        let ssh_port = ssh_port(&target).await;
+        let ssh_port = ssh_port(SshSettings::of(&target.arguments()).await.as_ref());
         assert_eq!(ssh_port, SshPort::Direct("127.0.0.1".to_owned(), listener.local_addr().unwrap().port()));
         assert!(is_answered(&ssh_port, within).await);
         drop(listener);
