@@ -9,6 +9,7 @@ import sys
 import base
 import doors
 import kubeadm
+import layouts
 import lifecycle
 import network
 import options
@@ -26,6 +27,9 @@ def main(argv):
     try:
         if arguments.command == "versions":
             print("\n".join(spec.versions()))
+            return 0
+        if arguments.command == "layouts":
+            print(layouts.listing())
             return 0
         if arguments.command == "env":
             return show_env(spec.load(arguments.name))

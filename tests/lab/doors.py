@@ -6,6 +6,7 @@ Tests go in hundreds of times: starting Python each time would take more of the 
 import os
 import shlex
 
+import network
 import rootfs
 import spec
 from system import write
@@ -62,8 +63,20 @@ exec {bastion} {program} "$@"
 
 
 def make_for_etcdctl(lab):
-    version = lab.members[0].etcd
-    values = {"ETCDCTL_ENDPOINTS": ",".join(lab.client_url(host) for host in lab.members)}
+    place(lab, "etcdctl", etcdctl_script(lab, lab.members, "bastion"))
+
+
+def make_for_local_etcdctl(lab, supervisor):
+    """`etcdctl-HOST` queries one member from that host's network, where no firewall is in the way."""
+    for host in lab.members:
+        make(lab, f"network-{host.name}", supervisor, f"in the network of {host.name}", f"lab: the lab {lab.name} is gone",
+             f'exec nsenter --target={supervisor["pid"]} --mount -- nsenter --net={network.namespace(lab, host)} -- "$@"')
+        place(lab, f"etcdctl-{host.name}", etcdctl_script(lab, [host], f"network-{host.name}"))
+
+
+def etcdctl_script(lab, members, through):
+    version = members[0].etcd
+    values = {"ETCDCTL_ENDPOINTS": ",".join(lab.client_url(host) for host in members)}
     if spec.numbers(version) < (3, 4, 0):
         values["ETCDCTL_API"] = "3"
     if lab.tls:
@@ -72,7 +85,7 @@ def make_for_etcdctl(lab):
     if lab.auth:
         values["ETCDCTL_USER"] = f"root:{spec.ROOT_PASSWORD}"
     program = os.path.join(rootfs.etcd_folder(), version, "etcdctl")
-    place(lab, "etcdctl", ETCDCTL.format(exports=exports(values), bastion=door(lab, "bastion"), program=program))
+    return ETCDCTL.format(exports=exports(values), bastion=door(lab, through), program=program)
 
 
 def exports(values):

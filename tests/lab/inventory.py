@@ -65,6 +65,9 @@ def inventory(lab):
     if lab.auth:
         lines.append(f"    auth: {{user: root, password_file: {lab.path('password')}}}")
     lines.append(f"    ssh: {{config: {lab.path('ssh', 'config')}, user: {lab.ssh_user}, become: {become}}}")
+    if lab.loopback_only:
+        lines[2] = f"    hosts: {{{lab.hosts[0].name}: {{client_url: {json.dumps(lab.client_url(lab.hosts[0]))}}}}}"
+        lines.append("    api: ssh")
     if (lab.pods and not lab.kubeadm) or lab.engine:  # what the hosts lack, the operator lends
         lines.append(f"    tools: {os.path.join(CACHE, 'etcd', lab.members[0].etcd)}")
     if lab.inventory == "smallest":

@@ -16,6 +16,7 @@ import containers
 import doors
 import inventory
 import kubeadm
+import layouts
 import pods
 import ready
 import rootfs
@@ -30,6 +31,8 @@ TOOLS = ("systemd-nspawn", "ip", "nft", "nsenter", "unshare", "openssl", "ssh-ke
 def up(arguments):
     """Makes the lab and returns when it can be worked with; takes away what it made if it does not come to that."""
     need_tools(*TOOLS)
+    if arguments.layout or arguments.condition:
+        layouts.complete_options(arguments)
     lab = spec.from_options(arguments)
     sweep()
     if os.path.exists(lab.folder):
@@ -48,6 +51,8 @@ def up(arguments):
     try:
         os.makedirs(lab.path("disks"), mode=0o755)
         inventory.make(lab)
+        if lab.layout:
+            layouts.prepare(lab)
         lab.save()
         forget_the_last()
         process = start_supervisor(lab, theirs, arguments.owner_pid)
@@ -55,6 +60,8 @@ def up(arguments):
         write(lab.path("supervisor"), json.dumps(supervisor))
         doors.make_for_bastion(lab, supervisor)
         doors.make_for_etcdctl(lab)
+        if lab.layout:
+            doors.make_for_local_etcdctl(lab, supervisor)
         theirs.close()
         hear_from(ours)
         wait_until_usable(lab, process.pid, arguments.settled)
@@ -120,11 +127,15 @@ def wait_until_usable(lab, supervisor_pid, until_settled):
             return
         if lab.kubeadm:
             kubeadm.create(lab)
-        ready.wait_all(lab, lab.members, ready.etcd_ready, 60, "a healthy etcd")
+        if lab.layout:
+            layouts.start(lab)
+        ready.wait_all(lab, lab.members, ready.etcd_ready, 120 if lab.layout else 60, "a healthy etcd")
         if lab.auth:
             enable_auth(lab)
         if until_settled:
             ready.wait_all(lab, lab.members, ready.settled, 30, "a cluster version")
+        if lab.layout:
+            layouts.finish(lab)
 
 
 def enable_auth(lab):

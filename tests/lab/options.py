@@ -11,6 +11,7 @@ examples:
   tests/lab/lab cut etcd-3 --from etcd-1 --port 2380;  tests/lab/lab heal etcd-3
   tests/lab/lab down
   tests/lab/lab up --kubeadm --members 1;  tests/lab/lab exec etcd-1 kubectl get pods -A
+  tests/lab/lab up --layout kubespray --condition max-sessions-1 --condition umask
 
 Several labs stand side by side: give each a --name. The hosts are etcd-1, etcd-2, …, spares last.
 """
@@ -78,6 +79,7 @@ def parser():
     use.add_argument("version")
     commands.add_parser("base", help="make the hosts' base image")
     commands.add_parser("versions", help="the etcd versions at hand")
+    commands.add_parser("layouts", help="list the layouts and conditions of `up`")
     supervise = commands.add_parser("supervise")  # what `up` starts; not for people
     supervise.add_argument("lab_name")
     supervise.add_argument("maker", type=int)
@@ -101,6 +103,10 @@ def add_up(commands):
     up.add_argument("--kubeadm", action="store_true",
                     help="like --pods, with a real control plane: kubeadm init on the first member, kubeadm join on the others")
     up.add_argument("--engine", choices=("podman", "docker"), help="etcd in containers, which its unit starts with this engine")
+    up.add_argument("--layout", metavar="NAME", help="set etcd up as this installer does (see `lab layouts`)")
+    up.add_argument("--condition", action="append", default=[], metavar="NAME",
+                    help="restrict the hosts in this way; may be repeated (default layout: debian)")
+    up.set_defaults(loopback_only=False)
     up.add_argument("--unit", default="etcd", help="name of etcd's unit (default etcd)")
     up.add_argument("--unit-in-etc", action="store_true", help="unit file in /etc/systemd/system, not /lib")
     up.add_argument("--data-dir", default="/var/lib/etcd/default", help="(default /var/lib/etcd/default)")

@@ -1,12 +1,13 @@
 """Waits until hosts can be worked with: sshd lets people in, etcd is healthy. Runs in the bastion's network."""
 
+import contextlib
 import functools
 import json
 import os
 import socket
 import time
 
-from system import LabError, alive, read
+from system import LabError, alive, network_of, read
 
 
 def init_of(lab, host):
@@ -41,10 +42,11 @@ def ask(lab, host, path):
     """GET on the host's client port; None when there is no good answer."""
     import urllib.request
 
-    url = f"{lab.scheme}://{host.ip}:2379{path}"
+    url = f"{lab.scheme}://{lab.client_address(host)}:2379{path}"
     try:
         context = tls_context(lab.path("pki")) if lab.tls else None
-        with urllib.request.urlopen(url, timeout=1, context=context) as answer:
+        network = network_of(init_of(lab, host)) if lab.loopback_only else contextlib.nullcontext()
+        with network, urllib.request.urlopen(url, timeout=1, context=context) as answer:
             return json.loads(answer.read())
     except (OSError, ValueError):
         return None

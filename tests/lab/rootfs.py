@@ -28,7 +28,8 @@ def make(lab, host):
     run(["mount", "-t", "overlay", "-o", options, f"root-{host.name}", lab.root(host)])
     identity(lab, host)
     login(lab, host)
-    (kubeadm.install if lab.kubeadm else pods.install if lab.pods else install_etcd)(lab, host)
+    if not lab.layout:
+        (kubeadm.install if lab.kubeadm else pods.install if lab.pods else install_etcd)(lab, host)
     if lab.data_mount:
         run(["mount", "-t", "tmpfs", "-o", f"mode=700,size={lab.disk_mb}m", f"data-{host.name}", lab.data_disk(host)])
         os.chown(lab.data_disk(host), *base.ids_of(lab.image, "etcd"))

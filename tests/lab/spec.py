@@ -46,6 +46,9 @@ class Lab:
     pods: bool = False
     kubeadm: bool = False
     engine: str = ""
+    layout: str = ""
+    conditions: list = field(default_factory=list)
+    loopback_only: bool = False
     extra: dict = field(default_factory=dict)  # ETCD_… settings of the test's own
 
     @property
@@ -79,8 +82,11 @@ class Lab:
     def scheme(self):
         return "https" if self.tls else "http"
 
+    def client_address(self, host):
+        return "127.0.0.1" if self.loopback_only else host.ip
+
     def client_url(self, host):
-        return f"{self.scheme}://{host.name}:2379"
+        return f"{self.scheme}://{self.client_address(host) if self.layout else host.name}:2379"
 
     def peer_url(self, host):
         return f"{self.scheme}://{host.ip if self.pods else host.name}:2380"
@@ -160,4 +166,5 @@ def from_options(options):
                unit_in_etc=options.unit_in_etc, data_dir=options.data_dir.rstrip("/"), data_mount=options.data_mount,
                disk_mb=options.disk_mb, config=options.config, ssh_user=options.ssh_user, sudo=options.sudo,
                inventory=options.inventory, start=not options.no_start, pods=options.pods, engine=options.engine or "",
-               kubeadm=options.kubeadm, extra=dict(item.split("=", 1) for item in options.set))
+               kubeadm=options.kubeadm, layout=options.layout or "", conditions=options.condition,
+               loopback_only=options.loopback_only, extra=dict(item.split("=", 1) for item in options.set))

@@ -17,6 +17,7 @@ import traceback
 
 import containers
 import doors
+import layouts
 import network
 import pods
 import rootfs
@@ -45,6 +46,10 @@ class Supervisor:
         network.make(lab)
         for host in lab.hosts:
             rootfs.make(lab, host)
+            if lab.layout:
+                layouts.install(lab, host)
+        if lab.layout:  # so that `ssh HOST` and `etcdops init HOST` need no options in the bastion
+            run(["mount", "--bind", lab.path("ssh", "config"), "/etc/ssh/ssh_config"])
 
     def start(self, host):
         """Switches a host on. Returns when its init runs; what it boots is for others to wait for."""

@@ -1,0 +1,118 @@
+"""`lab up --layout NAME --condition NAME`: hosts as real installers set them up.
+
+To add a layout, write its install function and add a `Layout` to the list at the end of the same module. Then add a
+test to tests/lab/chain.rs and a row to docs/setups.md.
+"""
+
+import argparse
+import json
+import subprocess
+
+import doors
+from spec import Host, Lab
+from system import LabError, read, run, write
+
+from . import ansible, certificates, conditions, docker, manual, packages
+from .model import Disk, lines
+
+LAYOUTS = {layout.name: layout for module in (packages, ansible, manual, docker) for layout in module.LAYOUTS}
+CONDITIONS = {condition.name: condition for condition in conditions.CONDITIONS}
+
+# Options of `up` that a layout decides or does not support.
+EXCLUDED_OPTIONS = ("pods", "kubeadm", "engine", "spare", "tls", "v2", "data_mount", "no_start")
+
+
+def listing() -> str:
+    rows = []
+    for title, entries in (("Layouts:", LAYOUTS), ("Conditions:", CONDITIONS)):
+        rows += [title, *(f"  {name:17} {entry.summary}" for name, entry in entries.items())]
+    return "\n".join(rows)
+
+
+def complete_options(options: argparse.Namespace) -> None:
+    """Sets the options of `up` that follow from the layout."""
+    options.layout = options.layout or "debian"
+    for names, known in (([options.layout], LAYOUTS), (options.condition, CONDITIONS)):
+        if unknown := [name for name in names if name not in known]:
+            raise LabError(f"unknown layout or condition {unknown[0]}; `lab layouts` lists them")
+    for name in EXCLUDED_OPTIONS:
+        if getattr(options, name):
+            raise LabError(f"--layout and --condition cannot be combined with --{name.replace('_', '-')}")
+    layout = LAYOUTS[options.layout]
+    if "v1-certificate" in options.condition and not layout.certificates:
+        raise LabError(f"the condition v1-certificate needs TLS, which the layout {layout.name} does not use")
+    options.etcd = options.etcd or layout.etcd
+    options.tls = layout.certificates is not None
+    options.engine, options.unit, options.ssh_user = layout.engine, layout.unit, layout.ssh_user
+    options.inventory = "smallest"
+    options.loopback_only = layout.loopback_only
+    if layout.loopback_only:
+        options.members = 1
+
+
+def conditions_of(lab: Lab) -> list[conditions.Condition]:
+    return [CONDITIONS[name] for name in lab.conditions]
+
+
+def disk_of(lab: Lab, host: Host) -> Disk:
+    return Disk(lab, host, LAYOUTS[lab.layout])
+
+
+def prepare(lab: Lab) -> None:
+    """Adapts the bastion's files, and writes layout.json for tests."""
+    layout = LAYOUTS[lab.layout]
+    if layout.certificates:
+        certificates.issue_for_members(lab, layout.certificates)
+    ssh_config = ""
+    for condition in conditions_of(lab):
+        if condition.prepare:
+            condition.prepare(lab)
+        if condition.ssh_config:
+            ssh_config += condition.ssh_config(lab)
+    for host in lab.hosts:
+        ssh_config += lines(f"Host {host.ip}", f"  HostKeyAlias {host.name}")
+    ssh_config += lines("Host *", "  ConnectTimeout 20", "")
+    write(lab.path("ssh", "config"), ssh_config + read(lab.path("ssh", "config")))
+    disks = [disk_of(lab, host) for host in lab.members]
+    facts = {
+        "members": [{"host": disk.host.name, "name": disk.member, "data_dir": disk.data_dir} for disk in disks],
+        "version": lab.members[0].etcd,
+        **{verb: layout.control(verb) for verb in ("start", "stop", "restart")},
+    }
+    write(lab.path("layout.json"), json.dumps(facts, indent=1) + "\n")
+
+
+def install(lab: Lab, host: Host) -> None:
+    """Writes the files of the conditions and of the layout to the host's disk."""
+    disk = disk_of(lab, host)
+    for condition in conditions_of(lab):
+        if condition.install:
+            condition.install(disk)
+    if disk.layout.engine:
+        docker.install_engine(disk)
+    disk.layout.install(disk)
+
+
+def start(lab: Lab) -> None:
+    """Starts etcd on all hosts in parallel. Enabled units are already starting."""
+    layout = LAYOUTS[lab.layout]
+    processes = []
+    for host in lab.members:
+        command = layout.first_start(disk_of(lab, host)) if layout.first_start else layout.control("start")
+        argv = [doors.door(lab, host.name), "sh", "-c", command]
+        processes.append(subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True))
+    for host, process in zip(lab.members, processes):
+        _, errors = process.communicate()
+        if process.returncode != 0:
+            raise LabError(f"failed to start etcd on {host.name}: {errors.strip()}")
+
+
+def finish(lab: Lab) -> None:
+    """Applies the parts of the layout and of the conditions that follow the first start."""
+    command = LAYOUTS[lab.layout].once_healthy
+    for host in lab.hosts:
+        if command:
+            run([doors.door(lab, host.name), "sh", "-c", command])
+        for condition in conditions_of(lab):
+            if condition.apply:
+                condition.apply(lab, host)
