@@ -5,6 +5,7 @@ mod backup;
 mod care;
 mod causes;
 mod certs;
+mod chain;
 mod clients;
 mod configure;
 mod containers;

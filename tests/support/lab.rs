@@ -139,6 +139,11 @@ impl Lab {
         self.through("etcdctl", arguments)
     }
 
+    /// Runs etcdctl against one member, from that host's own network. Only a lab with a layout supports this.
+    pub fn etcdctl_on(&self, host: &str, arguments: &[&str]) -> Finished {
+        self.through(&format!("etcdctl-{host}"), arguments)
+    }
+
     /// Runs a shell line on the host as root, past ssh; it must succeed.
     #[track_caller]
     pub fn exec(&self, host: &str, script: &str) -> String {

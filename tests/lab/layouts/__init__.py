@@ -5,14 +5,13 @@ test to tests/lab/chain.rs and a row to docs/setups.md.
 """
 
 import argparse
-import json
 import subprocess
 
 import doors
 from spec import Host, Lab
 from system import LabError, read, run, write
 
-from . import ansible, certificates, conditions, docker, manual, packages
+from . import ansible, certificates, conditions, docker, facts, manual, packages
 from .model import Disk, lines
 
 LAYOUTS = {layout.name: layout for module in (packages, ansible, manual, docker) for layout in module.LAYOUTS}
@@ -73,13 +72,7 @@ def prepare(lab: Lab) -> None:
         ssh_config += lines(f"Host {host.ip}", f"  HostKeyAlias {host.name}")
     ssh_config += lines("Host *", "  ConnectTimeout 20", "")
     write(lab.path("ssh", "config"), ssh_config + read(lab.path("ssh", "config")))
-    disks = [disk_of(lab, host) for host in lab.members]
-    facts = {
-        "members": [{"host": disk.host.name, "name": disk.member, "data_dir": disk.data_dir} for disk in disks],
-        "version": lab.members[0].etcd,
-        **{verb: layout.control(verb) for verb in ("start", "stop", "restart")},
-    }
-    write(lab.path("layout.json"), json.dumps(facts, indent=1) + "\n")
+    facts.save(lab, layout, [part.bystander for part in (layout, *conditions_of(lab)) if part.bystander])
 
 
 def install(lab: Lab, host: Host) -> None:
@@ -98,8 +91,7 @@ def start(lab: Lab) -> None:
     layout = LAYOUTS[lab.layout]
     processes = []
     for host in lab.members:
-        command = layout.first_start(disk_of(lab, host)) if layout.first_start else layout.control("start")
-        argv = [doors.door(lab, host.name), "sh", "-c", command]
+        argv = [doors.door(lab, host.name), "sh", "-c", layout.first_start or layout.control("start")]
         processes.append(subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True))
     for host, process in zip(lab.members, processes):
         _, errors = process.communicate()

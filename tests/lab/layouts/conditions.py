@@ -14,7 +14,7 @@ from system import CACHE, locked, need_tools, read, run
 
 from . import certificates
 from .model import Disk, lines
-from .packages import debian_package
+from .packages import DEBIAN_UNIT_STATE, debian_package
 
 LOCALE = "de_DE.UTF-8"
 TRANSLATED = ("libc", "bash", "coreutils", "diffutils", "findutils", "grep", "sed", "systemd", "tar", "procps-ng")
@@ -22,7 +22,7 @@ TRANSLATED = ("libc", "bash", "coreutils", "diffutils", "findutils", "grep", "se
 
 @dataclass(frozen=True)
 class Condition:
-    """A condition has up to four parts, which apply in the order of these fields."""
+    """The functions of a condition are called in the order of these fields."""
 
     name: str
     summary: str
@@ -30,6 +30,7 @@ class Condition:
     ssh_config: Callable[[Lab], str] | None = None  # returns text for the bastion's ssh_config
     install: Callable[[Disk], None] | None = None  # on each disk, before the first boot
     apply: Callable[[Lab, Host], None] | None = None  # on each host, when the cluster is healthy
+    bystander: str = ""  # as in Layout
 
 
 def sshd(*options: str) -> Callable[[Disk], None]:
@@ -164,5 +165,10 @@ CONDITIONS = (
     Condition("hidepid", "/proc hides the processes of other users", apply=hide_processes),
     Condition("no-curl", "curl is not installed", install=remove("/usr/bin/curl")),
     Condition("no-openssl", "openssl is not installed", install=remove("/usr/bin/openssl")),
-    Condition("stopped-unit", "a stopped etcd.service from Debian's package is also there", install=debian_package),
+    Condition(
+        "stopped-unit",
+        "a stopped etcd.service from Debian's package is also there",
+        install=debian_package,
+        bystander=DEBIAN_UNIT_STATE,
+    ),
 )

@@ -1,13 +1,12 @@
 """Layouts in which etcd runs in a Docker container."""
 
-import shlex
 from functools import partial
 
 import containers
 
 from .ansible import KUBESPRAY_SSL, kubespray_configuration
 from .model import Certificates, Disk, Layout, continued, flags, lines, variables, without
-from .packages import debian_package
+from .packages import DEBIAN_UNIT_STATE, debian_package
 
 NEEDS_DOCKER = ("Requires=docker.service", "After=docker.service")
 
@@ -34,6 +33,23 @@ NOTIFY_PROXY = """\
 #!/bin/sh
 shift
 exec "$@"
+"""
+
+# The hosts do not have Compose.
+COMPOSE_CREATE = r"""#!/bin/sh
+# compose-create [NAME=VALUE]...
+# Sets these variables in compose.yaml, and replaces the container as `docker compose up --no-start` does.
+set -e
+file=/srv/etcd/compose.yaml
+for variable; do
+    sed -i "/^ *- ${variable%%=*}=/d" $file
+    echo "      - $variable" >>$file
+done
+docker stop etcd-etcd-1 2>/dev/null && docker rm etcd-etcd-1
+label=--label=com.docker.compose
+docker create --name=etcd-etcd-1 --restart=unless-stopped --network=host --volume=/srv/etcd/data:/etcd-data \
+    $label.project=etcd $label.service=etcd $label.project.working_dir=/srv/etcd $label.project.config_files=$file \
+    $(sed -n 's/^ *- /--env=/p' $file) $(sed -n 's/^ *image: //p' $file)
 """
 
 
@@ -115,29 +131,22 @@ def flatcar(disk: Disk, helper: str) -> None:
 
 def compose(disk: Disk) -> None:
     disk.directory(disk.data_dir)
-
-
-def compose_up(disk: Disk) -> str:
-    """Creates the container as `docker compose up -d` does. The hosts do not have Compose."""
     inside = {
         "data-dir": "/etcd-data",
         "listen-client-urls": "http://0.0.0.0:2379",
         "listen-peer-urls": "http://0.0.0.0:2380",
     }
-    labels = {
-        "project": "etcd",
-        "service": "etcd",
-        "project.working_dir": "/srv/etcd",
-        "project.config_files": "/srv/etcd/compose.yaml",
-    }
-    words = [
-        *("docker", "run", "--detach", f"--name={disk.layout.container}", "--restart=unless-stopped"),
-        *("--network=host", f"--volume={disk.data_dir}:/etcd-data"),
-        *(f"--label=com.docker.compose.{name}={value}" for name, value in labels.items()),
-        *(f"--env={line}" for line in variables(disk.settings(more=inside))),
-        image(disk),
-    ]
-    return f"systemctl start docker && {shlex.join(words)}"
+    service = {"image": image(disk), "restart": "unless-stopped", "network_mode": "host"}
+    text = lines(
+        "services:",
+        "  etcd:",
+        *(f"    {name}: {value}" for name, value in service.items()),
+        f"    volumes: [{disk.data_dir}:/etcd-data]",
+        "    environment:",
+        *(f"      - {line}" for line in variables(disk.settings(more=inside))),
+    )
+    disk.write("/srv/etcd/compose.yaml", text)
+    disk.write("/usr/local/bin/compose-create", COMPOSE_CREATE, 0o755)
 
 
 def leftover(disk: Disk) -> None:
@@ -189,7 +198,7 @@ LAYOUTS = (
         data_dir="/srv/etcd/data",
         container="etcd-etcd-1",
         engine="docker",
-        first_start=compose_up,
+        first_start="systemctl start docker && compose-create && docker start etcd-etcd-1",
     ),
     Layout(
         "leftover",
@@ -197,6 +206,7 @@ LAYOUTS = (
         leftover,
         data_dir="/srv/etcd",
         unit="etcd-docker",
+        bystander=DEBIAN_UNIT_STATE,
         engine="docker",
     ),
 )

@@ -1,10 +1,11 @@
 """Layouts that operators write by hand."""
 
-from .model import Certificates, Disk, Layout, continued, flags, lines, variables, without
+from .model import Certificates, Disk, Layout, continued, flags, lines, unit_state, variables, without
 
 UNIT = "/etc/systemd/system/etcd.service"
 TEMPLATE = "/etc/systemd/system/etcd@.service"
 RESTART = ("Restart=on-failure", "RestartSec=5")
+EVENTS_ETCDCTL = "etcdctl --endpoints=$(hostname):2479"
 
 
 def hard_way(disk: Disk) -> None:
@@ -97,6 +98,9 @@ LAYOUTS = (
         "two-instances",
         "etcd@main, and etcd@events on port 2479, from one template",
         two_instances,
+        once_healthy=f"systemctl start etcd@events && {EVENTS_ETCDCTL} put $(hostname) kept",
+        bystander=unit_state("etcd@events", "/etc/etcd/events.env")
+        + f"; {EVENTS_ETCDCTL} member list; {EVENTS_ETCDCTL} get --prefix ''",
         unit="etcd@main",
         data_dir="/var/lib/etcd/main",
     ),

@@ -42,11 +42,12 @@ class Layout:
     engine: str = ""
     ssh_user: str = "ops"
     loopback_only: bool = False  # one member, which listens only on 127.0.0.1
-    first_start: Callable[["Disk"], str] | None = None  # returns a command; the default starts the unit
+    first_start: str = ""  # a command; the default starts the unit
     once_healthy: str = ""  # a command that the installer runs after the cluster has formed
+    bystander: str = ""  # a command that prints the state of another etcd service, which etcdops must not change
 
     def control(self, verb: str) -> str:
-        """The command with which an operator starts, stops or restarts etcd."""
+        """The command with which an operator starts or stops etcd."""
         if self.container:
             return f"{self.engine} {verb} {self.container}"
         return f"systemctl {verb} {self.unit}" if verb == "stop" else f"systemctl {verb} --no-block {self.unit}"
@@ -145,6 +146,12 @@ class Disk:
 
     def enable(self, unit: str, path: str) -> None:
         self.link(f"/etc/systemd/system/multi-user.target.wants/{unit}.service", path)
+
+
+def unit_state(unit: str, environment_file: str) -> str:
+    """A command that prints the configuration and the state of a unit."""
+    properties = "MainPID,ActiveState,UnitFileState,ExecMainStartTimestampMonotonic"
+    return f"systemctl cat {unit}; systemctl show {unit} --property={properties}; cat {environment_file}"
 
 
 def lines(*texts: str) -> str:

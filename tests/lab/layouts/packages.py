@@ -3,9 +3,10 @@
 import etcdconf
 from system import read
 
-from .model import Certificates, Disk, Layout, lines, variables, without
+from .model import Certificates, Disk, Layout, lines, unit_state, variables, without
 
 DEBIAN_UNIT = "/lib/systemd/system/etcd.service"
+DEBIAN_UNIT_STATE = unit_state("etcd", "/etc/default/etcd") + "; ls /var/lib/etcd/default"
 
 
 def debian_package(disk: Disk) -> None:

@@ -1,0 +1,124 @@
+//! One chain of commands, from `init HOST` to a recovery, on each layout of `tests/lab/layouts/`.
+//!
+//! A failed step does not end the chain, so one run reports all failures. `docs/setups.md` lists what these tests cover.
+
+mod site;
+mod steps;
+
+use std::env;
+use std::time::Instant;
+
+use site::Site;
+use steps::{STEPS, Step};
+
+use crate::support::{say, soak};
+
+/// Runs the selected steps on a setup, which is a layout followed by its conditions.
+fn run(setup: &str, options: &[&str], is_selected: impl Fn(&Step) -> bool) {
+    let mut current: Option<Site> = None;
+    let (mut row, mut failures) = (Vec::new(), Vec::new());
+    for step in STEPS.iter().filter(|step| is_selected(step)) {
+        let Some(mut site) = current.take().or_else(|| Site::up(setup, options)) else {
+            return;
+        };
+        if step.name != "init" && !site.has_inventory() {
+            site.init_or_use_the_labs_inventory();
+        }
+        let began = Instant::now();
+        let result = (step.run)(&mut site).and_then(|outcome| site.verify().map(|()| outcome));
+        let verdict = result.as_ref().map_or("FAILED", |outcome| outcome.label());
+        row.push(format!("{} {verdict} ({} s)", step.name, began.elapsed().as_secs()));
+        // The next step gets a new lab if this one may have left the cluster broken.
+        if result.is_ok() || !step.changes_cluster {
+            current = Some(site);
+        }
+        if let Err(failure) = result {
+            println!("FAILED {}: {failure}", step.name);
+            failures.push(format!("{}: {failure}", step.name));
+        }
+    }
+    say(&format!("{setup}: {}", row.join(", ")));
+    assert!(!row.is_empty(), "no step was selected");
+    assert!(failures.is_empty(), "{setup}\n\n{}", failures.join("\n\n"));
+}
+
+fn whole_chain(setup: &str) {
+    run(setup, &[], |_| true);
+}
+
+/// To save time, CI uses etcd's default election timeout and leaves out the recovery from a survivor.
+fn short_chain(setup: &str) {
+    let options = ["--set", "ETCD_ELECTION_TIMEOUT=1000", "--set", "ETCD_HEARTBEAT_INTERVAL=100"];
+    run(setup, &options, |step| step.name != "survivor" || soak());
+}
+
+/// Runs any combination, for example with `ETCDOPS_SETUP='pigsty fish' ETCDOPS_STEPS='init logs'`.
+#[test]
+#[ignore = "takes minutes: make soak"]
+fn custom_setup() {
+    let setup = env::var("ETCDOPS_SETUP").unwrap_or_else(|_| "debian requiretty".to_owned());
+    let steps = env::var("ETCDOPS_STEPS").ok();
+    run(&setup, &[], |step| steps.as_ref().is_none_or(|names| names.split(' ').any(|name| name == step.name)));
+}
+
+/// The four layouts that differ most.
+mod ci {
+    use super::short_chain;
+
+    #[test]
+    fn kubeasz() {
+        short_chain("kubeasz noexec-var no-curl max-sessions-2");
+    }
+
+    #[test]
+    fn two_instances() {
+        short_chain("two-instances umask tcsh banner");
+    }
+
+    #[test]
+    #[ignore = "needs container engines: make test-pods"]
+    fn docker_script_of_kubespray() {
+        short_chain("kubespray-docker v1-certificate");
+    }
+
+    #[test]
+    #[ignore = "needs container engines: make test-pods"]
+    fn docker_compose() {
+        short_chain("compose stopped-unit");
+    }
+}
+
+/// Every layout, and every condition on at least one layout.
+mod all {
+    macro_rules! chains {
+        ($($name:ident: $setup:literal,)*) => {$(
+            #[test]
+            #[ignore = "takes minutes: make soak"]
+            fn $name() {
+                super::whole_chain($setup);
+            }
+        )*};
+    }
+
+    chains! {
+        autobase: "autobase max-sessions-1",
+        cdist: "cdist no-openssl",
+        compose: "compose",
+        debian: "debian firewall slow-jump",
+        docker_script: "docker-script",
+        flatcar: "flatcar stopped-unit",
+        githubixx: "githubixx use-pty banner",
+        hardway: "hardway secure-path tcsh",
+        hardway_single: "hardway-single",
+        kubeasz: "kubeasz noexec",
+        kubespray: "kubespray v1-certificate max-sessions-4",
+        kubespray_docker: "kubespray-docker",
+        leftover: "leftover",
+        moved: "moved firewall no-forwarding",
+        pigsty: "pigsty fish hidepid",
+        rpm: "rpm german",
+        template: "template noexec-var",
+        two_instances: "two-instances firewall jump",
+        wikimedia: "wikimedia umask",
+    }
+}

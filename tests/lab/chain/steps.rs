@@ -1,0 +1,205 @@
+//! The steps of the chain. After each of them, the caller verifies the keys and voters of every member.
+
+use super::site::{Checked, Member, Site, eventually, require};
+
+pub struct Step {
+    pub name: &'static str,
+    pub changes_cluster: bool,
+    pub run: fn(&mut Site) -> Checked<Outcome>,
+}
+
+pub const STEPS: [Step; 8] = [
+    Step { name: "init", changes_cluster: false, run: init },
+    Step { name: "health", changes_cluster: false, run: health },
+    Step { name: "logs", changes_cluster: false, run: logs },
+    Step { name: "debug-log", changes_cluster: true, run: debug_log },
+    Step { name: "replace", changes_cluster: true, run: replace_member },
+    Step { name: "restore", changes_cluster: true, run: backup_and_restore },
+    Step { name: "survivor", changes_cluster: true, run: recover_from_survivor },
+    Step { name: "restart", changes_cluster: true, run: restart },
+];
+
+#[derive(Clone, Copy)]
+pub enum Outcome {
+    Worked,
+    /// etcdops refused without a change, and its advice worked.
+    Advised,
+}
+
+impl Outcome {
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Worked => "ok",
+            Self::Advised => "refused, advice works",
+        }
+    }
+}
+
+/// Conditions under which etcdops cannot work, the setting that it must advise, and a command that applies the advice.
+const OBSTACLES: [(&[&str], &str, &str); 2] = [
+    (&["requiretty"], "!requiretty", "echo 'Defaults:ops !requiretty' >>/etc/sudoers.d/ops"),
+    (
+        &["firewall", "no-forwarding"],
+        "AllowTcpForwarding",
+        "sed -i 's/AllowTcpForwarding no/AllowTcpForwarding local/' /etc/ssh/sshd_config.d/* && systemctl restart ssh",
+    ),
+];
+
+fn mentions(output: &str, fragment: &str) -> Checked {
+    require(output.contains(fragment), || format!("expected `{fragment}` in:\n{output}"))
+}
+
+fn last_member(site: &Site) -> Member {
+    site.layout.members.last().unwrap().clone()
+}
+
+fn lose_data(site: &Site, member: &Member) -> Checked {
+    site.on(member, &format!("{} && rm -r {}", site.layout.stop, member.data_dir)).map(drop)
+}
+
+/// Sets the variables that a refusal lists in the compose file, and recreates the container without starting it.
+fn edit_compose_file(site: &Site, member: &Member, refusal: &str) -> Checked {
+    let lines = refusal.lines().map(|line| line.trim_start_matches([' ', '-']).replacen(": ", "=", 1));
+    let variables: Vec<String> = lines.filter(|line| line.starts_with("ETCD_") && line.contains('=')).collect();
+    require(!variables.is_empty(), || format!("the refusal lists no lines to edit:\n{refusal}"))?;
+    site.on(member, &format!("compose-create {}", variables.join(" "))).map(drop)
+}
+
+fn init(site: &mut Site) -> Checked<Outcome> {
+    let command = ["init", "etcd-1", "--yes"];
+    let mut outcome = Outcome::Worked;
+    for (conditions, advice, remedy) in OBSTACLES {
+        if conditions.iter().all(|needed| site.conditions.iter().any(|condition| condition == needed)) {
+            let refusal = site.etcdops(&command);
+            site.on_all(remedy)?;
+            mentions(&refusal.stderr, advice)?;
+            require(refusal.code != Some(0) && !site.has_inventory(), || format!("not refused: {refusal:#?}"))?;
+            outcome = Outcome::Advised;
+        }
+    }
+    site.exits(0, &command)?;
+    site.exits(0, &["config", "check"])?;
+    Ok(outcome)
+}
+
+fn health(site: &mut Site) -> Checked<Outcome> {
+    let report = site.exits(0, &["health"])?;
+    site.layout.members.iter().try_for_each(|member| mentions(&report, &member.name))?;
+    Ok(Outcome::Worked)
+}
+
+fn logs(site: &mut Site) -> Checked<Outcome> {
+    let lines = site.exits(0, &["logs", "--grep", "ready to serve client requests"])?;
+    for member in &site.layout.members {
+        let is_own = |line: &str| line.contains("ready to serve") && line.contains(member.host.as_str());
+        let is_named = |line: &str| line.contains("ready to serve") && line.contains(member.name.as_str());
+        require(lines.lines().any(|line| is_own(line) || is_named(line)), || {
+            format!("no line of {}:\n{lines}", member.host)
+        })?;
+    }
+    Ok(Outcome::Worked)
+}
+
+/// At level debug, etcd logs each request with its key.
+fn logs_request(site: &Site, member: &Member, key: &str) -> Checked<bool> {
+    site.etcdctl(member, &["get", key])?;
+    Ok(site.lab.try_exec(&member.host, &format!("{} | grep -q {key}", site.layout.debug_lines)).code == Some(0))
+}
+
+fn debug_log(site: &mut Site) -> Checked<Outcome> {
+    let member = last_member(site);
+    let is_on = || eventually(|| require(logs_request(site, &member, "while-on")?, || "no debug lines".to_owned()));
+    let on = ["debug-log", "on", &member.name, "--yes"];
+    if !site.layout.has_unit {
+        edit_compose_file(site, &member, &site.refuses(&on)?)?;
+        site.on(&member, &site.layout.start)?;
+        is_on()?;
+        return Ok(Outcome::Advised);
+    }
+    site.exits(0, &on)?;
+    is_on()?;
+    site.exits(0, &["debug-log", "off", &member.name, "--yes"])?;
+    // A line takes a moment to reach the journal, so the second call also looks for that of the first request.
+    for _ in 0..2 {
+        require(!logs_request(site, &member, "while-off")?, || "debug logging is still on".to_owned())?;
+    }
+    Ok(Outcome::Worked)
+}
+
+fn replace_member(site: &mut Site) -> Checked<Outcome> {
+    let member = last_member(site);
+    let command = ["replace-member", &member.name, "--yes"];
+    if site.layout.members.len() == 1 {
+        return replace_only_member(site, &member);
+    }
+    site.add_key()?;
+    lose_data(site, &member)?;
+    if site.layout.has_unit {
+        // With Restart=, the unit now fails in a loop.
+        site.on(&member, &site.layout.start)?;
+    }
+    eventually(|| mentions(&site.exits(10, &["health"])?, "etcdops replace-member"))?;
+    if site.layout.has_unit {
+        site.exits(0, &command)?;
+        return Ok(Outcome::Worked);
+    }
+    edit_compose_file(site, &member, &site.refuses(&command)?)?;
+    site.exits(0, &command)?;
+    Ok(Outcome::Advised)
+}
+
+/// Without its only member, the cluster has no quorum to add another.
+fn replace_only_member(site: &Site, member: &Member) -> Checked<Outcome> {
+    site.exits(0, &["backup", "--yes"])?;
+    lose_data(site, member)?;
+    mentions(&site.refuses(&["replace-member", &member.name, "--yes"])?, "etcdops recover")?;
+    site.exits(0, &["recover", "--from-backup", "--yes"])?;
+    Ok(Outcome::Advised)
+}
+
+fn backup_and_restore(site: &mut Site) -> Checked<Outcome> {
+    site.add_key()?;
+    site.exits(0, &["backup", "--yes"])?;
+    site.put("/chain/after-the-backup")?;
+    site.on_all(&site.layout.stop)?;
+    // The first host loses the whole data directory, and the others its content.
+    for (index, member) in site.layout.members.iter().enumerate() {
+        site.on(member, &format!("rm -r {}{}", member.data_dir, if index == 0 { "" } else { "/member" }))?;
+    }
+    site.exits(0, &["recover", "--from-backup", "--yes"])?;
+    Ok(Outcome::Worked)
+}
+
+fn recover_from_survivor(site: &mut Site) -> Checked<Outcome> {
+    site.add_key()?;
+    site.verify()?;
+    let survivor = &site.layout.members[site.layout.members.len() / 2];
+    let lost: Vec<&Member> = site.layout.members.iter().filter(|member| member.host != survivor.host).collect();
+    if lost.is_empty() {
+        site.on(survivor, &site.layout.stop)?;
+    } else {
+        lost.iter().try_for_each(|member| lose_data(site, member))?;
+        eventually(|| {
+            let status = site.etcdctl(survivor, &["endpoint", "status"])?;
+            require(status[0]["Status"]["leader"].is_null(), || format!("the survivor still has a leader: {status}"))
+        })?;
+    }
+    let command = ["recover", "--from-survivor", "--yes"];
+    if site.layout.has_unit {
+        site.exits(0, &command)?;
+        return Ok(Outcome::Worked);
+    }
+    mentions(&site.refuses(&command)?, "--from-copy")?;
+    site.exits(0, &["recover", "--from-copy", "--yes"])?;
+    Ok(Outcome::Advised)
+}
+
+/// The configuration that the other steps left must start the same cluster again.
+fn restart(site: &mut Site) -> Checked<Outcome> {
+    site.add_key()?;
+    site.on_all(&format!("{} && systemctl daemon-reload", site.layout.stop))?;
+    site.on_all(&site.layout.start)?;
+    site.verify()?;
+    eventually(|| site.exits(0, &["health"]).map(drop))?;
+    Ok(Outcome::Worked)
+}
