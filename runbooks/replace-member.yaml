@@ -15,8 +15,8 @@ facts:
   order: {do: {member.order: {member: "${{ member }}", host: "${{ host }}"}}}
 let:
   # What this machine sees of the client port is not all: its way alone may be closed.
-  runs: ${{ facts.old.all | selectattr('active') | list | length > 0 }}
-  exited: ${{ (facts.old.all | selectattr('failed') | list + facts.old.all | selectattr('crashing') | list) | length > 0 }}
+  runs: ${{ facts.old.all | selectattr('active') | rejectattr('restart_loop') | list | length > 0 }}
+  exited: ${{ (facts.old.all | selectattr('failed') | list + facts.old.all | selectattr('restart_loop') | list) | length > 0 }}
   whole: ${{ facts.old.all | rejectattr('data_dir_empty') | list | length > 0 }}
   # Several members may have one name, such as etcd's default.
   is_unique: ${{ cluster.members | selectattr('name', 'eq', member.name) | list | length == 1 }}

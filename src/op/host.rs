@@ -29,6 +29,7 @@ pub mod keep_files;
 pub mod leftovers;
 pub mod log;
 pub mod make_certificates;
+pub mod make_directories;
 pub mod marker;
 pub mod move_aside;
 pub mod old_copies;
@@ -279,6 +280,7 @@ operations! {
         freeze::Freeze,
         keep_files::KeepFiles,
         make_certificates::MakeCertificates,
+        make_directories::MakeDirectories,
         move_aside::MoveAside,
         own::Own,
         put_back::PutBack,

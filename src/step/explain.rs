@@ -53,7 +53,10 @@ fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
             When::Exited => !got_ready && !was_stopped && !is_alive,
             When::ExitedOrRunning => !got_ready && !was_stopped,
         };
-        sign_in(line, is_starting).filter(applies).map(|sign| (sign, line.as_str()))
+        let sign = sign_in(line, is_starting).filter(applies)?;
+        // systemd logs its own exit status after the line that has the reason.
+        let reason = service.setup_error().filter(|_| line.contains("code=exited, status=2"));
+        Some((sign, reason.unwrap_or(line)))
     })
 }
 
@@ -106,7 +109,10 @@ pub fn how_it_ended(service: &ServiceSeen, host: &str) -> String {
 
 /// [`how_it_ended`], with `{host}` as a placeholder.
 fn ending(service: &ServiceSeen) -> String {
-    let status = service.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
+    let mut status = service.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
+    if service.hit_start_limit() {
+        status.push_str(" and hit systemd's start limit");
+    }
     let newest_first = || service.last_finished_log().iter().rev().map(|line| line.trim());
     let is_specific = |line: &&str| !line.is_empty() && !GENERIC_LINES.iter().any(|words| line.contains(words));
     // The lines after a panic are only its stack trace.

@@ -42,8 +42,13 @@ pub fn tool(service: &ServiceSeen, host: &str) -> Result<(&'static str, Version)
         Some(version) => Err(format!(
             "{host} has no etcdutl, and its etcdctl {version} cannot restore (from 3.6 on only etcdutl can): install etcdutl there"
         )),
-        None => Err(format!("{host} has neither etcdutl nor etcdctl: install etcdutl there")),
+        None => Err(format!("{host} has neither etcdutl nor etcdctl: install {} there", tool_for(service.version))),
     }
+}
+
+/// The name of the tool that restores for this version of etcd. etcdutl exists since 3.5.
+pub(crate) fn tool_for(version: Option<Version>) -> &'static str {
+    if version.is_some_and(|version| version.series() < (3, 5)) { "etcdctl" } else { "etcdutl" }
 }
 
 /// The file on the step's host that proves a complete restore to this path.

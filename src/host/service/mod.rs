@@ -3,6 +3,7 @@
 
 pub mod cold_copy;
 mod detected;
+mod directories;
 mod facts;
 mod files;
 mod k3s;
@@ -16,6 +17,7 @@ pub mod signs;
 pub mod static_pod;
 mod systemd;
 mod traces;
+mod unit_start;
 
 use std::collections::BTreeMap;
 
@@ -25,6 +27,7 @@ use crate::cluster::host::{Host, ServiceKind};
 use crate::host::settings::ConfigSeen;
 use crate::host::settings::overriding::OverridePath;
 
+pub use directories::{Directories, DirectoryObstacle, NewDirectory};
 pub use facts::{leases, titled};
 pub use files::Files;
 pub use moved::AddressChange;

@@ -24,6 +24,10 @@ pub struct ServiceSeen {
     pub active: String,
     pub sub: String,
     pub enabled: Option<bool>,
+    /// How often systemd has restarted etcd since it was last told to start it.
+    pub restarts: u32,
+    /// systemd has a queued or running job for the unit.
+    pub has_job: bool,
     /// An ID that changes with each start: the InvocationID; process kind: pid and start time.
     pub invocation: Option<String>,
     pub main_pid: Option<u32>,
@@ -69,6 +73,8 @@ pub struct ServiceSeen {
     pub wal_dir_is_mount: bool,
     /// Why etcd's user cannot create new data there, as far as the unit decides this.
     pub cannot_begin: Option<String>,
+    /// The directories to create before the next start.
+    pub directories: super::Directories,
     /// The index of the last log entry in the newest raft snapshot.
     pub raft_snapshot: Option<u64>,
     /// The processes that have the data or WAL directory open (pid and command).
@@ -76,8 +82,12 @@ pub struct ServiceSeen {
     /// The client and peer ports that accept connections on the host itself.
     pub ports_open: Vec<u16>,
     pub version: Option<Version>,
-    /// `etcdutl` and `etcdctl` as found on PATH.
+    /// `etcdutl` and `etcdctl` as found next to etcd's binary, or else on PATH.
     pub tools: BTreeMap<String, Version>,
+    /// The paths of the tools that are not taken from PATH.
+    pub tool_paths: BTreeMap<String, String>,
+    /// A binary of this machine could not run after an upload: the state directory is noexec, or the platform differs.
+    pub cannot_run_uploads: bool,
     /// The files of etcd and its tools there, with their sizes in bytes.
     pub installed: BTreeMap<String, u64>,
     /// Those of `curl`, `openssl` and `bash` that are on PATH.
@@ -125,6 +135,11 @@ impl ServiceSeen {
     /// The value of a setting in force.
     pub fn setting(&self, key: &str) -> Option<&str> {
         Some(self.settings.get(key)?.value.as_str())
+    }
+
+    /// The command that runs one of etcd's tools.
+    pub fn tool_command<'a>(&'a self, tool: &'a str) -> &'a str {
+        self.tool_paths.get(tool).map_or(tool, String::as_str)
     }
 
     pub fn is_active(&self) -> bool {

@@ -86,6 +86,8 @@ fn read_state(seen: &mut ServiceSeen, records: &Frame, properties: &Properties) 
         .map(|paths| paths.split_ascii_whitespace().map(str::to_owned).collect())
         .unwrap_or_default();
     seen.user = property("User");
+    seen.restarts = property("NRestarts").and_then(|count| count.parse().ok()).unwrap_or(0);
+    seen.has_job = property("Job").is_some_and(|job| job != "0");
     read_run(seen, records);
     if !seen.is_active() || seen.is_restarting() {
         seen.exit_status = exit_status(&property);

@@ -14,6 +14,7 @@ pub mod renamed;
 pub mod running;
 mod shell;
 pub mod tls;
+pub mod unit_paths;
 pub mod writer;
 
 use std::collections::BTreeMap;

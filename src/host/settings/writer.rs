@@ -1,6 +1,7 @@
 //! Computes the edits that turn the present settings into the wanted ones. Pure.
 
 mod draft;
+mod shared;
 
 use std::collections::{BTreeMap, BTreeSet};
 

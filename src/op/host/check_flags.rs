@@ -11,7 +11,8 @@ use crate::host::settings::flag_check::RequiredFlags;
 
 /// The shell functions that this machine runs too.
 const PORTABLE: &str = include_str!("check_flags_probe.sh");
-pub const FUNCTIONS: &str = concat!(include_str!("check_flags_probe.sh"), include_str!("check_flags.sh"));
+pub const FUNCTIONS: &str =
+    concat!(include_str!("script/runnable.sh"), include_str!("check_flags_probe.sh"), include_str!("check_flags.sh"));
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct CheckFlags {

@@ -13,7 +13,8 @@ run_unprivileged() (
   exec chroot --userspec=65534:65534 --groups=65534 / /proc/self/fd/4 "$@"
 )
 op_check_sent() {
-  probe_flags "$flags" run_unprivileged "$path" | pute report
+  make_runnable "$path" || { put report "$cannot_run"; return; }
+  probe_flags "$flags" run_unprivileged "$runnable" | pute report
 }
 op_check_installed() {
   find_binary

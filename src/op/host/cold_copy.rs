@@ -12,8 +12,8 @@ pub struct ColdCopy {
     /// The log directory, if separate.
     pub wal_dir: Option<String>,
     pub to: String,
-    /// Include the output of `etcdctl backup`, for v2 data.
-    pub v2: bool,
+    /// The command for etcdctl, if the output of `etcdctl backup` is to be included for v2 data.
+    pub v2: Option<String>,
 }
 
 impl Op for ColdCopy {
@@ -26,7 +26,7 @@ impl Op for ColdCopy {
             .with("data", &self.data_dir)
             .maybe("log", self.wal_dir.as_ref())
             .with("to", &self.to)
-            .flag("v2", self.v2))
+            .maybe("etcdctl", self.v2.as_ref()))
     }
 
     fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {

@@ -33,10 +33,10 @@ op_cold_copy() {
   set --
   for f in "${log:-$data/member/wal}"/*.wal; do set -- "$@" "./${f##*/}"; done
   try tar -C "${log:-$data/member/wal}" --no-recursion --transform='s,^[.],./member/wal,' -rf "$part" . "$@"
-  if [ "$v2" = yes ]; then
+  if [ -n "$etcdctl" ]; then
     set -- backup --data-dir "$data" --backup-dir "$part.v2" --with-v3
     [ -z "$log" ] || set -- "$@" --wal-dir "$log"
-    try env ETCDCTL_API=2 etcdctl "$@"
+    try env ETCDCTL_API=2 "$etcdctl" "$@"
     try tar -C "$part.v2" --transform='s,^[.],./v2,' -rf "$part" .
   fi
   still_stopped

@@ -8,6 +8,7 @@ pub const FUNCTIONS: &str = concat!(
     include_str!("log_search.sh"),
     include_str!("inspect_service.sh"),
     include_str!("inspect_start.sh"),
+    include_str!("inspect_directories.sh"),
     include_str!("inspect_traces.sh")
 );
 

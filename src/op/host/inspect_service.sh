@@ -38,12 +38,13 @@ holds_nothing() {
 }
 one_dir() {
   closed "$1"
+  ! unit_is_down || report_place "$1"
   # The folder itself is renamed, measured and held open, not a link to it.
   if [ -L "$1" ]; then
     [ ! -d "$1/member" ] || need "c$1"
     led=$(readlink -f -- "$1")
     [ -z "$led" ] || { put link "$1
-$led"; set -- "$led"; }
+$led"; set -- "$led"; ! unit_is_down || report_place "$1"; }
   fi
   [ -d "$1" ] || { [ ! -e "$1" ] || put file "$1"; return; }
   put dir "$1"
@@ -81,8 +82,8 @@ as_etcd() {
 tell_versions() {
   {
     [ "${1##*/}" != etcd ] || as_etcd "$1" --version | head -n 1 &
-    etcdutl version | head -n 1 &
-    env -u ETCDCTL_API etcdctl version | grep -i 'etcdctl version' || etcdctl --version | head -n 1 &
+    "$etcdutl" version | head -n 1 &
+    env -u ETCDCTL_API "$etcdctl" version | grep -i 'etcdctl version' || "$etcdctl" --version | head -n 1 &
     wait
   } 2>/dev/null
 }
@@ -91,7 +92,10 @@ versions() {
   etcd=$1
   set --
   [ "${etcd##*/}" != etcd ] || set -- "$etcd"
-  for f in etcdutl etcdctl; do at=; on_path $f; [ -z "$at" ] || set -- "$@" "$at"; done
+  find_tool etcdutl; etcdutl=${at:-etcdutl}
+  if [ -n "$at" ]; then set -- "$@" "$at"; else execution_facts; fi
+  find_tool etcdctl; etcdctl=${at:-etcdctl}
+  [ -z "$at" ] || set -- "$@" "$at"
   [ $# = 0 ] || files_now=$(stat -L -c '%s %d:%i:%Y:%Z %n' -- "$@" 2>/dev/null)
   put programs_now "$files_now"
   if [ -z "$files_now" ] || [ "$files_now" != "$programs_then" ]; then versions_then=$(tell_versions "$etcd"); fi
@@ -196,6 +200,7 @@ $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/
     case $d in /?*) one_dir "$d" ;; esac
   done
   unset IFS; set +f
+  directory_facts
   listen=$(cat <&6)
   put listen "$listen"
   start_needs

@@ -16,6 +16,8 @@ pub enum PeerProof {
     Tls,
     /// Something listens on the port already.
     There,
+    /// An etcd in a restart loop has the port at times.
+    Intermittent,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,6 +36,7 @@ pub(super) fn read(records: &Frame) -> PeerSeen {
         Some("tls") => PeerProof::Tls,
         Some("tcp") => PeerProof::Tcp,
         Some("there") => PeerProof::There,
+        Some("intermittent") => PeerProof::Intermittent,
         _ => PeerProof::None,
     };
     let after_handshake = match records.text("request").and_then(|text| Some(Probe::parse(&text)?.reply(true))) {

@@ -75,8 +75,10 @@ op_peer_reach() {
   while :; do
     good=no; refused=no; why=
     $by
-    # The other side may not listen yet.
-    [ "$refused" = yes ] && [ "$patient" = yes ] && [ "$(date +%s)" -lt "$until" ] || break
+    # The other side may not listen yet, or an etcd in a restart loop has accepted the connection and exited.
+    may_pass=$refused
+    case $good.$why in no.*' alert '* | no.*certificate*) ;; no.*'unexpected eof'* | no.*'errno=104'* | no.*'errno=0'* | no.*'reset by peer'* | no.*SSL_ERROR_SYSCALL*) may_pass=yes ;; esac
+    [ "$may_pass" = yes ] && [ "$patient" = yes ] && [ "$(date +%s)" -lt "$until" ] || break
     sleep 0.03
   done
   put proof $proof

@@ -1,7 +1,7 @@
 //! Restores a data directory from a snapshot with etcd's own tool or without it. It gets its name only when it is complete.
 
 use super::rename;
-use super::script::{FILE, Script};
+use super::script::{FILE, RUNNABLE, Script};
 use super::{HostPrompt, Op};
 use crate::base::frame::encode_base64;
 use crate::base::hash::sha256_hex;
@@ -80,7 +80,7 @@ impl Op for Restore {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let inside = self.inside.clone().unwrap_or_default();
-        Ok(Script::new(&[FILE, rename::FUNCTIONS, EXTRACT, include_str!("restore.sh")], "op_restore")
+        Ok(Script::new(&[FILE, RUNNABLE, rename::FUNCTIONS, EXTRACT, include_str!("restore.sh")], "op_restore")
             .with("tool", &self.tool)
             .with("file", &self.file)
             .with("sha256", &self.sha256)

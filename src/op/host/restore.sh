@@ -93,6 +93,7 @@ op_restore() {
     [ ! -f "$place.restored" ] || put_aside
   fi
   [ ! -e "$into" ] || fail refused "$into is there already, and no restore of this run made it"
+  case $tool in "$root"/*) make_runnable "$tool" || fail unsupported "$cannot_run"; tool=$runnable ;; esac
   [ "$build" = yes ] || program=$(command -v "$tool") || fail missing "there is no $tool on this host"
   [ -f "$file" ] || fail missing "$file is not there"
   # The mounted disk would be moved with the old directory, and the next boot would mount it over the new one.

@@ -14,6 +14,7 @@ pub const FILE: &str = concat!(include_str!("script/folder.sh"), include_str!("s
 pub const OWNER: &str = include_str!("script/owner.sh");
 pub const PEER: &str = include_str!("script/peer.sh");
 pub const PEER_PROBE: &str = include_str!("script/peer_probe.sh");
+pub const RUNNABLE: &str = include_str!("script/runnable.sh");
 pub const RECORD: &str = include_str!("script/record.sh");
 
 /// Shell variables with their values.

@@ -4,10 +4,10 @@
 find_binary() { binary=; pid=; text=; maker=; runs_as=; { facts; find_program; } >/dev/null 2>&1; }
 installed() { as_etcd "$binary" --version 2>/dev/null | sed -n 's/^etcd Version: *//p' | head -n 1; }
 fits() { case $1 in "$version" | "$version".* | "$version"[-+]*) ;; *) return 1 ;; esac; }
-# The places of etcd and its tools. Tools that are not on the path are next to etcd.
+# The places of etcd and its tools. A tool is next to etcd, unless it is only on the path.
 place_of() {
   [ "$1" != etcd ] || { printf '%s' "$binary"; return; }
-  at=; on_path "$1"; printf '%s' "${at:-${binary%/*}/$1}"
+  at=; [ -e "${binary%/*}/$1" ] || on_path "$1"; printf '%s' "${at:-${binary%/*}/$1}"
 }
 keep_programs() {
   [ ! -e "$old/whole" ] || return 0

@@ -38,7 +38,7 @@ check_before_install() {
     *) return 0 ;;
   esac
   rejected=
-  if [ -s "$candidate" ] && find_rejected run_unprivileged "$candidate"; then
+  if [ -s "$candidate" ] && make_runnable "$candidate" && find_rejected run_unprivileged "$runnable"; then
     is_checked=yes
   fi
   rm -rf -- "$old/package"

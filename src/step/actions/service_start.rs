@@ -3,14 +3,20 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::base::printable::one_line;
+use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
 use crate::host::service::ServiceSeen;
 use crate::op::{self, Call, Observations};
 use crate::step::condition::progress::Watch;
-use crate::step::explain::for_member;
+use crate::step::explain::{for_member, how_it_ended, specific_cause};
 use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 
-/// Starts etcd without waiting for quorum. Use `expect` to wait for a healthy member.
+/// After this many restarts, a start whose failure has no known cause is given up.
+const MOST_RESTARTS: u32 = 3;
+
+/// Starts etcd without waiting for quorum. Use `expect` to wait for a healthy member. Missing directories that the unit
+/// needs are created first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceStart {
@@ -64,20 +70,28 @@ impl Action for ServiceStart {
         if self.enable && service.enabled == Some(false) {
             return not_yet("not enabled");
         }
-        if service.is_active() && service.main_pid.is_some() {
+        if service.is_active() && service.main_pid.is_some() && service.directories.to_create().is_empty() {
             return Ok(json!({ "invocation": service.invocation }));
         }
         check_not_ended(site, seen, service, before)?;
-        not_yet(service.pod_state().unwrap_or_else(|| format!("unit is {}", service.active)))
+        not_yet(state_of(site, service))
     }
 
     fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        seen.service(site.host_name()).map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
+        let Ok(service) = seen.service(site.host_name()) else { return Value::Null };
+        if service.directories.to_create().is_empty() {
+            json!({ "invocation": service.invocation })
+        } else {
+            json!({ "invocation": service.invocation, "creates_directories": true })
+        }
     }
 
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let service = seen.service(site.host_name()).ok()?;
-        (self.unfence || !service.fenced).then(|| self.start(site, service.fenced))
+        (self.unfence || !service.fenced).then(|| match op::MakeDirectories::of(service, |_| true) {
+            Some(create) => observation::on_host(site, create),
+            None => self.start(site, service.fenced),
+        })
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
@@ -85,20 +99,109 @@ impl Action for ServiceStart {
     }
 }
 
-/// Refuses to continue if this step has started etcd, so that its invocation has changed, but etcd has ended again.
+/// The state of a service that has not started yet, with the reason if it is in a restart loop.
+pub(crate) fn state_of(site: &Site<'_>, service: &ServiceSeen) -> String {
+    match service.pod_state() {
+        Some(state) => state,
+        None if service.is_restarting() => format!("etcd keeps exiting{}", how_it_ended(service, site.host_name())),
+        None => format!("unit is {}", service.active),
+    }
+}
+
+/// Whether systemd restarts etcd in vain.
+fn is_hopeless_loop(service: &ServiceSeen) -> bool {
+    let by_systemd = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container);
+    let is_permanent = || specific_cause(service, false).is_some_and(|cause| cause.is_permanent);
+    by_systemd
+        && service.is_restarting()
+        && !service.start_timed_out()
+        && (service.restarts >= MOST_RESTARTS || is_permanent())
+}
+
+/// Refuses to continue if this step has requested a start, but systemd has dropped it or etcd has exited again.
 pub(crate) fn check_not_ended(
     site: &Site<'_>,
     seen: &Observations,
     service: &ServiceSeen,
     before: Option<&Value>,
 ) -> Result<(), Undone> {
-    let before = before.and_then(|before| before.get("invocation"));
-    let is_new = |before: &Value| service.invocation.is_some() && before.as_str() != service.invocation.as_deref();
-    if service.is_active() || !before.is_some_and(is_new) {
+    let creates_directories = before.is_some_and(|before| before["creates_directories"] == true);
+    if creates_directories && site.attempts < 2 {
         return Ok(());
     }
+    let before = before.and_then(|before| before.get("invocation"));
+    let is_new = |before: &Value| service.invocation.is_some() && before.as_str() != service.invocation.as_deref();
     let host = site.host_name();
+    if !before.is_some_and(is_new) {
+        let dropped = service.start_not_attempted().filter(|_| site.attempts > 0);
+        return match dropped.filter(|_| observation::last_call_succeeded(site, seen)) {
+            Some(line) => Err(Undone::Conflict(format!(
+                "systemd did not start etcd. Log: {}\nTo fix it: on {host}, meet the dependencies and conditions of the unit",
+                one_line(line)
+            ))),
+            None => Ok(()),
+        };
+    }
+    if service.is_active() && !is_hopeless_loop(service) {
+        return Ok(());
+    }
     let (ending, cause) = Watch { site, seen, watched: seen }.exit(host, service);
     let cure = cause.map(|cause| format!("\nTo fix it: {}", for_member(&cause.hint, host, host))).unwrap_or_default();
     Err(Undone::Conflict(format!("etcd exited after it started{ending}{cure}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::service::{Directories, NewDirectory};
+    use crate::op::Observation;
+    use crate::op::host::HostAnswer;
+    use crate::step::membership::tests::{WithAnswers, site_on};
+
+    fn probed(service: &ServiceSeen, before: &Value, attempts: u32) -> Probe {
+        let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
+        let mut probe = None;
+        site_on("etcd-1", |site| {
+            probe = Some(ServiceStart::default().probed(&Site { attempts, ..*site }, Some(before), &seen));
+        });
+        probe.unwrap()
+    }
+
+    fn looping(line: &str, restarts: u32) -> ServiceSeen {
+        ServiceSeen {
+            exists: true,
+            active: "activating".to_owned(),
+            sub: "auto-restart".to_owned(),
+            invocation: Some("new".to_owned()),
+            last_log: vec![line.to_owned()],
+            restarts,
+            ..ServiceSeen::default()
+        }
+    }
+
+    const CHDIR: &str = "etcd.service: Main process exited, code=exited, status=200/CHDIR";
+
+    #[test]
+    fn a_restart_loop_fails_the_start_with_its_reason() {
+        let before = json!({ "invocation": "old" });
+        for (line, restarts, fails, words) in
+            [(CHDIR, 0, true, "200/CHDIR"), ("odd", 1, false, "odd"), ("odd", MOST_RESTARTS, true, "odd")]
+        {
+            match probed(&looping(line, restarts), &before, 1) {
+                Err(Undone::Conflict(why)) if fails => assert!(why.contains(words), "{why}"),
+                Err(Undone::NotYet(why)) if !fails => assert!(why.contains(words), "{why}"),
+                other => panic!("{line}: {other:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn a_failure_from_before_the_directories_existed_does_not_count() {
+        let before = json!({ "invocation": "old", "creates_directories": true });
+        assert!(matches!(probed(&looping(CHDIR, 9), &before, 1), Err(Undone::NotYet(_))));
+        let missing = vec![NewDirectory { path: "/data".to_owned(), is_private: true }];
+        let directories = Directories { missing, ..Directories::default() };
+        let doomed = ServiceSeen { main_pid: Some(7), sub: "start".to_owned(), directories, ..looping(CHDIR, 9) };
+        assert!(matches!(probed(&doomed, &before, 0), Err(Undone::NotYet(_))));
+    }
 }

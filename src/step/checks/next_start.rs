@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::findings::problem::Code;
-use crate::host::service::ServiceSeen;
+use crate::host::service::{DirectoryObstacle, ServiceSeen};
 use crate::host::settings::Place;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
 use crate::op::{self, Observations};
@@ -86,6 +86,12 @@ fn is_by(name: &str, place: Option<&Place>) -> bool {
     own.iter().any(|own| own == file)
 }
 
+/// The refusal for a directory that etcdops must not create.
+pub(super) fn refuse_directories(host: &str, service: &ServiceSeen, obstacle: &DirectoryObstacle) -> Verdict {
+    let remedy = obstacle.remedy(service.user.as_deref().unwrap_or("root"));
+    refuse(format!("{host}: {}", obstacle.text()), format!("on {host}: {remedy}"))
+}
+
 impl Condition for NextStartContinues {
     fn text(&self, _site: &Site<'_>) -> String {
         format!("etcd on {} continues with its data when it starts", self.on.join(", "))
@@ -95,6 +101,10 @@ impl Condition for NextStartContinues {
         let observed = seen.cluster().ok();
         for (host, service) in seen.ask_each(&self.on, &op::InspectService) {
             let service = service?;
+            // New data must not be written where a volume belongs.
+            if let Some(obstacle) = service.directories.obstacle.as_ref().filter(|_| self.prepared) {
+                return refuse_directories(host, service, obstacle);
+            }
             if let Some(trouble) = refused(service, &around(observed, host), self.prepared) {
                 return refuse(
                     format!("{host}: {trouble}"),

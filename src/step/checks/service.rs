@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::next_start::refuse_directories;
+use crate::base::quote::join;
 use crate::cluster::model::Model;
-use crate::host::service::{Absence, ServiceSeen, override_conflict};
+use crate::host::service::{Absence, DirectoryObstacle, ServiceSeen, override_conflict};
 use crate::host::settings::ConfigSeen;
+use crate::host::settings::next_start::needs::UnitFault;
 use crate::op::Observations;
 use crate::step::Site;
 use crate::step::condition::progress::{WaitProgress, Watch};
@@ -106,25 +109,8 @@ impl Condition for ServiceIs {
             let directory = service.data_dir.clone().unwrap_or_default();
             return not(format!("{directory} is {}", if empty { "empty" } else { "not empty" }));
         }
-        let known = service.data_dir.as_deref().is_some_and(|path| path.starts_with('/'));
-        if self.may_begin && !known {
-            return refuse(
-                match &service.data_dir {
-                    None => format!("{host}: etcd's data directory is unknown"),
-                    Some(path) => {
-                        format!("{host}: the data directory {path} is relative to an unknown directory")
-                    }
-                },
-                format!(
-                    "give etcd on {host} an absolute data-dir (ETCD_DATA_DIR=/var/lib/etcd/default), or the inventory its `data_dir:`"
-                ),
-            );
-        }
-        if let Some(why) = service.cannot_begin.as_ref().filter(|_| self.may_begin) {
-            return refuse(
-                format!("{host}: {why}"),
-                "create a directory there that etcd's user owns, and point the setting at a subdirectory of it",
-            );
+        if let Some(refusal) = self.may_begin.then(|| cannot_begin(host, service)).flatten() {
+            return refusal;
         }
         if self.fenced.is_some_and(|wanted| wanted != service.fenced) {
             return not(if service.fenced { "it is fenced".to_owned() } else { "it is not fenced".to_owned() });
@@ -160,6 +146,47 @@ impl Condition for ServiceIs {
         (stopped_by_then && *self == only_whether_it_runs)
             .then(|| Ok(format!("{host}: this plan has stopped it by then")))
     }
+}
+
+/// The refusal for a host whose data directory is unknown.
+pub(crate) fn unknown_data_dir(host: &str, service: &ServiceSeen) -> Option<Verdict> {
+    let saw = match &service.data_dir {
+        None => format!("{host}: etcd's data directory is unknown"),
+        Some(path) if path.starts_with('/') => return None,
+        Some(path) => format!("{host}: the data directory {path} is relative to an unknown directory"),
+    };
+    let hint = format!(
+        "give etcd on {host} an absolute data-dir (ETCD_DATA_DIR=/var/lib/etcd/default), or the inventory its `data_dir:`"
+    );
+    Some(refuse(saw, hint))
+}
+
+/// The refusal for a host on which etcd could not start with new data.
+fn cannot_begin(host: &str, service: &ServiceSeen) -> Option<Verdict> {
+    if let Some(refusal) = unknown_data_dir(host, service) {
+        return Some(refusal);
+    }
+    if let Some(obstacle) = &service.directories.obstacle {
+        return Some(refuse_directories(host, service, obstacle));
+    }
+    let needs = &service.ground.needs;
+    // A command of the unit may create the account.
+    if let Some(UnitFault::NoAccount(account)) = needs.unit.as_ref().filter(|_| !needs.prepared) {
+        let saw = format!("{host}: the unit's {account} does not exist");
+        return Some(refuse(saw, format!("create the {account} on {host}")));
+    }
+    let (why, data) = (service.cannot_begin.as_ref()?, service.data_dir.clone()?);
+    let user = service.user.as_deref().unwrap_or("root");
+    let hint = match service.data_dir_link.clone() {
+        Some(link) if !service.data_dir_exists => {
+            format!("on {host}: {}", DirectoryObstacle::DanglingLink { link, target: data }.remedy(user))
+        }
+        _ if service.wal_dir.is_none() => {
+            format!("on {host}: {}", join(["install", "-d", "-m", "700", "-o", user, &data]))
+        }
+        _ => "create a directory there that etcd's user owns, and point the setting at a subdirectory of it".to_owned(),
+    };
+    Some(refuse(format!("{host}: {why}"), hint))
 }
 
 /// What kubeadm does on a host that joins a control plane, without the API server. The manifest is only written: etcdops starts etcd.

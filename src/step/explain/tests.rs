@@ -37,6 +37,12 @@ const LINES: &[(&str, &str)] = &[
     ("listen tcp 10.0.0.2:2380: bind: address already in use", "etcdops start etcd-2"),
     ("flag provided but not defined: -enable-v2", "etcdops start etcd-2"),
     ("etcd.service: Failed at step EXEC spawning /opt/etcd/etcd: No such file or directory", "Fix the unit"),
+    ("etcd.service: Main process exited, code=exited, status=200/CHDIR", "WorkingDirectory="),
+    ("etcd.service: Main process exited, code=exited, status=203/EXEC", "noexec"),
+    ("etcd.service: Main process exited, code=exited, status=209/STDOUT", "StandardOutput="),
+    ("etcd.service: Control process exited, code=exited, status=216/GROUP", "group"),
+    ("etcd.service: Main process exited, code=exited, status=217/USER", "Create the user"),
+    ("etcd.service: Main process exited, code=exited, status=226/NAMESPACE", "ReadWritePaths="),
     ("etcd.service: Failed to load environment files: No such file or directory", "etcdops start etcd-2"),
     ("member 1a has been removed: data-dir used by this member must be removed", "etcdops replace-member e2"),
     ("x509: certificate has expired or is not yet valid: current time is after", "not on etcd-2"),
@@ -136,6 +142,20 @@ fn etcds_last_words_are_understood() {
     }
     for sign in SIGNS {
         assert!(understood.contains(sign.words), "no line for {:?}", sign.words);
+    }
+}
+
+#[test]
+fn the_reason_of_systemd_is_shown_with_its_path_and_the_start_limit() {
+    let service = with_log(&[
+        "etcd.service: Failed to set up mount namespacing: /run/systemd/unit-root/gone: No such file or directory",
+        "etcd.service: Failed at step NAMESPACE spawning /usr/bin/etcd: No such file or directory",
+        "etcd.service: Main process exited, code=exited, status=226/NAMESPACE",
+        "etcd.service: Start request repeated too quickly.",
+    ]);
+    let text = how_it_ended(&service, "etcd-2");
+    for part in ["226/NAMESPACE", "/gone", "start limit"] {
+        assert!(text.contains(part), "{text}");
     }
 }
 

@@ -1,11 +1,13 @@
 //! Interprets the raw facts that the host reports about its service.
 
+mod directories;
 mod folders;
 mod needs;
 mod process;
 mod v2_log;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::env::consts::{ARCH, OS};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -61,13 +63,14 @@ pub(super) fn read_config(host: &Host, frame: &Frame) -> ConfigSeen {
 }
 
 /// Folders and TLS files that matter, but that the script was not given and did not find itself.
-pub(super) fn folders_not_seen(service: &ServiceSeen, frame: &Frame, asked: &[String]) -> Vec<String> {
+pub(super) fn folders_not_seen(host: &Host, service: &ServiceSeen, frame: &Frame, asked: &[String]) -> Vec<String> {
     let looked: BTreeSet<String> = frame.all("dir").into_iter().chain(asked.iter().cloned()).collect();
     let ground = &service.ground;
     let next = [&ground.data, &ground.log].into_iter().flatten().map(|folder| &folder.path);
     let now = [&service.data_dir, &service.wal_dir].into_iter().flatten();
     let missed = now.chain(next).filter(|path| path.starts_with('/') && !looked.contains(*path));
-    let files = needs::not_tested(service, frame).into_iter().filter(|need| !looked.contains(need));
+    let files = [needs::not_tested(service, frame), directories::not_tested(host, service, frame)].concat();
+    let files = files.into_iter().filter(|need| !looked.contains(need));
     missed.cloned().chain(files).collect()
 }
 
@@ -129,6 +132,11 @@ fn installed(files: &str) -> BTreeMap<String, u64> {
 
 fn read_versions(service: &mut ServiceSeen, frame: &Frame) {
     service.programs = frame.all("program");
+    service.tool_paths = titled(frame, "tool_path").into_iter().collect();
+    let is_noexec =
+        frame.text("state_mount").is_some_and(|options| options.split([',', '\n']).any(|one| one == "noexec"));
+    let is_foreign = frame.filled("machine").is_some_and(|machine| (OS, ARCH) != ("linux", machine.trim()));
+    service.cannot_run_uploads = is_noexec || is_foreign;
     service.installed = installed(&frame.text("programs_now").unwrap_or_default());
     for line in frame.text("versions").unwrap_or_default().lines() {
         let Some((program, version)) = line.split_once(':').and_then(|(title, version)| {

@@ -51,7 +51,7 @@ pub(super) fn values(
     }
     // The program that is used if curl is missing.
     let instead = match (by_restart, own_client.starts_with("https:")) {
-        (true, _) => "etcdctl",
+        (true, _) => seen.tool_command("etcdctl"),
         (false, true) => "openssl",
         (false, false) => "bash",
     };
@@ -63,6 +63,7 @@ pub(super) fn values(
         .with("round", round.0.as_secs())
         .with("own_client", own_client)
         .with("own_peer", own_peer)
+        .with("etcdctl", seen.tool_command("etcdctl"))
         .flag("by_key", by_key)
         .with("client_tls", tls("", FLAGS))
         .with("openssl_client_tls", tls("", OPENSSL_FLAGS))

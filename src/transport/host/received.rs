@@ -34,7 +34,7 @@ pub fn read_all(output: &[u8]) {
     for (_, kind) in ServiceKind::NAMES {
         host.service.kind = kind;
         let seen = inspect::read(&host, &frame);
-        let _ = inspect::folders_not_seen(&seen, &frame, &[]);
+        let _ = inspect::folders_not_seen(&host, &seen, &frame, &[]);
         let _ = certificates::read(&certificates::of(&seen), &seen.config.settings, &frame);
         let _ = inspect::read_config(&host, &frame);
     }

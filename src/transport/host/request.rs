@@ -233,7 +233,7 @@ impl HostCall<'_> {
                 peer_links = op.links(&frame, &seen);
             }
             // A folder that the script could not guess is inspected in a second round.
-            let missed: Vec<String> = inspect::folders_not_seen(&seen, &frame, &dirs);
+            let missed: Vec<String> = inspect::folders_not_seen(host, &seen, &frame, &dirs);
             if missed.is_empty() {
                 let mut seen = ServiceSeen { peer_links, ..seen };
                 seen.ground.needs.rejected_flags = self.rejected_flags(inspect::new_flags(&seen, &frame)).await?;

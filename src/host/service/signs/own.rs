@@ -230,6 +230,24 @@ pub const SIGNS: &[Sign] = &[
         "etcd is set to listen on an address that the host lacks",
         || then_start("Restore the address on {host} or fix listen-peer-urls and listen-client-urls"),
     ),
+    fixable(&["status=200/CHDIR"], "systemd cannot enter the unit's working directory (200/CHDIR)", || {
+        then_start("Create the WorkingDirectory= of the unit on {host} for user {user}")
+    }),
+    fixable(&["status=203/EXEC"], "systemd cannot execute the unit's command (203/EXEC)", || {
+        then_start("Restore the binary on {host}, and check that it is executable and not on a noexec mount")
+    }),
+    fixable(&["status=209/STDOUT"], "systemd cannot open the unit's log file (209/STDOUT)", || {
+        then_start("Create the directory for StandardOutput= of the unit on {host}")
+    }),
+    fixable(&["status=216/GROUP"], "systemd cannot find a group of the unit (216/GROUP)", || {
+        then_start("Create the unit's group on {host}")
+    }),
+    fixable(&["status=217/USER"], "systemd cannot find the unit's user (217/USER)", || {
+        then_start("Create the user {user} on {host}")
+    }),
+    fixable(&["status=226/NAMESPACE"], "systemd cannot set up the unit's sandbox (226/NAMESPACE)", || {
+        then_start("Create each path in ReadWritePaths=, ReadOnlyPaths= and BindPaths= of the unit on {host}")
+    }),
     fixable(&["Failed at step "], "systemd cannot run the command in the unit", || {
         Hint::when("Find what is missing", logs()).line(then_start("Fix the unit or the missing file"))
     }),

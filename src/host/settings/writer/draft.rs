@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::Edit;
+use super::shared::is_shared;
 use crate::base::yaml;
 use crate::host::settings::overriding::set_in_config;
 use crate::host::settings::{ConfigKind, ConfigSeen, SettingFrom, container, escape_for_command, unclear, variable_of};
@@ -39,8 +40,11 @@ impl<'a> SettingsDraft<'a> {
     fn change(&mut self, path: &str, says: &str, edit: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
         let (target, before) = match self.seen.files.iter().find(|file| file.path == path) {
             Some(known) if known.there && known.text.is_none() => return Err(format!("{path} is not a text file")),
+            Some(known) if is_shared(self.unit, known) => {
+                return Err(format!("other units than {} may read {path}", self.unit));
+            }
             Some(known) => (known.target.clone(), known.text.clone().unwrap_or_default()),
-            None if path == self.own_drop_in() => (path.to_owned(), String::new()),
+            None if path == self.own_drop_in() || path == self.own_env_file() => (path.to_owned(), String::new()),
             None => return Err(format!("{path} was not read")),
         };
         let file = self.edits.entry(target.clone()).or_insert_with(|| Edit {
@@ -52,10 +56,11 @@ impl<'a> SettingsDraft<'a> {
         let after = edit(&file.after).ok_or_else(|| unclear(path))?;
         if after != file.after {
             file.after = after;
-            if !file.says.is_empty() {
-                file.says.push_str(", ");
+            if file.says.is_empty() {
+                file.says.push_str(says);
+            } else if file.says.rsplit(", ").next() != Some(says) {
+                file.says = format!("{}, {says}", file.says);
             }
-            file.says.push_str(says);
         }
         Ok(())
     }
@@ -73,6 +78,48 @@ impl<'a> SettingsDraft<'a> {
     /// Our drop-in, which overrides a package's unit. systemd reads it after all others except our temporary ones.
     fn own_drop_in(&self) -> String {
         format!("/etc/systemd/system/{}.service.d/zy-etcdops-settings.conf", self.unit)
+    }
+
+    /// Our environment file, for variables that a shared environment file sets. `Environment=` cannot override those.
+    fn own_env_file(&self) -> String {
+        format!("/etc/systemd/system/{}.service.d/zy-etcdops-settings.env", self.unit)
+    }
+
+    fn is_shared(&self, path: &str) -> bool {
+        self.seen.files.iter().any(|file| file.path == path && is_shared(self.unit, file))
+    }
+
+    /// The administrator's files under /etc are edited. Those of packages, generators and other units are overridden.
+    fn is_editable(&self, path: &str) -> bool {
+        path.starts_with("/etc/") && !self.is_shared(path)
+    }
+
+    /// The environment file in which `variable` is changed: `path`, or else a later file of this unit alone. That file
+    /// first gets the variable's present value.
+    fn unshared(&mut self, path: &str, variable: &str, says: &str) -> Result<String, String> {
+        if !self.is_shared(path) {
+            return Ok(path.to_owned());
+        }
+        let seen = self.seen;
+        let later = seen.files.iter().filter(|file| file.kind == ConfigKind::EnvFile).rev();
+        let mut later = later.take_while(|file| file.path != path);
+        let own = if let Some(file) = later.find(|file| self.is_editable(&file.path)) {
+            file.path.clone()
+        } else {
+            let (drop_in, own) = (self.own_drop_in(), self.own_env_file());
+            let line = format!("EnvironmentFile=-{own}\n");
+            self.change(&drop_in, "EnvironmentFile=", |text| {
+                Some(if text.contains(&line) { text.to_owned() } else { unit_file::add(text, None, &line) })
+            })?;
+            own
+        };
+        if let Some(value) = seen.text(path).and_then(|text| env_file::value(text, variable)) {
+            self.change(&own, says, |text| match env_file::value(text, variable) {
+                Some(_) => Some(text.to_owned()),
+                None => env_file::add(text, "ETCD_", variable, &value),
+            })?;
+        }
+        Ok(own)
     }
 
     /// The unit and its drop-ins with their changes, the last one first.
@@ -145,7 +192,8 @@ impl<'a> SettingsDraft<'a> {
 
     fn set_in_env_file(&mut self, path: &str, key: &str, value: &str) -> Result<(), String> {
         let name = variable_of(key);
-        self.change(path, key, |text| {
+        let path = self.unshared(path, &name, key)?;
+        self.change(&path, key, |text| {
             if env_file::value(text, &name).is_some() {
                 env_file::set(text, &name, value)
             } else {
@@ -162,14 +210,15 @@ impl<'a> SettingsDraft<'a> {
             None => None,
         };
         if let Some(path) = file {
-            return self.change(path, key, |text| {
+            let path = self.unshared(path, variable, key)?;
+            return self.change(&path, key, |text| {
                 let (place, shown) = edited(&env_file::value(text, variable)?, value)?;
                 env_file::replace(text, variable, place, &shown)
             });
         }
         let (path, text) = self.unit_file_of(variable)?;
         let specified = value.replace('%', "%%");
-        if is_editable(&path) {
+        if self.is_editable(&path) {
             return self.change(&path, key, |text| {
                 let (_, word) = unit_file::variable(text, variable)?;
                 let (place, shown) = edited(unit_file::assigned(&word, variable)?, &specified)?;
@@ -196,7 +245,7 @@ impl<'a> SettingsDraft<'a> {
         let name = variable_of(key);
         let (path, _) = self.unit_file_of(&name)?;
         let specified = value.replace('%', "%%");
-        if is_editable(&path) {
+        if self.is_editable(&path) {
             return self.change(&path, key, |text| unit_file::set_variable(text, &name, &specified));
         }
         self.set_outside_unit(key, value)
@@ -246,7 +295,7 @@ impl<'a> SettingsDraft<'a> {
         }
         if let Some(sibling) = in_unit {
             let (path, _) = self.unit_file_of(&sibling)?;
-            if is_editable(&path) {
+            if self.is_editable(&path) {
                 let line = environment_line(&variable_of(key), &value.replace('%', "%%"));
                 return self.change(&path, key, |text| {
                     let (entry, _) = unit_file::variable(text, &sibling)?;
@@ -275,7 +324,7 @@ impl<'a> SettingsDraft<'a> {
         if path.starts_with("/run/") && !path.starts_with("/run/systemd/generator") {
             return Err(format!("ExecStart= is overruled for a while by {path}"));
         }
-        if is_editable(&path) {
+        if self.is_editable(&path) {
             return self.change(&path, says, |text| {
                 let mut text = text.to_owned();
                 for (place, shown) in &places {
@@ -316,6 +365,7 @@ impl<'a> SettingsDraft<'a> {
         }
         match from {
             Some(SettingFrom::ArgsVariable { variable, file: Some(path) }) => {
+                let path = self.unshared(&path, &variable, &says)?;
                 self.change(&path, &says, |text| remove_flag_from_env_file(text, &variable, key))?;
             }
             Some(SettingFrom::ArgsVariable { variable, file: None }) => {
@@ -335,15 +385,22 @@ impl<'a> SettingsDraft<'a> {
 
     fn remove_variable(&mut self, says: &str, name: &str) -> Result<(), String> {
         let files = self.seen.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
-        let paths: Vec<String> = files.map(|file| file.path.clone()).collect();
-        for path in paths {
+        let (shared, own): (Vec<String>, Vec<String>) =
+            files.map(|file| file.path.clone()).partition(|path| self.is_shared(path));
+        for path in own {
             self.change(&path, says, |text| env_file::comment_out(text, name))?;
+        }
+        let is_set_in = |path: &&String| self.seen.text(path).is_some_and(|text| env_file::value(text, name).is_some());
+        if let Some(path) = shared.iter().rfind(is_set_in) {
+            // etcd ignores empty variables.
+            let path = self.unshared(path, name, says)?;
+            self.change(&path, says, |text| env_file::set(text, name, ""))?;
         }
         for (path, text) in self.unit_texts() {
             if unit_file::variable(&text, name).is_none() {
                 continue;
             }
-            if is_editable(&path) {
+            if self.is_editable(&path) {
                 self.change(&path, says, |text| unit_file::take_variable_out(text, name))?;
             } else {
                 // etcd ignores empty variables.
@@ -364,7 +421,7 @@ impl<'a> SettingsDraft<'a> {
             }
             Some(now)
         };
-        if is_editable(&path) {
+        if self.is_editable(&path) {
             return self.change(&path, says, |text| {
                 let (entry, _) = unit_file::variable(text, variable)?;
                 let comment = format!("# Environment={}\n", entry.value.replace('\\', " "));
@@ -376,11 +433,6 @@ impl<'a> SettingsDraft<'a> {
         let now = without(&text).ok_or_else(|| unclear(format!("{variable} in {path}")))?;
         self.set_in_own_drop_in(says, variable, &now)
     }
-}
-
-/// Files under /etc belong to the administrator and are edited; those of packages and generators are overridden.
-fn is_editable(path: &str) -> bool {
-    path.starts_with("/etc/")
 }
 
 fn environment_line(name: &str, specified: &str) -> String {

@@ -4,6 +4,7 @@ use crate::host::settings::{ConfigKind, ConfigText};
 
 const LIB_UNIT: &str = "/lib/systemd/system/etcd.service";
 const ETC_UNIT: &str = "/etc/systemd/system/etcd.service";
+const TEMPLATE: &str = "/etc/systemd/system/etcd@.service";
 const OWN_DROP_IN: &str = "/etc/systemd/system/etcd.service.d/zy-etcdops-settings.conf";
 
 type Files = BTreeMap<&'static str, String>;
@@ -14,14 +15,19 @@ fn text(files: &Files, path: &str, kind: ConfigKind) -> ConfigText {
     ConfigText::new(path, kind, files.get(path).cloned())
 }
 
+/// The unit that the files configure: an instance if they have a template.
+fn unit_name(files: &Files) -> &'static str {
+    if files.contains_key(TEMPLATE) { "etcd@main" } else { "etcd" }
+}
+
 fn seen(files: &Files) -> ConfigSeen {
     let is_unit = |path: &&str| path.ends_with(".service");
     let unit = files.keys().find(|path| is_unit(path)).expect("a unit");
     let mut parts = vec![text(files, unit, ConfigKind::Unit)];
-    let drop_ins = files.keys().filter(|path| path.contains(".service.d/"));
+    let drop_ins = files.keys().filter(|path| path.contains(".service.d/") && !path.contains("settings.env"));
     parts.extend(drop_ins.map(|path| text(files, path, ConfigKind::DropIn)));
     reader::read(&Sources {
-        unit: "etcd",
+        unit: unit_name(files),
         machine: "etcd-4",
         version: None,
         parts,
@@ -56,7 +62,7 @@ fn joining() -> WantedSettings {
 /// Edits, writes, reads again: everything is as wanted, and a second time changes nothing. The paths that changed.
 fn configured(files: &mut Files) -> Vec<String> {
     let wanted = joining();
-    let edits = edits("etcd", &seen(files), &wanted).unwrap();
+    let edits = edits(unit_name(files), &seen(files), &wanted).unwrap();
     let mut paths = Vec::new();
     for edit in edits {
         paths.push(edit.path.clone());
@@ -74,7 +80,7 @@ fn configured(files: &mut Files) -> Vec<String> {
             && after.variables.contains_key(&variable_of(key))
     });
     assert_eq!(both, None, "a flag and a variable for one setting");
-    assert_eq!(super::edits("etcd", &after, &wanted).unwrap(), Vec::new());
+    assert_eq!(super::edits(unit_name(files), &after, &wanted).unwrap(), Vec::new());
     paths
 }
 
@@ -268,4 +274,29 @@ fn unclear_places_are_refused_with_the_lines_to_write() {
     let both = "[Service]\nEnvironment=ETCD_NAME=a\nExecStart=/usr/bin/etcd --name b\n";
     let why = refused(Files::from([(LIB_UNIT, both.to_owned())]));
     assert!(why.why.contains("both --name and ETCD_NAME"), "{why:?}");
+}
+
+#[test]
+fn an_instance_never_changes_a_file_that_other_instances_read() {
+    const COMMON: &str = "/etc/etcd/common.env";
+    let variables = "ETCD_INITIAL_CLUSTER=a=http://a:1\nETCD_DISCOVERY_SRV=example.org\n";
+    for (lines, common) in [
+        ("ExecStart=/usr/bin/etcd --name %H --initial-cluster a=http://a:1 --discovery-srv example.org", ""),
+        ("Environment=ETCD_NAME=%H ETCD_DISCOVERY_SRV=example.org\nExecStart=/usr/bin/etcd", ""),
+        ("EnvironmentFile=/etc/etcd/common.env\nExecStart=/usr/bin/etcd", variables),
+        ("EnvironmentFile=/etc/etcd/common.env\nEnvironmentFile=/etc/etcd/%i.env\nExecStart=/usr/bin/etcd", variables),
+        ("EnvironmentFile=/etc/etcd/%i.env\nEnvironmentFile=/etc/etcd/common.env\nExecStart=/usr/bin/etcd", variables),
+        (
+            "EnvironmentFile=/etc/etcd/common.env\nExecStart=/usr/bin/etcd $ARGS",
+            "ARGS=\"--name a --discovery-srv b\"\n",
+        ),
+    ] {
+        let mut files = Files::from([
+            (TEMPLATE, format!("[Service]\n{lines}\n")),
+            (COMMON, common.to_owned()),
+            ("/etc/etcd/main.env", "PORT=2379\n".to_owned()),
+        ]);
+        let changed = configured(&mut files);
+        assert!(changed.iter().all(|path| path.contains("main")), "{lines}: {changed:?}");
+    }
 }

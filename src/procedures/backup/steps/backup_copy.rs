@@ -31,7 +31,7 @@ impl BackupCopy {
         site.own_file(&format!("{}.tar", name(site, self.purpose.as_deref()))).unwrap_or_default()
     }
 
-    fn copy(&self, site: &Site<'_>, data_dir: String, wal_dir: Option<String>, v2: bool) -> Call {
+    fn copy(&self, site: &Site<'_>, data_dir: String, wal_dir: Option<String>, v2: Option<String>) -> Call {
         observation::on_host(site, op::ColdCopy { data_dir, wal_dir, to: self.archive(site), v2 })
     }
 }
@@ -61,14 +61,15 @@ impl Action for BackupCopy {
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let service = seen.service(site.host_name()).ok()?;
         let data_dir = service.data_dir.clone()?;
-        Some(self.copy(site, data_dir, service.wal_dir.clone(), copies_v2_data(service)))
+        let v2 = copies_v2_data(service).then(|| service.tool_command("etcdctl").to_owned());
+        Some(self.copy(site, data_dir, service.wal_dir.clone(), v2))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         let host = site.host;
         let data_dir = host.and_then(|host| host.data_dir.clone());
         let wal_dir = host.and_then(|host| host.wal_dir.clone());
-        vec![self.copy(site, data_dir.unwrap_or_else(|| "/var/lib/etcd".to_owned()), wal_dir, false)]
+        vec![self.copy(site, data_dir.unwrap_or_else(|| "/var/lib/etcd".to_owned()), wal_dir, None)]
     }
 }
 

@@ -171,6 +171,7 @@ impl Peers {
                 format!("; {} has no openssl, so only refused connections show that its port is reachable", self.and)
             }
             PeerProof::There => format!("; on {} something listens on the peer port already", self.and),
+            PeerProof::Intermittent => format!("; etcd on {} is in a restart loop", self.and),
             _ => String::new(),
         };
         let certificates = match (self.tls, weak.is_empty()) {
@@ -271,7 +272,8 @@ impl PeerPath<'_> {
     fn trouble(&self, seen: &PeerSeen, listening: &PeerSeen, silent: bool) -> Option<String> {
         let why = seen.trouble.as_deref().or_else(|| seen.after_handshake.as_ref().map(LinkFault::summary))?;
         // If nothing listens there, a refused connection proves that packets arrive.
-        let nothing_listens = if self.to_new { listening.proof == PeerProof::None } else { silent };
+        let has_no_listener = matches!(listening.proof, PeerProof::None | PeerProof::Intermittent);
+        let nothing_listens = if self.to_new { has_no_listener } else { silent };
         if nothing_listens && seen.refused {
             return None;
         }
@@ -331,6 +333,19 @@ mod tests {
             panic!("the new member could not fetch the member list");
         };
         assert!(saw.contains("certificate of etcd-4 does not cover the source address 10.0.0.114"), "{saw}");
+    }
+
+    #[test]
+    fn a_restart_loop_does_not_fail_the_check_or_hide_a_firewall() {
+        let from_member = |trouble| {
+            judged(&[
+                seen(PeerProof::Intermittent, None),
+                seen(PeerProof::Tls, None),
+                seen(PeerProof::Tls, Some(trouble)),
+            ])
+        };
+        assert!(from_member("Connection refused").is_ok());
+        assert!(from_member("no answer in time").is_err());
     }
 
     #[test]

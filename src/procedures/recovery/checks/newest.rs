@@ -136,6 +136,17 @@ impl Newest {
     }
 }
 
+/// The refusal while a member names a leader, although no read has reached a quorum. A member forgets a lost leader
+/// within twice its election timeout, which is given in milliseconds.
+fn remembered_leader(member: &str, election_timeout: Option<&str>) -> Verdict {
+    let timeout: u64 = election_timeout.and_then(|text| text.parse().ok()).unwrap_or(1000);
+    let seconds = timeout.div_ceil(500).saturating_add(1);
+    refuse(
+        format!("{member} still knows a leader, although no quorum is confirmed"),
+        format!("if quorum was lost just now, wait {seconds}s and run the command again\notherwise: etcdops health"),
+    )
+}
+
 /// Where the log on a host ends.
 fn log_end(copies: &Copies<'_>, host: &str) -> String {
     let words =
@@ -185,6 +196,10 @@ impl Condition for Newest {
             let knows = observed.members.iter().find(|row| row.leader.is_some());
             if let Some(row) = knows.filter(|_| observed.leader.is_some() || observed.quorum_proved) {
                 let word = row.host.as_deref().unwrap_or(&row.endpoint);
+                if !observed.quorum_proved {
+                    let service = row.host.as_deref().and_then(|host| seen.service(host).ok());
+                    return remembered_leader(word, service.and_then(|service| service.setting("election-timeout")));
+                }
                 let saw = format!("{word} knows a leader: the cluster is not lost");
                 return refuse(
                     saw,

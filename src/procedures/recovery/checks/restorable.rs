@@ -9,7 +9,9 @@ use crate::op::{self, CallError, Observations};
 use crate::procedures::recovery::assess::text::UNIT_HINT;
 use crate::procedures::recovery::steps::etcd_restore::fitting;
 use crate::step::Site;
+use crate::step::checks::service::unknown_data_dir;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
+use crate::step::restoring::tool_for;
 
 /// The hosts have an etcd version that can open the backup, and a restore tool unless `build` is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -80,6 +82,9 @@ impl Restorable {
             ));
         }
         match service.version {
+            Some(installed) if tool_for(Some(installed)) != "etcdutl" => {
+                Err(format!("{host} lacks the tool, and etcdutl does not fit etcd {installed}: install etcdctl there"))
+            }
             Some(installed) if installed.series() != version.series() => Err(format!(
                 "{host} lacks the tool, and this machine cannot lend it one: etcdutl {version} here, etcd {installed} there; install etcdutl {}.{} here",
                 installed.major, installed.minor
@@ -92,8 +97,10 @@ impl Restorable {
         let (tool, version) = fitting(helping, helper, self.bump)?;
         match service.version {
             Some(installed) if installed.series() != version.series() => Err(format!(
-                "{host} lacks the tool, and {helper} cannot restore for it: {tool} {version} there, etcd {installed} on {host}; install etcdutl {}.{} on {host}",
-                installed.major, installed.minor
+                "{host} lacks the tool, and {helper} cannot restore for it: {tool} {version} there, etcd {installed} on {host}; install {} {}.{} on {host}",
+                tool_for(Some(installed)),
+                installed.major,
+                installed.minor
             )),
             _ => Ok(format!("{host}: {helper} restores for it with {tool} {version}")),
         }
@@ -107,7 +114,7 @@ struct Help<'a> {
     lent: Option<&'a LocalTool>,
 }
 
-const HINT: &str = "install etcdutl, or restore with `etcdops recover --from-backup`, which needs no tool";
+const HINT: &str = "install the tool, or restore with `etcdops recover --from-backup`, which needs no tool";
 
 impl Condition for Restorable {
     fn text(&self, site: &Site<'_>) -> String {
@@ -139,7 +146,8 @@ impl Condition for Restorable {
             };
             return refuse(why_not_restorable.join("; "), hint);
         }
-        Ok(able.join(", "))
+        let unknown = services.iter().find_map(|(host, service)| unknown_data_dir(host, service));
+        unknown.unwrap_or_else(|| Ok(able.join(", ")))
     }
 }
 
@@ -155,6 +163,7 @@ mod tests {
     fn observation(tools: &[(&str, &str)], etcd: &str) -> Observation {
         let service = ServiceSeen {
             exists: true,
+            data_dir: Some("/var/lib/etcd".to_owned()),
             version: etcd.parse().ok(),
             tools: tools.iter().map(|(name, version)| ((*name).to_owned(), version.parse().unwrap())).collect(),
             ..ServiceSeen::default()
@@ -184,6 +193,7 @@ mod tests {
         assert!(judged(&[observation(&[("etcdutl", "3.5.35")], "3.5.35")], &of_3_6).is_ok());
         for (tools, etcd, condition, words) in [
             (&[][..], "3.7.3", &plain, "neither etcdutl nor etcdctl: install etcdutl there"),
+            (&[], "3.4.23", &plain, "install etcdctl there"),
             (&[("etcdctl", "3.6.16")], "3.6.16", &plain, "no etcdutl"),
             (&[("etcdutl", "3.6.16")], "3.6.16", &plain, "cannot run on it"),
             (&[("etcdctl", "3.4.23")], "3.4.23", &bumped, "cannot raise the revision"),

@@ -38,7 +38,12 @@ impl<'a> Builders<'a> {
             return Self::Hosts { able: able.iter().map(|member| member.0).collect(), helper };
         }
         let can_lend = |tool: Version| fits_the_rest(tool) && (bump == 0 || tool.restore_can_bump());
-        if able.is_empty() && local().is_some_and(can_lend) { Self::Lent } else { Self::Etcdops }
+        let can_run = |member: &Inspected<'a>| member.1.is_none_or(|service| !service.cannot_run_uploads);
+        if able.is_empty() && members.iter().all(can_run) && local().is_some_and(can_lend) {
+            Self::Lent
+        } else {
+            Self::Etcdops
+        }
     }
 }
 
@@ -56,6 +61,13 @@ mod tests {
     fn host(etcd: &str, tool: &str) -> ServiceSeen {
         let tool = tool.split_once(' ').map(|(name, version)| (name.to_owned(), version.parse().unwrap()));
         ServiceSeen { version: etcd.parse().ok(), tools: tool.into_iter().collect(), ..ServiceSeen::default() }
+    }
+
+    #[test]
+    fn no_tool_is_uploaded_to_a_host_that_could_not_run_it() {
+        let service = ServiceSeen { cannot_run_uploads: true, ..host("3.6.16", "") };
+        let members = [("a", Some(&service))];
+        assert_eq!(Builders::choose(&members, &members, 0, || "3.6.4".parse().ok()), Builders::Etcdops);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::host::service::ServiceSeen;
 use crate::op::{self, Call, CallError, EtcdOp, Observations};
-use crate::step::actions::service_start::{ServiceStart, check_not_ended};
+use crate::step::actions::service_start::{ServiceStart, check_not_ended, state_of};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, membership, not_yet, observation};
 
 /// The name of the setting, and of the override with it.
@@ -144,7 +144,7 @@ impl Action for EtcdForce {
             return not_yet(format!("etcd runs without {SETTING}"));
         }
         check_not_ended(site, seen, service, before)?;
-        let state = service.pod_state().unwrap_or_else(|| format!("unit is {}", service.active));
+        let state = state_of(site, service);
         not_yet(format!("{state}; its member is not alone in the cluster"))
     }
 

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::{ServiceSeen, inside};
 use crate::op::host::Restore;
 use crate::op::host::restore::Build;
-use crate::op::{Call, Observations};
+use crate::op::{Call, MakeDirectories, Observations};
 use crate::step::actions::service_inspect;
 use crate::step::restoring::{parse_initial_cluster, proof, tool};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, Undone, conflict, not_yet, observation};
@@ -99,7 +99,7 @@ pub(super) fn restore_probe(
         Some(found) if found == kind && is_proved => Ok(json!({
             "path": restore.into,
             "sha256": sha256,
-            SAYS: summary(&restore, service.tools.get(&restore.tool)),
+            SAYS: summary(&restore, service.tools.iter().find_map(|(name, version)| (service.tool_command(name) == restore.tool).then_some(version))),
         })),
         Some(_) if old_proof.kind.is_some() => not_yet(format!(
             "{} was restored by an older etcdops, whose proof etcd's account could have written: it is put aside, and restored again",
@@ -162,7 +162,7 @@ impl EtcdRestore {
             (Some(_), _) => UNPACK,
             (None, _) if self.build.is_some() => BUILT_IN,
             (None, _) if self.lent => &sent,
-            (None, _) => fitting(service, host, self.bump())?.0,
+            (None, _) => service.tool_command(fitting(service, host, self.bump())?.0),
         };
         if self.file.known().is_none() || self.sha256.known().is_none() {
             return Err("the file is not known yet".to_owned());
@@ -239,7 +239,15 @@ impl Action for EtcdRestore {
     }
 
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let restore = self.restore(site, seen.service(site.host_name()).ok()?).ok()?;
+        let service = seen.service(site.host_name()).ok()?;
+        let restore = self.restore(site, service).ok()?;
+        // An etcd in a restart loop would bootstrap an empty cluster as soon as it may write there.
+        let is_parent = |path: &str| {
+            !service.is_active() && self.wal_into.iter().chain([&self.into]).any(|new| inside(new, path).is_some())
+        };
+        if let Some(create) = MakeDirectories::of(service, is_parent) {
+            return Some(observation::on_host(site, create));
+        }
         Some(restore_call(site, restore))
     }
 

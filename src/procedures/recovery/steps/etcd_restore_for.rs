@@ -77,7 +77,7 @@ impl EtcdRestoreFor {
         if self.file.known().is_none() || self.sha256.known().is_none() {
             return Err("the file is not known yet".to_owned());
         }
-        self.restore_with(site, tool)
+        self.restore_with(site, service.tool_command(tool))
     }
 }
 

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::super::frame::Frame;
-use super::v2_log;
+use super::{directories, v2_log};
 use crate::cluster::host::Host;
 use crate::host::service::{DiskSeen, ServiceSeen, titled};
 use crate::host::settings::next_start::needs::Needs;
 use crate::host::settings::next_start::{Ground, ResolvedFolder};
+use crate::host::settings::unit_paths::resolve;
 
 /// The path without trailing slashes: names next to it are derived from it.
 fn without_slashes(path: &str) -> &str {
@@ -28,13 +29,27 @@ fn without_links(path: &str, frame: &Frame) -> String {
     led.unwrap_or_else(|| path.to_owned())
 }
 
+/// The path of a setting. etcd resolves a relative one against its working directory.
+fn absolute(path: &str, working: Option<&str>) -> String {
+    let resolved = resolve(working, path).filter(|_| !path.starts_with('/'));
+    resolved.unwrap_or_else(|| path.to_owned())
+}
+
+/// The data directory of a member whose settings have none: the inventory's, or else etcd's default.
+fn unset_data_dir(host: &Host, name: Option<&str>, working: Option<&str>) -> Option<String> {
+    let name = name.filter(|name| !name.is_empty()).unwrap_or("default");
+    host.data_dir.clone().or_else(|| resolve(working, &format!("./{name}.etcd")))
+}
+
 /// Reads where data and log are, and what is there.
 pub(super) fn read(host: &Host, service: &mut ServiceSeen, frame: &Frame) {
+    let working = directories::working_directory(host, service, frame);
+    let working = working.as_deref();
     let configured = |key: &str, known: &Option<String>| {
-        let set = service.settings.get(key).map(|set| without_slashes(&set.value).to_owned());
-        set.filter(|path| !path.is_empty()).or_else(|| known.clone())
+        let set = service.setting(key).map(without_slashes).filter(|path| !path.is_empty());
+        set.map(|path| absolute(path, working)).or_else(|| known.clone())
     };
-    let data = configured("data-dir", &host.data_dir);
+    let data = configured("data-dir", &unset_data_dir(host, service.setting("name"), working));
     let log = configured("wal-dir", &host.wal_dir);
     service.data_dir = data.as_ref().map(|path| without_links(path, frame));
     service.data_dir_link = data.clone().filter(|_| data != service.data_dir);
@@ -53,6 +68,7 @@ pub(super) fn read(host: &Host, service: &mut ServiceSeen, frame: &Frame) {
         service.wal_dir_is_mount = frame.all("dir_mount").contains(path);
     }
     let log = log.filter(|_| service.wal_dir.is_some());
+    service.directories = directories::read(host, service, frame);
     service.cannot_begin = cannot_begin(service, frame, log.as_ref());
     let ours = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
     let holders = titled(frame, "holder").into_iter().filter(|(path, _)| ours.contains(&Some(path)));
@@ -63,21 +79,21 @@ pub(super) fn read(host: &Host, service: &mut ServiceSeen, frame: &Frame) {
         let index = u64::from_str_radix(index, 16).ok()?;
         (service.data_dir.as_ref() == Some(&folder)).then_some(index)
     });
-    service.ground = ground(host, service, frame);
+    service.ground = ground(host, service, frame, working);
 }
 
 /// What the next start will find: its folders for data and log, and those that are in use now.
-fn ground(host: &Host, service: &ServiceSeen, frame: &Frame) -> Ground {
+fn ground(host: &Host, service: &ServiceSeen, frame: &Frame, working: Option<&str>) -> Ground {
     let (there, empty) = (frame.all("dir"), frame.all("dir_empty"));
     let folder = |key: &str, known: &Option<String>| {
         let set = service.config.value(key).map(without_slashes).filter(|path| !path.is_empty());
         // The inventory counts only if there is no setting.
         let known = known.as_deref().filter(|_| !service.settings.contains_key(key));
-        let path = without_links(set.or(known)?, frame);
+        let path = without_links(&absolute(set.or(known)?, working), frame);
         let filled = there.contains(&path) && !empty.contains(&path);
         Some(ResolvedFolder { path, filled })
     };
-    let data = folder("data-dir", &host.data_dir);
+    let data = folder("data-dir", &unset_data_dir(host, service.config.value("name"), working));
     let usual = data.as_ref().map(|data| format!("{}/member/wal", data.path));
     let log = folder("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != usual.as_ref());
     // k3s runs etcd in its own process.
@@ -147,7 +163,7 @@ fn cannot_begin(service: &ServiceSeen, frame: &Frame, log: Option<&String>) -> O
     if let Some(path) = service.data_dir_link.as_ref().or(service.data_dir.as_ref()) {
         let stays = service.data_dir_empty || service.data_dir_is_mount || service.data_dir_link.is_some();
         let kept = service.data_dir_exists && stays;
-        if closed("closed", path) && (kept || closed("closed_around", path)) {
+        if !service.directories.lacks(path) && closed("closed", path) && (kept || closed("closed_around", path)) {
             return Some(if service.data_dir_exists {
                 format!("{path} exists, but etcd runs as {user}, who may not write in it")
             } else {
@@ -161,7 +177,8 @@ fn cannot_begin(service: &ServiceSeen, frame: &Frame, log: Option<&String>) -> O
             "{path} is a mount point: etcd renames a new log to that name, which a mount point does not allow"
         ));
     }
-    closed("closed_around", path).then(|| {
+    let gets_parent = path.rsplit_once('/').is_some_and(|(parent, _)| service.directories.lacks(parent));
+    (closed("closed_around", path) && !gets_parent).then(|| {
         format!("etcd creates a new log next to {path} and renames it, but runs as {user}, who may not do so there")
     })
 }

@@ -57,14 +57,14 @@ EOF
 }
 # A read through the quorum, at each voter. A read that is refused for lack of permission has reached the quorum, too.
 by_etcdctl() {
-  list=$(eval "etcdctl $client_tls --endpoints=\"\$own_client\" member list -w simple" 2>/dev/null) || return 1
+  list=$(eval "\"\$etcdctl\" $client_tls --endpoints=\"\$own_client\" member list -w simple" 2>/dev/null) || return 1
   voters=$(printf '%s\n' "$list" | grep -v ', true$')
   [ -n "$voters" ] || return 1
   [ "$(printf '%s\n' "$voters" | grep -c ', started, ')" = "$(printf '%s\n' "$voters" | grep -c .)" ] || return 1
   urls=$(printf '%s\n' "$voters" | sed -n 's/.*, \([^ ]*\), \(true\|false\)$/\1/p' | while read -r own; do elsewhere $(printf '%s' "$own" | tr , ' ') | head -n 1; done)
   [ -z "$(printf '%s\n' "$urls" | sort | uniq -d)" ] || return 1
   for url in $urls; do
-    said=$(eval "etcdctl $client_tls --endpoints=\"\$url\" get etcdops --limit=1" 2>&1) && continue
+    said=$(eval "\"\$etcdctl\" $client_tls --endpoints=\"\$url\" get etcdops --limit=1" 2>&1) && continue
     case $said in *'permission denied'* | *'user name is empty'*) ;; *) return 1 ;; esac
   done
 }

@@ -230,6 +230,14 @@ fn no_survivor_is_forced_while_a_member_knows_a_leader() {
 }
 
 #[test]
+fn a_remembered_leader_is_waited_out() {
+    for (timeout, words) in [(None, "wait 3s"), (Some("5000"), "wait 11s")] {
+        let Err(Unmet::No { hint, .. }) = super::remembered_leader("etcd-2", timeout) else { panic!("it passed") };
+        assert!(hint.unwrap().contains(words), "{words}");
+    }
+}
+
+#[test]
 fn a_forced_start_may_be_finished() {
     on_five(|site| {
         let alone = || CopySeen { voters: vec![Id(1)], ..copy(1, 9, (2, 9), 2) };

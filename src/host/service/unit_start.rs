@@ -1,0 +1,70 @@
+//! What systemd reports about starts that fail or repeat.
+
+use super::ServiceSeen;
+
+/// systemd's messages about a start that it did not attempt.
+const NOT_ATTEMPTED: [&str; 5] = [
+    "Dependency failed for ",
+    "Assertion failed for ",
+    " was skipped because ",
+    " skipped, unmet condition check ",
+    "Condition check resulted in ",
+];
+
+/// systemd's messages about what it failed to set up. Those that name a path come first.
+const SETUP_ERRORS: [&str; 4] =
+    ["Failed to set up mount namespacing", "Failed to locate executable", "Failed to execute ", "Failed at step "];
+
+/// A process that systemd restarted counts as stable from this age in seconds.
+const STABLE_AFTER: u64 = 5;
+
+impl ServiceSeen {
+    /// etcd keeps exiting and being restarted. This also holds for the moments in which it has a process.
+    pub fn is_in_restart_loop(&self) -> bool {
+        let is_young = self.restarts > 1 && self.is_active() && self.age.is_some_and(|age| age < STABLE_AFTER);
+        (self.is_restarting() || self.has_just_crashed() || is_young) && !self.start_timed_out()
+    }
+
+    /// systemd has given up restarting etcd.
+    pub fn hit_start_limit(&self) -> bool {
+        self.active == "failed" && self.last_log.iter().any(|line| line.contains("Start request repeated too quickly"))
+    }
+
+    /// The log line that says why systemd dropped the last start job without running etcd.
+    pub fn start_not_attempted(&self) -> Option<&str> {
+        let lines = self.last_log.iter().filter(|_| !self.is_active() && !self.has_job);
+        lines.map(String::as_str).rfind(|line| NOT_ATTEMPTED.iter().any(|words| line.contains(words)))
+    }
+
+    /// The log line with the most detail about an exit status of systemd itself, such as `200/CHDIR`.
+    pub fn setup_error(&self) -> Option<&str> {
+        let line_with = |words: &&str| self.last_finished_log().iter().rfind(|line| line.contains(*words));
+        SETUP_ERRORS.iter().find_map(line_with).map(String::as_str)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_loop_is_recognized_while_etcd_has_a_process() {
+        let running = |restarts, age| ServiceSeen {
+            active: "active".to_owned(),
+            main_pid: Some(7),
+            restarts,
+            age: Some(age),
+            ..ServiceSeen::default()
+        };
+        assert!(running(9, 0).is_in_restart_loop());
+        assert!(!running(9, 60).is_in_restart_loop() && !running(0, 0).is_in_restart_loop());
+    }
+
+    #[test]
+    fn an_old_refusal_does_not_count_while_a_start_is_queued() {
+        let last_log = vec!["Assertion failed for etcd.service.".to_owned()];
+        let service = ServiceSeen { active: "inactive".to_owned(), last_log, ..ServiceSeen::default() };
+        assert!(service.start_not_attempted().is_some());
+        assert_eq!(ServiceSeen { has_job: true, ..service }.start_not_attempted(), None);
+    }
+}
