@@ -5,13 +5,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
-use rustls::{Error as RustlsError, InconsistentKeys};
+use rustls::sign::SigningKey;
 
 use super::certificate::Certificate;
+use super::certificate::key::{KeyError, signing_key};
 use super::host::TlsFiles;
 use crate::base::quote::quote;
 use crate::base::text::plain;
@@ -51,7 +50,7 @@ impl TlsMaterial {
 /// A certificate with its chain, leaf first, and its key.
 pub struct Identity {
     pub chain: Vec<CertificateDer<'static>>,
-    pub key: PrivateKeyDer<'static>,
+    pub key: Arc<dyn SigningKey>,
 }
 
 impl std::fmt::Debug for Identity {
@@ -90,21 +89,17 @@ fn identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
     let chain = certificates("certificate", cert)?;
     let text = contents("key", key_file)?;
     let key = private_key(key_file, &text)?;
-    let provider: Arc<CryptoProvider> = Arc::new(rustls::crypto::ring::default_provider());
-    match CertifiedKey::from_der(chain.clone(), key.clone_key(), &provider) {
-        // `Unknown`: this key type cannot be compared. The server decides.
-        Ok(_) | Err(RustlsError::InconsistentKeys(InconsistentKeys::Unknown)) => {}
-        Err(RustlsError::InconsistentKeys(_)) => {
-            let (key, cert) = (key_file.display(), cert.display());
-            return Err(PemError(format!("the key {key} does not match the certificate {cert}")));
-        }
-        Err(RustlsError::InvalidCertificate(why)) => {
-            return Err(damaged("certificate", cert, &format!("{why:?}")));
-        }
-        Err(why) => {
-            return Err(PemError(format!("the key {} is of a kind that cannot be used: {why}", key_file.display())));
-        }
-    }
+    let leaf = chain.first().map(|leaf| &leaf[..]).unwrap_or_default();
+    let key = signing_key(leaf, key.secret_der()).map_err(|error| {
+        let (key, cert) = (key_file.display(), cert.display());
+        PemError(match error {
+            KeyError::Mismatch => format!("the key {key} does not match the certificate {cert}"),
+            KeyError::Unsupported => format!(
+                "the key {key} cannot be used: it is damaged or unsupported (use RSA with 2048, 3072 or 4096 bits, \
+                 ECDSA P-256 or P-384, or Ed25519)"
+            ),
+        })
+    })?;
     Ok(Identity { chain, key })
 }
 

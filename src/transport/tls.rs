@@ -1,12 +1,16 @@
 //! TLS as etcd's users configure it: certificate files become a configuration, or a clear message about what is wrong with them.
 
+mod verifier;
+
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::client::Resumption;
+use rustls::pki_types::CertificateDer;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{AlertDescription, CertificateError, ClientConfig, RootCertStore};
 
+use self::verifier::Verifier;
 use super::target::DialError;
 use crate::base::clock;
 use crate::cluster::certificate::Certificate;
@@ -20,8 +24,8 @@ use crate::op::Fault;
 pub enum TlsError {
     #[error(transparent)]
     Files(#[from] tls::PemError),
-    #[error("cannot use the CA bundle {}: {why}", path.display())]
-    Authority { path: PathBuf, why: String },
+    #[error("cannot use the CA bundle {}: none of its certificates is supported", path.display())]
+    Authority { path: PathBuf },
     #[error("no CA certificates are installed on this machine (use --cacert)")]
     NoRoots,
 }
@@ -29,8 +33,9 @@ pub enum TlsError {
 /// A cluster's TLS identity, read once. Without a CA file the machine's own authorities are used.
 #[derive(Debug)]
 pub struct Tls {
-    roots: Option<Arc<RootCertStore>>,
-    identity: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
+    verifier: Option<Verifier>,
+    on_loopback: bool,
+    identity: Option<tls::Identity>,
     /// The certificate of the identity.
     own: Option<Arc<Certificate>>,
     grpc: OnceLock<Arc<ClientConfig>>,
@@ -60,17 +65,24 @@ impl Tls {
         install_provider();
         let material = tls::read(files)?;
         let own = material.own_certificate().map(Arc::new);
-        let roots = match &files.ca {
-            Some(path) => Some(Arc::new(trusted(material.authorities, path)?)),
+        let verifier = match &files.ca {
+            Some(path) => Some(trusted(material.authorities, path)?),
             None => None,
         };
         Ok(Self {
-            roots,
+            verifier,
+            on_loopback: false,
             own,
-            identity: material.identity.map(|identity| (identity.chain, identity.key)),
+            identity: material.identity,
             grpc: OnceLock::new(),
             http: OnceLock::new(),
         })
+    }
+
+    /// For a tunnel to a host's loopback interface: a certificate for `localhost` or a loopback address is valid there.
+    #[must_use]
+    pub fn on_loopback(self) -> Self {
+        Self { on_loopback: true, ..self }
     }
 
     /// Our certificate, for [`explain`].
@@ -103,36 +115,23 @@ impl Tls {
     }
 
     fn build(&self) -> Result<ClientConfig, TlsError> {
-        let roots = match &self.roots {
-            Some(roots) => roots.clone(),
-            None => Arc::new(machine_roots()?),
-        };
-        let verifier = WebPkiServerVerifier::builder(roots).build().map_err(|_| TlsError::NoRoots)?;
-        let builder = ClientConfig::builder().with_webpki_verifier(verifier);
+        let machine = || Verifier::trusting(rustls_native_certs::load_native_certs().certs);
+        let mut verifier = self.verifier.clone().or_else(machine).ok_or(TlsError::NoRoots)?;
+        verifier.on_loopback = self.on_loopback;
+        let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         Ok(match &self.identity {
-            Some((chain, key)) => builder
-                .with_client_auth_cert(chain.clone(), key.clone_key())
-                .expect("certificate and key were proved to belong together when they were read"),
+            // `with_client_auth_cert` would reject X.509 version 1. The key was compared with the certificate when it was read.
+            Some(identity) => {
+                let own = CertifiedKey::new(identity.chain.clone(), identity.key.clone());
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
+            }
             None => builder.with_no_client_auth(),
         })
     }
 }
 
-fn trusted(authorities: Vec<CertificateDer<'static>>, path: &Path) -> Result<RootCertStore, TlsError> {
-    let mut roots = RootCertStore::empty();
-    for certificate in authorities {
-        roots
-            .add(certificate)
-            .map_err(|error| TlsError::Authority { path: path.to_owned(), why: error.to_string() })?;
-    }
-    Ok(roots)
-}
-
-fn machine_roots() -> Result<RootCertStore, TlsError> {
-    let mut roots = RootCertStore::empty();
-    let found = rustls_native_certs::load_native_certs();
-    roots.add_parsable_certificates(found.certs);
-    if roots.is_empty() { Err(TlsError::NoRoots) } else { Ok(roots) }
+fn trusted(authorities: Vec<CertificateDer<'static>>, path: &Path) -> Result<Verifier, TlsError> {
+    Verifier::trusting(authorities).ok_or_else(|| TlsError::Authority { path: path.to_owned() })
 }
 
 /// Which check failed, and what to do about it. `own`: the certificate that was sent.
@@ -195,6 +194,7 @@ fn certificate_problem(error: &CertificateError, name: &str) -> String {
         CertificateError::BadSignature => {
             "server certificate is not signed by the given CA (same name, different key)".to_owned()
         }
+        CertificateError::Other(why) => format!("server certificate is not accepted: {why}"),
         other => format!("server certificate is invalid: {other}"),
     }
 }

@@ -37,3 +37,4 @@ mod salvage;
 mod secrets;
 mod snapshots;
 mod survivors;
+mod tls_forms;

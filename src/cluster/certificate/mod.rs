@@ -2,6 +2,8 @@
 
 mod der;
 mod issue;
+pub mod key;
+pub mod path;
 mod renew;
 
 use std::net::IpAddr;

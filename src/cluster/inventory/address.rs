@@ -53,8 +53,48 @@ impl Address {
     /// Whether it leads each machine to itself.
     pub fn is_loopback(&self) -> bool {
         let address = self.host.parse::<IpAddr>();
-        self.host == "localhost" || address.is_ok_and(|address| address.is_loopback())
+        self.host == "localhost" || self.is_host_loopback() || address.is_ok_and(|address| address.is_loopback())
     }
+
+    /// Whether it is a loopback or wildcard address, which identifies no machine.
+    pub fn is_local(&self) -> bool {
+        self.is_loopback() || self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
+    }
+
+    /// Whether the name is `NAME.localhost`. Through SSH, it leads to the loopback interface of the host with this URL. Members
+    /// that listen only there need such names, because each needs a URL of its own.
+    pub fn is_host_loopback(&self) -> bool {
+        self.host.ends_with(HOST_LOOPBACK)
+    }
+}
+
+/// The suffix of a name for the loopback interface of one host.
+pub const HOST_LOOPBACK: &str = ".localhost";
+
+/// The URL as etcd's own configuration must have it: `NAME.localhost` becomes 127.0.0.1.
+pub fn on_its_host(url: &str) -> String {
+    match parse_url(url).filter(Address::is_host_loopback) {
+        Some(at) => Address { host: "127.0.0.1".to_owned(), ..at }.url(),
+        None => url.to_owned(),
+    }
+}
+
+/// A list of endpoints as etcdctl reads it: empty entries, paths and queries are ignored, and a missing host is `localhost`.
+pub fn etcdctl_endpoints<'a>(given: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let read = |text: &str| {
+        let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + 3));
+        let is_http = ["http://", "https://"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
+        // An `@` may follow a password that contains a slash. Such a URL stays whole, and is refused without being shown.
+        let end = rest.find(['/', '?', '#']).filter(|_| is_http && !rest.contains('@'));
+        let rest = &rest[..end.unwrap_or(rest.len())];
+        let host = if rest.rfind(':') == Some(0) { "localhost" } else { "" };
+        format!("{scheme}{host}{rest}")
+    };
+    let mut urls: Vec<String> = given.into_iter().map(str::trim).map(read).collect();
+    if urls.iter().any(|url| !url.is_empty()) {
+        urls.retain(|url| !url.is_empty());
+    }
+    urls
 }
 
 /// Reads `http://host:port` or `https://host:port`; a bare `host:port` gets https if `bare_is_https`.
@@ -129,6 +169,9 @@ pub fn host_name(text: &str) -> Result<(), AddressError> {
     if text.contains(':') {
         return match text.parse::<Ipv6Addr>() {
             Ok(_) => Ok(()),
+            Err(_) if text.contains('%') => {
+                Err(AddressError::new(format!("`{text}` has an IPv6 zone, which is not supported")))
+            }
             Err(_) => Err(AddressError::new(format!("`{text}` is not an IPv6 address"))),
         };
     }
@@ -233,6 +276,22 @@ mod tests {
             assert_eq!(address(text, false).unwrap().url(), url);
         }
         assert_eq!(address("a:1", true).unwrap().url(), "https://a:1");
+    }
+
+    #[test]
+    fn endpoints_are_read_as_etcdctl_reads_them() {
+        let given = [" :2379", "https://:1/", "", "http://a:1/v3?x", "[::1]:1", "unix:///run/etcd", "http://u:p/w@a:1"];
+        let read =
+            ["localhost:2379", "https://localhost:1", "http://a:1", "[::1]:1", "unix:///run/etcd", "http://u:p/w@a:1"];
+        assert_eq!(etcdctl_endpoints(given), read);
+        assert_eq!(etcdctl_endpoints([""]), [""]);
+    }
+
+    #[test]
+    fn a_name_under_localhost_is_loopback_on_its_host() {
+        assert!(parse_url("http://etcd-2.localhost:2379").unwrap().is_loopback());
+        assert_eq!(on_its_host("https://etcd-2.localhost:2379"), "https://127.0.0.1:2379");
+        assert_eq!(on_its_host("https://etcd-2:2379"), "https://etcd-2:2379");
     }
 
     #[test]

@@ -76,7 +76,7 @@ fn sec1_keys_are_read() {
     let cert = folder.write("c.pem", &cert.pem());
     let key = folder.write("c.key", &sec1(&pair));
     let found = read(&files(None, Some((&cert, &key)))).unwrap();
-    assert!(matches!(found.identity.unwrap().key, PrivateKeyDer::Sec1(_)));
+    assert_eq!(found.identity.unwrap().key.algorithm(), rustls::SignatureAlgorithm::ECDSA);
 }
 
 #[test]

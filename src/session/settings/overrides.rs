@@ -81,7 +81,7 @@ pub(super) fn endpoints(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, F
 }
 
 pub(super) fn endpoints_of_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
-    let urls = inputs.flags.endpoints.iter().map(|url| url.trim().to_owned()).collect();
+    let urls = address::etcdctl_endpoints(inputs.flags.endpoints.iter().map(String::as_str));
     let urls = (!inputs.flags.endpoints.is_empty()).then_some(urls);
     let domain = inputs.flags.discovery_srv.clone();
     let origins = (Origin::Flag("--endpoints"), Origin::Flag("--discovery-srv"));
@@ -91,7 +91,7 @@ pub(super) fn endpoints_of_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEndp
 /// Those of the variables that begin with `prefix`.
 pub(super) fn endpoints_of_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
     let (of_urls, of_domain) = (format!("{prefix}_ENDPOINTS"), format!("{prefix}_DISCOVERY_SRV"));
-    let split = |text: &str| text.split(',').map(|url| url.trim().to_owned()).collect();
+    let split = |text: &str| address::etcdctl_endpoints(text.split(','));
     let urls = inputs.variables.get(&of_urls).map(split);
     let domain = inputs.variables.get(&of_domain).map(str::to_owned);
     let origins = (Origin::Environment(of_urls), Origin::Environment(of_domain));

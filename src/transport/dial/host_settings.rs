@@ -21,13 +21,16 @@ impl Dialer {
         let mut dialer = Self::new(Tls::load(&cluster.tls)?, cluster.route, hosts);
         for host in &cluster.hosts {
             let tls = host.tls.as_ref().map(Tls::load).transpose()?.map(Arc::new);
-            if tls.is_none() && host.route.is_none() {
-                continue;
-            }
             let urls = [&host.client_url, &host.peer_url].into_iter().flatten();
             for target in urls.filter_map(|url| target_of(url).ok()) {
-                let own = HostSettings { tls: tls.clone(), route: host.route };
-                dialer.host_settings.insert(target.host_and_port(), own);
+                let tls = if target.is_host_loopback() && cluster.route_to(host) == Route::Ssh {
+                    Some(Arc::new(Tls::load(cluster.tls_for(host))?.on_loopback()))
+                } else {
+                    tls.clone()
+                };
+                if tls.is_some() || host.route.is_some() {
+                    dialer.host_settings.insert(target.host_and_port(), HostSettings { tls, route: host.route });
+                }
             }
         }
         Ok(dialer)

@@ -3,7 +3,7 @@
 use super::{Forward, Hosts};
 use crate::base::duration::Span;
 use crate::cluster::host::{Host, Shell};
-use crate::cluster::inventory::address::Address;
+use crate::cluster::inventory::address::{Address, HOST_LOOPBACK};
 use crate::op::{CallError, Fault};
 use crate::transport::target::target_of;
 
@@ -18,7 +18,9 @@ impl Hosts {
             let why = "no host in the inventory has this name or URL, so there is no ssh connection to use";
             CallError::new(Fault::Missing, format!("reach {name}:{port} through ssh"), name, why)
         })?;
-        self.forward(&host.name, name, port, OPENING.0).await
+        // Not every resolver knows the names under `localhost`.
+        let target = if name.ends_with(HOST_LOOPBACK) { "localhost" } else { name };
+        self.forward(&host.name, target, port, OPENING.0).await
     }
 
     pub fn serves(&self, target: &Address) -> bool {

@@ -1,0 +1,43 @@
+//! Loads the private key of a client certificate, in every form that etcdctl reads.
+
+use std::sync::Arc;
+
+use rustls::crypto::ring::sign::any_supported_type;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::sign::SigningKey;
+
+use super::der::{BITS, BYTES, INTEGER, SEQUENCE, element, elements};
+use super::path::PublicKey;
+
+/// Why a key cannot be used with a certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyError {
+    /// The key is damaged, or its algorithm or size is not supported.
+    Unsupported,
+    /// The key belongs to another certificate.
+    Mismatch,
+}
+
+/// Loads a PKCS #1, PKCS #8 or SEC 1 key, whatever its PEM label says. The certificate may be of any X.509 version.
+pub fn signing_key(certificate: &[u8], key: &[u8]) -> Result<Arc<dyn SigningKey>, KeyError> {
+    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).map_err(|_| KeyError::Mismatch)?;
+    let public = PublicKey::read(parsed.public_key().raw).ok_or(KeyError::Mismatch)?;
+    let load = |der: &[u8]| any_supported_type(&PrivateKeyDer::try_from(der).ok()?).ok();
+    let signer = load(key).or_else(|| load(&with_public_point(key, public.bits)?)).ok_or(KeyError::Unsupported)?;
+    let is_other = |info: &[u8]| PublicKey::read(info).is_some_and(|own| own.bits != public.bits);
+    if signer.public_key().is_some_and(|info| is_other(&info)) { Err(KeyError::Mismatch) } else { Ok(signer) }
+}
+
+/// An EC key in SEC 1 form with this public point. Java omits the point, but ring requires it and checks it against the key.
+fn with_public_point(key: &[u8], point: &[u8]) -> Option<Vec<u8>> {
+    let mut fields = elements(elements(key)?.first()?.content)?;
+    // PKCS #8 has the algorithm in second place, and the SEC 1 key in third.
+    if fields.get(1)?.tag == SEQUENCE {
+        fields = elements(elements(fields.get(2)?.content)?.first()?.content)?;
+    }
+    let scalar = fields.get(1).filter(|field| field.tag == BYTES)?.content;
+    // Old versions of OpenSSL dropped leading zeros.
+    let padding = vec![0; (point.len() / 2).checked_sub(scalar.len())?];
+    let public = element(0xa1, &[&element(BITS, &[&[0], point])]);
+    Some(element(SEQUENCE, &[&element(INTEGER, &[&[1]]), &element(BYTES, &[&padding, scalar]), &public]))
+}

@@ -1,0 +1,128 @@
+//! Verifies servers. A certificate must satisfy the rules of the web's PKI or those of etcdctl.
+
+use std::sync::Arc;
+
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::verify_tls13_signature_with_raw_key;
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
+
+use crate::cluster::certificate::Certificate;
+use crate::cluster::certificate::path::{self, PathError};
+
+/// The names under which a host's certificate may cover its own loopback interface.
+const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+
+#[derive(Clone, Debug)]
+pub(super) struct Verifier {
+    web: Arc<WebPkiServerVerifier>,
+    roots: Vec<CertificateDer<'static>>,
+    /// The connection is tunneled to the loopback interface of a host.
+    pub(super) on_loopback: bool,
+}
+
+impl Verifier {
+    /// `None` if none of the certificates is usable.
+    pub(super) fn trusting(roots: Vec<CertificateDer<'static>>) -> Option<Self> {
+        let mut store = RootCertStore::empty();
+        store.add_parsable_certificates(roots.iter().cloned());
+        let web = WebPkiServerVerifier::builder(Arc::new(store)).build().ok()?;
+        Some(Self { web, roots, on_loopback: false })
+    }
+
+    fn check_name(&self, certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), Error> {
+        let is_local = || self.on_loopback && LOOPBACK_NAMES.iter().any(|own| path::is_valid_for(certificate, own));
+        if path::is_valid_for(certificate, &name.to_str()) || is_local() {
+            return Ok(());
+        }
+        let names = Certificate::read(certificate).map(|read| read.names).unwrap_or_default();
+        let presented = names.iter().map(|one| one.escape_debug().to_string()).collect();
+        Err(CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into())
+    }
+}
+
+fn rejection(error: PathError) -> Error {
+    Error::InvalidCertificate(match error {
+        PathError::Expired => CertificateError::Expired,
+        PathError::NotValidYet => CertificateError::NotValidYet,
+        PathError::UnknownIssuer => CertificateError::UnknownIssuer,
+        PathError::BadSignature => CertificateError::BadSignature,
+        other => CertificateError::Other(OtherError(Arc::new(other))),
+    })
+}
+
+/// Whether the error has dates or names, which explain more than any other cause.
+fn has_details(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::InvalidCertificate(
+            CertificateError::ExpiredContext { .. }
+                | CertificateError::NotValidYetContext { .. }
+                | CertificateError::NotValidForNameContext { .. }
+        )
+    )
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if let Err(error @ PathError::UnsupportedKey(_)) = path::check_key(certificate) {
+            return Err(rejection(error));
+        }
+        let strict = match self.web.verify_server_cert(certificate, intermediates, name, ocsp, now) {
+            Ok(verified) => return Ok(verified),
+            Err(error) => error,
+        };
+        let time = i64::try_from(now.as_secs()).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
+        let time = time.ok_or(Error::FailedToGetCurrentTime)?;
+        match path::verify_server(certificate, intermediates, &self.roots, time) {
+            Ok(()) => self.check_name(certificate, name).map(|()| ServerCertVerified::assertion()),
+            Err(_) if has_details(&strict) => Err(strict),
+            Err(error) => Err(rejection(error)),
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        if ParsedCertificate::try_from(certificate).is_ok() {
+            return self.web.verify_tls12_signature(message, certificate, signed);
+        }
+        let mapping = rustls::crypto::ring::default_provider().signature_verification_algorithms.mapping;
+        let is_right = mapping.iter().any(|(scheme, allowed)| {
+            *scheme == signed.scheme && path::has_signed(certificate, allowed, message, signed.signature())
+        });
+        if is_right { Ok(HandshakeSignatureValid::assertion()) } else { Err(CertificateError::BadSignature.into()) }
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let (_, parsed) =
+            x509_parser::parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
+        let key = SubjectPublicKeyInfoDer::from(parsed.public_key().raw);
+        let known = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        verify_tls13_signature_with_raw_key(message, &key, signed, &known)
+    }
+
+    /// P-521 is offered last and never accepted. Without it, such a server would end the handshake without saying why.
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        let mut schemes = self.web.supported_verify_schemes();
+        schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
+        schemes
+    }
+}
