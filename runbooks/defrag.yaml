@@ -75,6 +75,11 @@ steps:
   - id: blocks
     when: voting | length > 0
     do: {plan.warn: {text: "A member does not serve clients while it is being defragmented."}}
+  - id: history
+    when: compact
+    do:
+      plan.warn:
+        text: "Compaction discards the key history, which is needed to undo deletions. To save it first: etcdops history"
   # A member reports freed pages late, so that after this none is skipped.
   - id: compact
     phase:

@@ -1,4 +1,4 @@
-title: Restore keys from backup ${{ backup.name }} into ${{ cluster.name }}
+title: Restore keys from backup ${{ backup.name }}${{ ' at revision ' ~ revision if revision else '' }} into ${{ cluster.name }}
 description: |
   Compares the keys in a backup with those in the live cluster, and writes the differences. A key that another client changes after the
   comparison is skipped and reported. Keys that are not in the backup are kept, unless `delete_extra` is set.
@@ -6,6 +6,7 @@ description: |
   Kubernetes objects are written after their namespaces, CRDs and owners, and are verified afterwards.
 parameters:
   backup: {type: backup, help: The backup to restore keys from.}
+  revision: {type: number, default: none, help: "Read the backup as of this revision (default: its last)."}
   prefix: {type: text, default: "''", help: Restore only keys with this prefix.}
   namespace: {type: text, default: "''", help: Restore only this Kubernetes namespace and its objects.}
   key: {type: text, default: "''", help: Restore only this key.}
@@ -21,6 +22,7 @@ facts:
     do:
       keys.compare:
         backup: ${{ backup }}
+        revision: ${{ revision }}
         prefix: ${{ prefix }}
         namespace: ${{ namespace }}
         key: ${{ key }}
@@ -59,7 +61,9 @@ steps:
     do:
       plan.warn:
         text: "These namespaces do not exist: ${{ facts.keys.without_namespace | join(', ') }}. Restore each of them with --namespace."
-  - {id: result, when: facts.keys.total > 0, do: {plan.result: {text: "Restored keys from backup ${{ backup.name }}"}}}
+  - id: result
+    when: facts.keys.total > 0
+    do: {plan.result: {text: "Restored keys from backup ${{ backup.name }}${{ ' at revision ' ~ revision if revision else '' }}"}}
   # No older backup is removed after this one: it may be the one that is read.
   - id: backup
     phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
@@ -74,6 +78,7 @@ steps:
     do:
       keys.restore:
         backup: ${{ backup }}
+        revision: ${{ revision }}
         list: ${{ facts.keys.list }}
         added: ${{ facts.keys.added }}
         changed: ${{ facts.keys.changed }}

@@ -126,11 +126,19 @@ Examples:
   etcdops top --prefix /registry/events    # also list the largest keys
   etcdops top --since BACKUP               # show growth since a backup";
 
+pub(super) const HISTORY: &str = "\
+Examples:
+  etcdops history
+  etcdops history --namespace shop
+  etcdops history /app/config              # list every change of one key
+  etcdops history --backup BACKUP          # read an older snapshot";
+
 pub(super) const RESTORE_KEYS: &str = "\
 Examples:
   etcdops restore-keys --namespace shop --from BACKUP --plan
   etcdops restore-keys --prefix /app/ --delete-extra --from BACKUP
   etcdops restore-keys /app/config --from BACKUP
+  etcdops restore-keys --namespace shop --revision 88213649
   etcdops restore-keys --undo RUN";
 
 pub(super) const CLEAN: &str = "\

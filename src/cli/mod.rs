@@ -120,6 +120,12 @@ enum ProgramCommand {
     /// Show which key prefixes use the most space
     #[command(after_help = examples::TOP)]
     Top(commands::top::TopArgs),
+    /// List recent deletions and overwrites, and how to undo them
+    ///
+    /// A snapshot is saved first, so that compaction cannot remove the old values. The snapshot does not count as a
+    /// backup for retention or recovery, unless you name it.
+    #[command(after_help = examples::HISTORY)]
+    History(commands::history::HistoryArgs),
     /// Restore deleted or overwritten keys into the live cluster
     #[command(after_help = examples::RESTORE_KEYS)]
     RestoreKeys(commands::restore_keys::RestoreKeysArgs),
@@ -191,6 +197,7 @@ async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, F
         ProgramCommand::Rehearse(args) => commands::rehearse::run(context, args).await,
         ProgramCommand::Backups(args) => commands::backups::run(context, args).await,
         ProgramCommand::Top(args) => commands::top::run(context, args).await,
+        ProgramCommand::History(args) => commands::history::run(context, args).await,
         ProgramCommand::RestoreKeys(args) => commands::restore_keys::run(context, args).await,
         ProgramCommand::Clean(args) => commands::clean::run(context, args).await,
         ProgramCommand::Run(args) => commands::run::run(context, args).await,

@@ -11,6 +11,7 @@ pub(super) fn check(command: Option<&ProgramCommand>) -> Result<(), Failure> {
         ProgramCommand::Health(_)
         | ProgramCommand::Members
         | ProgramCommand::Top(_)
+        | ProgramCommand::History(_)
         | ProgramCommand::Config(_)
         | ProgramCommand::Help(_) => true,
         ProgramCommand::Alarms(args) => args.what.is_none(),
@@ -23,6 +24,6 @@ pub(super) fn check(command: Option<&ProgramCommand>) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::usage("cannot use --no-ssh with this command")
-        .cause("It works with health, members, alarms, top, config, runs list, runs show and runs report.")
+        .cause("It works with health, members, alarms, top, history, config, runs list, runs show and runs report.")
         .hint("run the command without --no-ssh"))
 }

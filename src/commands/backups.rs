@@ -7,6 +7,7 @@ mod get;
 pub(super) mod keys;
 mod off_site;
 mod removal;
+pub(super) mod revision;
 mod verify;
 
 use std::path::{Path, PathBuf};
@@ -111,6 +112,9 @@ pub enum BackupsCommand {
         /// Backup to read (default: the newest)
         #[arg(value_name = "BACKUP")]
         backup: Option<String>,
+        /// Read the keys as of this revision (default backup: the newest that has it)
+        #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
+        revision: Option<u64>,
         #[command(flatten)]
         keys: keys::SelectionArgs,
     },
@@ -121,9 +125,12 @@ pub enum BackupsCommand {
         /// Older backup
         #[arg(value_name = "BACKUP")]
         old: String,
-        /// Newer backup
-        #[arg(value_name = "BACKUP")]
-        new: String,
+        /// Newer backup (default with --revision: the same backup)
+        #[arg(value_name = "BACKUP", required_unless_present = "revision")]
+        new: Option<String>,
+        /// Read the older backup as of this revision
+        #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
+        revision: Option<u64>,
         #[command(flatten)]
         keys: keys::SelectionArgs,
     },
@@ -203,9 +210,11 @@ pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failu
         BackupsCommand::Sync { plan, yes } => commands.sync(*plan, *yes).await,
         BackupsCommand::Fetch { backup } => commands.fetch(backup.as_deref()).await,
         BackupsCommand::Add(args) => commands.add(args).await,
-        BackupsCommand::Keys { backup, keys } => commands.keys(backup.as_deref(), keys).await,
+        BackupsCommand::Keys { backup, revision, keys } => commands.keys(backup.as_deref(), *revision, keys).await,
         BackupsCommand::Get(args) => commands.get(args).await,
-        BackupsCommand::Diff { old, new, keys } => commands.diff([old, new], keys).await,
+        BackupsCommand::Diff { old, new, revision, keys } => {
+            commands.diff([old, new.as_ref().unwrap_or(old)], *revision, keys).await
+        }
         BackupsCommand::Salvage { path, wal_dir, name } => {
             commands.salvage(path, wal_dir.as_deref(), name.as_deref()).await
         }
@@ -226,12 +235,27 @@ impl BackupCommands<'_> {
     fn find<'s>(&self, library: &'s Shelf, name: Option<&str>) -> Result<&'s StoredBackup, Failure> {
         let kept = match name {
             Some(name) => find(&self.settings.cluster.name, library, name)?,
-            None => library.backups.first().ok_or_else(|| self.no_backups())?,
+            None => library.regular().next().or(library.backups.first()).ok_or_else(|| self.no_backups())?,
         };
         if let Some(warning) = kept.manifest.suspicion() {
             self.context.ui.warn(&warning);
         }
         Ok(kept)
+    }
+
+    /// The named backup if it has the revision, or else the newest that has it. `flag` names a backup in the current command.
+    fn find_at<'s>(
+        &self,
+        library: &'s Shelf,
+        name: Option<&str>,
+        wanted: Option<u64>,
+        flag: &str,
+    ) -> Result<&'s StoredBackup, Failure> {
+        let Some(wanted) = wanted else { return self.find(library, name) };
+        let newest = library.backups.iter().find(|kept| !kept.manifest.is_altered());
+        let chosen = newest.map(|newest| revision::choose(library, newest, wanted).manifest.name.as_str());
+        let kept = self.find(library, name.or(chosen))?;
+        revision::check(library, kept, wanted, flag).map(|()| kept)
     }
 
     fn no_backups(&self) -> Failure {

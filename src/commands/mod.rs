@@ -12,6 +12,7 @@ pub mod converge;
 pub mod create_cluster;
 pub mod generate;
 pub mod health;
+pub mod history;
 pub mod home;
 pub mod init;
 pub mod logs;

@@ -8,6 +8,7 @@ mod guided;
 mod logical;
 mod off_site;
 mod recent_failures;
+mod rewind;
 mod salvage;
 mod survivor_then_restore;
 mod upgrade_backup;
@@ -46,6 +47,11 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "NAME|FILE", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["start", "from_survivor"])]
     #[arg(help_heading = "Recovery methods")]
     pub from_backup: Option<String>,
+    /// Restore the keys as of this revision, and raise the revision (default backup: the newest that has it)
+    #[arg(long, value_name = "REVISION", requires = "from_backup", value_parser = super::backups::revision::parser())]
+    #[arg(conflicts_with_all = ["start", "from_survivor", "from_copy", "salvage", "put_back"])]
+    #[arg(help_heading = "Flags for --from-backup")]
+    pub revision: Option<u64>,
     /// Copy the keys into a new database, so that an older etcd can restore them. Drops key history
     #[arg(long, requires = "from_backup")]
     #[arg(help_heading = "Flags for --from-backup")]
@@ -190,7 +196,9 @@ async fn from_backup(context: &Context, args: &RecoverArgs, backup: &str) -> Res
     let (settings, transport) = context.connected().await?;
     let cluster = &settings.cluster;
     let fetched = Box::pin(upgrade_backup::fetch(context, cluster, &transport, backup)).await?;
-    let backup = fetched.as_deref().unwrap_or(backup);
+    let with_revision = args.revision.filter(|_| backup.is_empty());
+    let with_revision = with_revision.map(|revision| rewind::default_backup(&settings, revision)).transpose()?;
+    let backup = fetched.as_deref().or(with_revision.as_deref()).unwrap_or(backup);
     let file = Path::new(backup);
     // `Err`: a backup that the library does not have, because the plan is only shown.
     let found = match off_site::fetch(context, (&settings, &transport), backup, &args.act).await? {
@@ -204,9 +212,12 @@ async fn from_backup(context: &Context, args: &RecoverArgs, backup: &str) -> Res
         }
         None => Ok(backup.to_owned()),
     };
-    let chosen = match found {
-        Err(kept) => Some(Err(kept)),
-        Ok(name) => {
+    let chosen = match (found, args.revision) {
+        (found, Some(revision)) => {
+            Some(Ok(rewind::make_copy(context, (&settings, &transport), found, revision).await?))
+        }
+        (Err(kept), None) => Some(Err(kept)),
+        (Ok(name), None) => {
             let extracted = cold::extract_if_needed(context, cluster, &name, &transport).await?;
             extracted.or(Some(name).filter(|name| !name.is_empty())).map(Ok)
         }

@@ -2,8 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::backups;
 use super::backups::keys::{Lines, SelectionArgs, key_parser, readable};
+use super::backups::revision;
+use super::{backups, history};
 use crate::base::id::{RunId, RunIdError, resolve};
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::types::Plan;
@@ -28,8 +29,11 @@ pub struct RestoreKeysArgs {
     #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with_all = ["prefix", "namespace"])]
     pub key: Option<String>,
     /// Restore from this backup
-    #[arg(long, value_name = "BACKUP", required_unless_present = "undo")]
+    #[arg(long, value_name = "BACKUP", required_unless_present_any = ["undo", "revision"])]
     pub from: Option<String>,
+    /// Restore the keys as of this revision. Without --from, a snapshot is saved first
+    #[arg(long, value_name = "REVISION", conflicts_with = "undo", value_parser = revision::parser())]
+    pub revision: Option<u64>,
     /// Undo an earlier run of restore-keys
     #[arg(long, value_name = "RUN", conflicts_with_all = ["wanted_key", "from", "prefix", "namespace", "delete_extra", "leased"])]
     pub undo: Option<String>,
@@ -56,15 +60,24 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
             .hint("set one in the inventory: backups: {store: DIR}"));
     };
     let take_backup = ("take_backup", json!(args.no_backup.then_some(false)));
-    let (source, runbook, parameters) = match &args.undo {
-        Some(run) => {
-            let record = undo_record(&library, run)?;
+    if args.undo.is_none() {
+        check_selection(&settings.cluster, args)?;
+    }
+    let record = args.undo.as_deref().map(|run| undo_record(&library, run)).transpose()?;
+    let transport = context.connect(&settings).await?;
+    let (source, runbook, parameters) = match record {
+        Some(record) => {
             let parameters = given([("of", json!(record.manifest.name)), take_backup]);
             (Some(record), "undo-restore-keys", parameters)
         }
-        None => (backup(&settings.cluster, args)?, "restore-keys", parameters(args, take_backup)),
+        None => {
+            let name = match &args.from {
+                Some(name) => name.clone(),
+                None => history::save(context, &settings, &transport).await?,
+            };
+            (backup(&settings.cluster, &name, args)?, "restore-keys", parameters(&name, args, take_backup))
+        }
     };
-    let transport = context.connect(&settings).await?;
     context.ensure_key(&settings, &transport, source.as_ref()).await?;
     ui.status(Some("Comparing the cluster with the backup"));
     let what = (runbook, &parameters);
@@ -93,17 +106,27 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
 }
 
 /// The backup to restore from. The plan reports a backup that does not exist.
-fn backup(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<Option<StoredBackup>, Failure> {
-    let name = args.from.as_deref().unwrap_or_default();
-    let found = backups::shelf_of(cluster)?.find(name).cloned();
-    if args.key.is_none() && args.keys.prefix.is_none() && args.keys.namespace.is_none() {
-        let hint = match found {
-            Some(_) => format!("list the keys in the backup: etcdops backups keys {name}"),
-            None => format!("backup {name} was not found: etcdops backups list"),
-        };
-        return Err(Failure::usage("no keys selected: give a KEY, --prefix or --namespace").hint(hint));
+fn backup(cluster: &ClusterConfig, name: &str, args: &RestoreKeysArgs) -> Result<Option<StoredBackup>, Failure> {
+    let shelf = backups::shelf_of(cluster)?;
+    let found = shelf.find(name);
+    if let Some((kept, wanted)) = found.zip(args.revision) {
+        revision::check(&shelf, kept, wanted, "--from")?;
     }
-    Ok(found)
+    Ok(found.cloned())
+}
+
+fn check_selection(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<(), Failure> {
+    if args.key.is_some() || args.keys.prefix.is_some() || args.keys.namespace.is_some() {
+        return Ok(());
+    }
+    let hint = match &args.from {
+        None => "list the recent deletions: etcdops history".to_owned(),
+        Some(name) if backups::shelf_of(cluster)?.find(name).is_some() => {
+            format!("list the keys in the backup: etcdops backups keys {name}")
+        }
+        Some(name) => format!("backup {name} was not found: etcdops backups list"),
+    };
+    Err(Failure::usage("no keys selected: give a KEY, --prefix or --namespace").hint(hint))
 }
 
 /// `run` may be abbreviated, as for `runs show`.
@@ -125,9 +148,10 @@ fn undo_record(library: &Library, run: &str) -> Result<StoredBackup, Failure> {
     })
 }
 
-fn parameters(args: &RestoreKeysArgs, take_backup: (&str, Value)) -> Parameters {
+fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) -> Parameters {
     given([
-        ("backup", json!(args.from)),
+        ("backup", json!(backup)),
+        ("revision", json!(args.revision)),
         ("key", json!(args.key)),
         ("prefix", json!(args.keys.prefix)),
         ("namespace", json!(args.keys.namespace)),

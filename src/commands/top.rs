@@ -58,7 +58,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
     let of = |name: &str| -> Result<SpaceUsage, Failure> {
         let kept = backups::find(&settings.cluster.name, &shelf, name)?;
         let name = &kept.manifest.name;
-        weighed(name, &open(&settings.cluster, kept)?).map_err(|damage| unreadable(name, &damage))
+        weighed(name, &open(&settings.cluster, kept, None)?).map_err(|damage| unreadable(name, &damage))
     };
     let usage = match &args.backup {
         Some(name) => of(name)?,

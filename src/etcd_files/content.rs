@@ -1,12 +1,12 @@
 //! Reads the content of etcd's database: revision, keys, members, alarms, users, and the hash that etcd's own tools print.
 
-use std::collections::HashSet;
-use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
+use std::hash::{BuildHasher, RandomState};
 
 use super::bolt::Database;
 use super::client_data::ClientDataReader;
 use super::damage::Damage;
 use super::key_value::{KeyValue, Revision};
+use super::live_keys::LiveKeys;
 use super::manifest::BackupContent;
 use super::proto;
 use super::source::ReadAt;
@@ -39,33 +39,16 @@ pub fn read<S: ReadAt + ?Sized>(database: &Database<'_, S>, needed: &[&str]) -> 
     if let Some(missing) = needed.iter().find(is_missing) {
         return Err(Damage::file(format!("no database of etcd: it has no bucket `{missing}`")));
     }
-    Ok(reading.finish(database.meta.size()))
+    reading.finish(database.meta.size())
 }
 
 #[derive(Default)]
 struct ContentReading {
     content: BackupContent,
     crc: u32,
-    /// The hashes of all keys that are not deleted.
-    live: HashSet<u64, BuildHasherDefault<IdentityHasher>>,
+    live: LiveKeys,
     hasher: RandomState,
     clients: ClientDataReader,
-}
-
-/// A hasher for numbers that are hashes themselves.
-#[derive(Default)]
-struct IdentityHasher(u64);
-
-impl Hasher for IdentityHasher {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, _bytes: &[u8]) {}
-
-    fn write_u64(&mut self, number: u64) {
-        self.0 = number;
-    }
 }
 
 impl ContentReading {
@@ -97,11 +80,7 @@ impl ContentReading {
         if let Some(entry) = KeyValue::read(value) {
             self.clients.add(hash, &entry);
         }
-        if deleted {
-            self.live.remove(&hash);
-        } else {
-            self.live.insert(hash);
-        }
+        self.live.add(hash, revision, deleted);
         Ok(())
     }
 
@@ -119,12 +98,12 @@ impl ContentReading {
         }
     }
 
-    fn finish(mut self, database_size: u64) -> BackupContent {
+    fn finish(mut self, database_size: u64) -> Result<BackupContent, Damage> {
         self.content.members.sort_by_key(|member| member.id);
         self.content.alarms.sort();
         self.content.alarms.dedup();
         self.content.clients = Some(self.clients.finish());
-        BackupContent { keys: self.live.len() as u64, hash: format!("{:x}", self.crc), database_size, ..self.content }
+        Ok(BackupContent { keys: self.live.count()?, hash: format!("{:x}", self.crc), database_size, ..self.content })
     }
 }
 

@@ -9,6 +9,7 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 
 use super::client_data::ClientData;
+pub use super::rewound::Rewound;
 use super::salvage::Salvaged;
 use super::suspect::Agreement;
 use super::wal::Position;
@@ -18,8 +19,10 @@ pub const SCHEMA: &str = "etcdops/backup/v1";
 /// The format of the manifests of encrypted backups. Number 2 was for encrypted backups without compression. Versions that do not know the format
 /// refuse such backups instead of calling them damaged.
 pub const ENCRYPTED_SCHEMA: &str = "etcdops/backup/v3";
+/// The format of history snapshots and of copies as of a revision. Older versions would take them for the newest backup.
+pub const HISTORY_SCHEMA: &str = "etcdops/backup/v4";
 /// The newest format that this version reads.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
 
 /// The largest normal difference between the clocks of machines that share a library.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
@@ -34,6 +37,8 @@ pub enum How {
     Cold,
     /// Made by another tool, and added with `backups add`.
     Added,
+    /// Streamed by `history` or `restore-keys --revision`, usually after an accident.
+    History,
 }
 
 /// The kind of file.
@@ -156,6 +161,9 @@ pub struct Extracted {
     /// Authentication was enabled in the other backup, and is disabled in this one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auth_disabled: bool,
+    /// Set if the later revisions of the other backup were left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rewound: Option<Rewound>,
 }
 
 /// The encrypted file. All other sizes and digests in the manifest are those of its content.
@@ -309,7 +317,7 @@ impl Manifest {
 
     /// Whether it is an altered copy of another backup, which it cannot replace.
     pub fn is_altered(&self) -> bool {
-        self.is_logical() || self.has_auth_disabled()
+        self.is_logical() || self.has_auth_disabled() || self.rewound().is_some()
     }
 
     /// Whether it can restore data of the v2 API: one host starts from it, and the others join.
@@ -351,8 +359,8 @@ impl Manifest {
         }
         match (self.how, now.duration_since(self.taken).as_secs().max(0)) {
             (How::Added, age) => format!("at least {} (by the time of its file)", length(age)),
-            (How::Live | How::Cold, ..120) => "less than 2 minutes".to_owned(),
-            (How::Live | How::Cold, age) => length(age),
+            (How::Live | How::Cold | How::History, ..120) => "less than 2 minutes".to_owned(),
+            (How::Live | How::Cold | How::History, age) => length(age),
         }
     }
 
@@ -366,6 +374,9 @@ impl Manifest {
     pub fn missing_parts(&self) -> Option<String> {
         if let Some(salvaged) = &self.salvaged {
             return Some(salvaged.words());
+        }
+        if let Some(rewound) = self.rewound() {
+            return Some(rewound.words());
         }
         let has_v3_data = (self.content.revision, self.content.keys) != (0, 0);
         if (self.form, self.how, has_v3_data) == (Form::V2Backup, How::Added, false) {

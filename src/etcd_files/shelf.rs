@@ -40,7 +40,7 @@ impl Manifest {
         self.form == Form::DataDir && !self.is_v2_backup() && self.content.revision > 0
     }
 
-    /// Whether it has holes, no history, or no authentication.
+    /// Whether it has holes, no history, no authentication, or only earlier revisions.
     fn is_incomplete(&self) -> bool {
         self.salvaged.is_some() || self.is_altered()
     }
@@ -49,6 +49,11 @@ impl Manifest {
 impl Shelf {
     pub fn find(&self, name: &str) -> Option<&StoredBackup> {
         self.backups.iter().find(|kept| kept.manifest.name == name)
+    }
+
+    /// The backups without history snapshots and copies as of a revision, the newest first.
+    pub fn regular(&self) -> impl Iterator<Item = &StoredBackup> {
+        self.backups.iter().filter(|kept| kept.manifest.is_regular())
     }
 
     /// The newest verified backup of this cluster that can be restored; of any cluster if the ID is unknown because no member answers. A backup
@@ -74,7 +79,7 @@ impl Shelf {
         let newest = self.newest(whose, time, fits)?;
         let id = newest.manifest.source.cluster_id;
         let is_whole = |manifest: &Manifest| manifest.is_good() && !manifest.is_incomplete() && !manifest.is_suspect();
-        let same = self.backups.iter().filter(|kept| id.is_some() && kept.manifest.source.cluster_id == id);
+        let same = self.regular().filter(|kept| id.is_some() && kept.manifest.source.cluster_id == id);
         let others = same.filter(|kept| fits(&kept.manifest) && is_whole(&kept.manifest));
         // The first of equal ones is the newest.
         std::iter::once(newest).chain(others).rev().max_by_key(|kept| kept.manifest.content.store_revision())
@@ -102,7 +107,7 @@ impl Shelf {
         self.backups.iter().find(|kept| {
             let extracted = kept.manifest.extracted.as_ref();
             let is_from = extracted.is_some_and(|extracted| extracted.from == name && extracted.logical == logical);
-            is_from && kept.manifest.is_good()
+            is_from && kept.manifest.is_good() && (logical || kept.manifest.rewound().is_none())
         })
     }
 
@@ -113,7 +118,7 @@ impl Shelf {
 
     fn newest(&self, whose: impl Whose, now: Timestamp, fits: impl Fn(&Manifest) -> bool) -> Option<&StoredBackup> {
         let is_own = |id: Id| whose.includes(id);
-        let good = self.backups.iter().filter(|kept| {
+        let good = self.regular().filter(|kept| {
             kept.manifest.is_good() && fits(&kept.manifest) && kept.manifest.source.cluster_id.is_none_or(is_own)
         });
         // A restore that opens the cluster to all clients must name its backup.
@@ -172,6 +177,20 @@ mod tests {
         let shelf = Shelf { backups: vec![copy], ..Shelf::default() };
         assert_eq!(shelf.newest_of_any_form(None, now), None);
         assert_eq!(shelf.without_auth_from("b"), shelf.backups.first());
+    }
+
+    #[test]
+    fn history_snapshots_and_earlier_revisions_are_never_the_default() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let (mut history, mut rewound) = (sample("history", at(9)), sample("b-rev-7", at(8)));
+        (history.manifest.how, history.manifest.content.revision) = (crate::etcd_files::How::History, 99);
+        let extracted = rewound.manifest.extracted.get_or_insert_default();
+        extracted.from = "b".to_owned();
+        extracted.rewound = Some(crate::etcd_files::manifest::Rewound { revision: 7, source_revision: 9 });
+        let mut shelf = Shelf { backups: vec![history, rewound, sample("b", at(8))], ..Shelf::default() };
+        assert_eq!([shelf.newest_verified(None, at(10)), shelf.furthest(None, at(10))], [shelf.find("b"); 2]);
+        shelf.backups.pop();
+        assert_eq!([shelf.newest_of_any_form(None, at(10)), shelf.extracted_from("b")], [None; 2]);
     }
 
     #[test]

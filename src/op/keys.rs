@@ -49,6 +49,8 @@ pub struct CompareKeys {
     pub backup: String,
     /// `backup` is the ID of a run, whose undo record is compared.
     pub undo: bool,
+    /// Compare the backup as of this revision instead of its last one.
+    pub revision: Option<u64>,
     pub selection: Selection,
     /// Keys that the backup lacks are to be deleted.
     pub delete_extra: bool,

@@ -37,6 +37,8 @@ pub enum LibraryOp {
     /// endpoint just before. It is hashed on the way, and gets its name once it is verified. The call's timeout is for each answer: the stream
     /// may take any time as long as it makes progress.
     Take(TakeSnapshot),
+    /// Like `Take`, for a history snapshot. It has the data of the member, and needs no quorum.
+    SaveHistory(TakeSnapshot),
     /// Verifies the digests, pages and keys of a backup again, with `boot` also by starting a temporary etcd from it, and records the result.
     Verify { name: String, boot: bool, run: Option<RunId> },
     /// Brings a file or folder of a host into the library.
@@ -51,6 +53,8 @@ pub enum LibraryOp {
     Rewrite { from: String, name: String },
     /// Copies a backup with authentication disabled, as a separate backup; the answer is that backup.
     DisableAuth { from: String, name: String },
+    /// Copies a backup as of an earlier revision, as a separate backup; the answer is that backup.
+    Rewind { from: String, revision: u64, name: String },
     /// Copies the file of a backup, and its manifest, to a folder outside the library.
     Copy { name: String, to: String },
     /// Removes backups that the retention rules no longer keep.
@@ -158,7 +162,7 @@ impl LibraryOp {
             Self::Copies => "list the copies".to_owned(),
             Self::Send { .. } => "bring the copies up to date".to_owned(),
             Self::Bring { name } => format!("fetch backup {name}"),
-            Self::Take(_) => "take a snapshot".to_owned(),
+            Self::Take(_) | Self::SaveHistory(_) => "take a snapshot".to_owned(),
             Self::Verify { name, .. } => format!("verify backup {name}"),
             Self::Fetch(fetch) => format!("fetch {}", fetch.path),
             Self::Add(add) => format!("add {} to the backups", add.from),
@@ -166,6 +170,7 @@ impl LibraryOp {
             Self::Extract { from, .. } => format!("take the database out of backup {from}"),
             Self::Rewrite { from, .. } => format!("write the keys of backup {from} into a new one"),
             Self::DisableAuth { from, .. } => format!("copy backup {from} with authentication disabled"),
+            Self::Rewind { from, revision, .. } => format!("copy backup {from} as of revision {revision}"),
             Self::Copy { name, to } => format!("copy backup {name} to {to}"),
             Self::Remove { names } => format!("remove {} backups", names.len()),
             Self::CompareKeys(compare) => format!("compare the cluster with backup {}", compare.backup),

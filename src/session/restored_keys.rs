@@ -20,10 +20,10 @@ pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
     let library = Library::of(&plan.cluster)?;
     let restored = library.restored(&plan.run);
     library.forget_list(&plan.run);
-    let source = action.with["backup"].as_str().unwrap_or("BACKUP");
-    let again = command(plan, source, action.with["undo"] == true);
+    let source = source_flags(action);
+    let again = command(plan, &source);
     let (failure, mut hints) = if restored.deleted_again.count > 0 {
-        deleted_again(&restored, source, &again)
+        deleted_again(&restored, &source, &again)
     } else if restored.changed_since > 0 {
         (skipped(&restored), vec![format!("to compare again and restore the rest: {again}")])
     } else {
@@ -46,7 +46,7 @@ fn skipped(restored: &KeysRestored) -> Failure {
         .cause(rest)
 }
 
-fn deleted_again(restored: &KeysRestored, source: &str, again: &str) -> (Failure, Vec<String>) {
+fn deleted_again(restored: &KeysRestored, source: &[String], again: &str) -> (Failure, Vec<String>) {
     let DeletedAgain { count, names, missing_owners } = &restored.deleted_again;
     let more = if *count > names.len() as u64 { ", …" } else { "" };
     let objects = counted(*count, "restored object", "restored objects");
@@ -65,21 +65,29 @@ fn deleted_again(restored: &KeysRestored, source: &str, again: &str) -> (Failure
         failure = failure.cause("The garbage collector deletes objects whose owners are missing.");
     }
     for owner in missing_owners {
-        hints.push(format!("restore the owner: etcdops restore-keys {} --from {}", quote(owner), quote(source)));
+        hints.push(format!("restore the owner: etcdops restore-keys {} {}", quote(owner), join(source)));
     }
     hints.push(format!("then restore the objects again: {again}"));
     (failure, hints)
 }
 
+/// The flags that name the source of the values.
+fn source_flags(action: &Named) -> Vec<String> {
+    let flag = if action.with["undo"] == true { "--undo" } else { "--from" };
+    let name = action.with["backup"].as_str().unwrap_or("BACKUP");
+    let revision = action.with["revision"].as_u64().map(|revision| ["--revision".to_owned(), revision.to_string()]);
+    revision.into_iter().flatten().chain([flag, name].map(str::to_owned)).collect()
+}
+
 /// The command line that repeats the run.
-fn command(plan: &Plan, source: &str, is_undo: bool) -> String {
+fn command(plan: &Plan, source: &[String]) -> String {
     let text = |name: &str| plan.parameters.get(name)?.as_str().filter(|text| !text.is_empty());
     let mut words = vec!["etcdops", "restore-keys"];
     words.extend(text("key"));
     for (name, flag) in [("prefix", "--prefix"), ("namespace", "--namespace")] {
         words.extend(text(name).map(|value| [flag, value]).into_iter().flatten());
     }
-    words.extend([if is_undo { "--undo" } else { "--from" }, source]);
+    words.extend(source.iter().map(String::as_str));
     for (name, flag) in [("delete_extra", "--delete-extra"), ("leased", "--leased")] {
         words.extend(plan.parameters.get(name).is_some_and(|value| *value == true).then_some(flag));
     }

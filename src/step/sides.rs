@@ -62,7 +62,10 @@ impl Side {
             let skew = if source.agreement == Some(Agreement::Disputed) { CLOCK_SKEW } else { SignedDuration::ZERO };
             let is_own = source.member_id.is_some_and(|id| self.includes(id))
                 || source.host.as_ref().is_some_and(|host| self.places.contains(host));
-            is_own && manifest.is_good() && loss.found.duration_since(manifest.taken) <= skew
+            is_own
+                && manifest.is_good()
+                && manifest.rewound().is_none()
+                && loss.found.duration_since(manifest.taken) <= skew
         };
         store.backups.iter().find(|kept| saves(&kept.manifest))
     }

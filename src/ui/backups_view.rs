@@ -58,7 +58,9 @@ fn how(manifest: &Manifest) -> String {
     let words = match (manifest.how, manifest.form) {
         _ if manifest.has_auth_disabled() => "no auth",
         _ if manifest.is_logical() => "logical",
+        _ if manifest.rewound().is_some() => "rewound",
         (How::Live, _) => "live",
+        (How::History, _) => "history",
         (How::Added, _) if manifest.is_v2_backup() => "added, v2",
         (How::Added, Form::Database) => "added, bare db",
         (How::Added, Form::DataDir | Form::V2Backup) => "added, data dir",
@@ -163,7 +165,7 @@ fn taken(manifest: &Manifest) -> String {
     let at = rfc3339(manifest.taken);
     match manifest.how {
         How::Added => format!("{at} or earlier (file modification time)"),
-        How::Live | How::Cold => at,
+        How::Live | How::Cold | How::History => at,
     }
 }
 

@@ -12,6 +12,7 @@ pub mod cluster_flags;
 pub mod error_view;
 pub mod fleet_view;
 pub mod health_view;
+pub mod history_view;
 #[cfg(test)]
 mod hostile;
 pub mod json_events;

@@ -34,7 +34,9 @@ fn is_diagnostic(argv: &[String]) -> bool {
     let words: Vec<&str> = argv.iter().skip(1).map(String::as_str).collect();
     match words.as_slice() {
         ["health", flags @ ..] => !flags.contains(&"--accept-state"),
-        ["logs" | "config" | "members" | "top", ..] | ["runs" | "backups", "list" | "show" | "get", ..] => true,
+        ["logs" | "config" | "members" | "top" | "history", ..] | ["runs" | "backups", "list" | "show" | "get", ..] => {
+            true
+        }
         other => matches!(other, ["alarms" | "certs"]),
     }
 }

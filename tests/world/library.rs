@@ -50,7 +50,7 @@ impl State {
                     self.backups.iter().filter(|kept| kept.manifest.is_good()).cloned().collect();
                 self.sent.places.insert(OFF_SITE.to_owned(), SentTo::of(&good));
             }
-            LibraryOp::Take(take) => self.take_backup(take)?,
+            LibraryOp::Take(take) | LibraryOp::SaveHistory(take) => self.take_backup(take)?,
             LibraryOp::Fetch(fetch) => self.fetch_backup(fetch)?,
             LibraryOp::Verify { name, boot, run } => {
                 let at = self.bastion_time();
@@ -69,6 +69,7 @@ impl State {
             LibraryOp::Extract { from, name } => self.extract(from, name, &op.what())?,
             LibraryOp::Rewrite { from: name, .. }
             | LibraryOp::DisableAuth { from: name, .. }
+            | LibraryOp::Rewind { from: name, .. }
             | LibraryOp::Copy { name, .. }
             | LibraryOp::Bring { name } => {
                 self.kept(name, &op.what())?;
@@ -106,7 +107,7 @@ impl State {
             missing_entries: 0,
             uncertain_entries: 0,
             logical: false,
-            auth_disabled: false,
+            ..Extracted::default()
         };
         self.keep(Manifest {
             name: name.to_owned(),

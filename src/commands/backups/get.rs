@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::BackupCommands;
 use super::keys::{KEYS, key_parser, open, readable, unreadable};
+use super::revision::{self, described};
 use crate::base::hint::{Command, etcdops};
 use crate::base::printable::shown_bytes;
 use crate::etcd_files::Damage;
@@ -29,6 +30,9 @@ pub struct GetArgs {
     /// Read this backup (default: the newest)
     #[arg(long, value_name = "BACKUP")]
     pub from: Option<String>,
+    /// Read the value as of this revision (default backup: the newest that has it)
+    #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
+    pub revision: Option<u64>,
     /// Print raw bytes, even on a terminal
     #[arg(long)]
     pub raw: bool,
@@ -37,6 +41,7 @@ pub struct GetArgs {
 /// A key of a backup with its value.
 struct Entry<'b> {
     backup: &'b str,
+    revision: Option<u64>,
     /// As `backups keys` shows it.
     key: String,
     value: Vec<u8>,
@@ -49,10 +54,10 @@ impl BackupCommands<'_> {
                 .hint("omit --namespace, or name the object as TYPE/NAME, such as configmap/conf"));
         }
         let found = self.shelf().await?;
-        let kept = self.find(&found, args.from.as_deref())?;
+        let kept = self.find_at(&found, args.from.as_deref(), args.revision, "--from")?;
         let backup = kept.manifest.name.as_str();
         let ui = &self.context.ui;
-        let source = open(&self.settings.cluster, kept)?;
+        let source = open(&self.settings.cluster, kept, args.revision)?;
         ui.status(Some(&format!("Reading {backup}")));
         let entry = look_up(&source, backup, args)?;
         ui.status(None);
@@ -72,9 +77,10 @@ impl BackupCommands<'_> {
 /// A key that exists is taken literally. A wrong key is never replaced with a similar one.
 fn look_up<'b>(source: &DatabasePart, backup: &'b str, args: &GetArgs) -> Result<Entry<'b>, Failure> {
     let damaged = |damage: Damage| unreadable(backup, &damage);
+    let place = described(backup, args.revision);
     let read = |key: &[u8]| -> Result<Option<Entry<'b>>, Failure> {
         let value = value_of(source, key).map_err(damaged)?;
-        Ok(value.map(|value| Entry { backup, key: visible_bytes(key), value }))
+        Ok(value.map(|value| Entry { backup, revision: args.revision, key: visible_bytes(key), value }))
     };
     if args.namespace.is_none()
         && let Some(entry) = read(&shown_bytes(&args.key))?
@@ -91,22 +97,26 @@ fn look_up<'b>(source: &DatabasePart, backup: &'b str, args: &GetArgs) -> Result
             {
                 return Ok(entry);
             }
-            let what = format!("{} matches more than one object in backup {backup}", args.key);
+            let what = format!("{} matches more than one object in {place}", args.key);
             return Err(Failure::usage(what).hint(suggestions(&keys).join("\n")));
         }
         other => other.map(|(_, keys)| keys).unwrap_or_default(),
     };
-    let list = etcdops("backups keys").arg(backup);
+    let list = etcdops("backups keys").arg(backup).args(revision_flag(args.revision));
     let (what, list) = match &args.namespace {
         Some(namespace) => (
-            format!("{} not found in namespace {namespace} of backup {backup}", args.key),
+            format!("{} not found in namespace {namespace} of {place}", args.key),
             list.args(["--namespace", namespace.as_str()]),
         ),
-        None => (format!("key {} not found in backup {backup}", args.key), list),
+        None => (format!("key {} not found in {place}", args.key), list),
     };
     let mut hints = suggestions(&keys);
     hints.push(list.to_string());
     Err(Failure::refused(what).hint(hints.join("\n")))
+}
+
+fn revision_flag(revision: Option<u64>) -> impl Iterator<Item = String> {
+    revision.into_iter().flat_map(|revision| ["--revision".to_owned(), revision.to_string()])
 }
 
 fn suggestions(keys: &[Vec<u8>]) -> Vec<String> {
@@ -135,7 +145,7 @@ fn closest_keys(source: &DatabasePart, meant: &ObjectName<'_>) -> Result<Option<
 impl Entry<'_> {
     /// This command for the same key and backup.
     fn command(&self, name: &'static str) -> Command {
-        etcdops(name).arg(one_line(&self.key)).args(["--from", self.backup])
+        etcdops(name).arg(one_line(&self.key)).args(revision_flag(self.revision)).args(["--from", self.backup])
     }
 
     fn decode_hint(&self) -> String {

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::BackupCommands;
 use super::changes::ResourceChanges;
+use super::revision::described;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::keys::{
     DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted,
@@ -110,14 +111,20 @@ fn json_lists<'k>(
     Ok(())
 }
 
-/// The database of a backup, decrypted if need be.
-pub(in crate::commands) fn open(cluster: &ClusterConfig, kept: &StoredBackup) -> Result<DatabasePart, Failure> {
+/// The database of a backup as of a revision or at its last one, decrypted if need be.
+pub(in crate::commands) fn open(
+    cluster: &ClusterConfig,
+    kept: &StoredBackup,
+    revision: Option<u64>,
+) -> Result<DatabasePart, Failure> {
     let name = &kept.manifest.name;
     let Some(library) = Library::of(cluster) else {
         return Err(Failure::usage(format!("cluster {} has no backup store", cluster.name)));
     };
     let plain = library.plain(kept).map_err(|error| Failure::of(Exit::Refused, &error))?;
-    DatabasePart::open(plain.path()).map_err(|damage| unreadable(name, &damage))
+    DatabasePart::open(plain.path())
+        .and_then(|database| database.as_of(revision))
+        .map_err(|damage| unreadable(name, &damage))
 }
 
 pub(in crate::commands) fn unreadable(name: &str, damage: &Damage) -> Failure {
@@ -125,12 +132,17 @@ pub(in crate::commands) fn unreadable(name: &str, damage: &Damage) -> Failure {
 }
 
 impl BackupCommands<'_> {
-    pub(super) async fn keys(&self, name: Option<&str>, selection: &SelectionArgs) -> Result<Exit, Failure> {
+    pub(super) async fn keys(
+        &self,
+        name: Option<&str>,
+        revision: Option<u64>,
+        selection: &SelectionArgs,
+    ) -> Result<Exit, Failure> {
         let found = self.shelf().await?;
-        let kept = self.find(&found, name)?;
+        let kept = self.find_at(&found, name, revision, "backup")?;
         let name = kept.manifest.name.as_str();
         let ui = &self.context.ui;
-        let source = open(&self.settings.cluster, kept)?;
+        let source = open(&self.settings.cluster, kept, revision)?;
         ui.status(Some(&format!("Reading {name}")));
         let damaged = |damage: Damage| unreadable(name, &damage);
         let mut keys = Keys::read(&source, &selection.selection()).map_err(damaged)?;
@@ -147,17 +159,22 @@ impl BackupCommands<'_> {
             count += 1;
         }
         drop(lines);
-        ui.say(&format!("{} in backup {name}.", text::count(count, "key")));
+        ui.say(&format!("{} in {}.", text::count(count, "key"), described(name, revision)));
         Ok(Exit::Done)
     }
 
-    pub(super) async fn diff(&self, names: [&str; 2], selection: &SelectionArgs) -> Result<Exit, Failure> {
+    pub(super) async fn diff(
+        &self,
+        names: [&str; 2],
+        revision: Option<u64>,
+        selection: &SelectionArgs,
+    ) -> Result<Exit, Failure> {
         let found = self.shelf().await?;
-        let old = self.find(&found, Some(names[0]))?;
+        let old = self.find_at(&found, Some(names[0]), revision, "backup")?;
         let new = self.find(&found, Some(names[1]))?;
         let ui = &self.context.ui;
         ui.status(Some("Comparing backups"));
-        let (one, other) = (open(&self.settings.cluster, old)?, open(&self.settings.cluster, new)?);
+        let (one, other) = (open(&self.settings.cluster, old, revision)?, open(&self.settings.cluster, new, None)?);
         let both = format!("{} or {}", old.manifest.name, new.manifest.name);
         let damaged = |damage: Damage| unreadable(&both, &damage);
         let (mut counts, mut by_kind) = ([0; KINDS.len()], Sorter::default());

@@ -47,7 +47,7 @@ impl BackupCommands<'_> {
             let is_here = |kept: &&StoredBackup| library.find(&kept.manifest.name).is_some();
             let (here, only): (Vec<&StoredBackup>, Vec<&StoredBackup>) = there.backups.iter().partition(is_here);
             if !library.backups.is_empty() {
-                let of = text::count(library.backups.len(), "backup");
+                let of = text::count(library.regular().count(), "backup");
                 ui.data(&format!("\n{} has copies of {} of {of}.", place.to, here.len()));
             }
             if !only.is_empty() {

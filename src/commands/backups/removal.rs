@@ -109,7 +109,7 @@ fn is_newest(shelf: &Shelf, kept: &StoredBackup, now: Timestamp) -> bool {
     let cluster = kept.manifest.source.cluster_id;
     let newest = |fits: fn(&Manifest) -> bool| {
         let good = |other: &Manifest| other.source.cluster_id == cluster && other.is_good() && fits(other);
-        let good = || shelf.backups.iter().filter(|other| good(&other.manifest));
+        let good = || shelf.regular().filter(|other| good(&other.manifest));
         let dated = good().find(|other| !other.manifest.is_ahead(now));
         dated.or_else(|| good().next())
     };

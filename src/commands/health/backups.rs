@@ -68,7 +68,7 @@ impl LibraryReading {
         match answer {
             Ok(Ok((found, sent))) => {
                 let mut problems = Vec::new();
-                if !by_default || !found.backups.is_empty() {
+                if !by_default || found.regular().next().is_some() {
                     let known = observed.or_remembered(&last_known(&settings.cluster.name));
                     problems =
                         problems::problems(&found, &Lineage::of(&found, &settings.cluster, &known), context.now());

@@ -201,7 +201,7 @@ async fn add_backups(
     let gap = if health.rehearsed.is_none() && Rehearsal::is_stored(&folders::rehearsals(), &settings.cluster.name) {
         Some(Gap::Failed("the record of the last rehearsal is unreadable".to_owned()))
     } else {
-        let is_empty = library.found.as_ref().is_some_and(|found| found.backups.is_empty());
+        let is_empty = library.found.as_ref().is_some_and(|found| found.regular().next().is_none());
         (is_empty && !health.has(Code::BackupMissing))
             .then(|| Gap::NotRequested("no backup store is in use".to_owned()))
     };

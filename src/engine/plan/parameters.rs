@@ -209,6 +209,10 @@ fn no_backup(cache: &ExpressionCache<'_>) -> Refusal {
         let why = format!("{why}\nThe newest backup, {backup}, is of another cluster.");
         return Refusal { hint: Some(format!("{hint}\n{anyway}")), ..Refusal::usage(why) };
     }
+    if let Some(kept) = library.backups.iter().find(|kept| kept.manifest.is_good() && !kept.manifest.is_regular()) {
+        let why = format!("{why}\n{} was saved to undo a change, and is used only if you name it.", kept.manifest.name);
+        return Refusal { hint: Some(hint.to_owned()), ..Refusal::usage(why) };
+    }
     let damaged = library.backups.iter().find_map(|kept| {
         let damage = kept.manifest.damage.as_ref()?;
         Some(format!("\n{} is damaged: {damage}", kept.manifest.name))

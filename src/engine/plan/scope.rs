@@ -271,7 +271,7 @@ impl ExpressionCache<'_> {
         let verified = library.newest_verified(&lineage, now);
         let v2 = library.newest_v2(&lineage, now);
         json!({
-            "newest": all.first(),
+            "newest": library.regular().next().map(|kept| self.backup(kept)),
             "newest_verified": verified.map(|kept| self.backup(kept)),
             "newest_v2": v2.map(|kept| self.backup(kept)),
             "all": all,

@@ -6,6 +6,8 @@
 #[cfg(not(etcdops_reader))]
 mod damaged;
 mod meta;
+#[cfg(not(etcdops_reader))]
+mod overlay;
 mod page;
 #[cfg(not(etcdops_reader))]
 mod patch;

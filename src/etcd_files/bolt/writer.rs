@@ -18,6 +18,8 @@ const FREE_LIST: u16 = 0x10;
 const MAX_ELEMENTS: usize = 0xFFFE;
 /// The first page of a tree. Before it are two meta pages and the list of free pages.
 const FIRST_TREE_PAGE: u64 = 3;
+/// The number of leaves of a large tree whose branches are written together, which bounds the memory.
+const LEAVES_AT_ONCE: usize = 512;
 
 /// The first key and the number of each of these pages.
 type Children = Vec<(Vec<u8>, u64)>;
@@ -30,8 +32,10 @@ pub struct Writer<W = BufWriter<File>> {
     /// Names with the root pages of their trees.
     buckets: Vec<(Vec<u8>, u64)>,
     leaf: PageDraft,
-    /// The leaves that were written.
+    /// The leaves that were written and have no branch yet.
     leaves: Children,
+    /// The branches above earlier leaves. `None`: the leaves may continue an existing tree, so their branches must wait.
+    early_branches: Option<Children>,
 }
 
 /// Elements that become one page.
@@ -47,7 +51,8 @@ impl Writer {
     /// Begins with an empty file.
     pub fn new(mut file: File) -> io::Result<Self> {
         file.seek(SeekFrom::Start(FIRST_TREE_PAGE * PAGE as u64))?;
-        Ok(Self::at(BufWriter::with_capacity(1 << 20, file), PAGE, FIRST_TREE_PAGE))
+        let writer = Self::at(BufWriter::with_capacity(1 << 20, file), PAGE, FIRST_TREE_PAGE);
+        Ok(Self { early_branches: Some(Vec::new()), ..writer })
     }
 
     /// Writes the tree of buckets and the first pages.
@@ -75,7 +80,15 @@ impl Writer {
 impl<W: Write> Writer<W> {
     /// Writes pages from number `next` on.
     fn at(file: W, page_size: usize, next: u64) -> Self {
-        Self { file, page_size, next, buckets: Vec::new(), leaf: PageDraft::default(), leaves: Vec::new() }
+        Self {
+            file,
+            page_size,
+            next,
+            buckets: Vec::new(),
+            leaf: PageDraft::default(),
+            leaves: Vec::new(),
+            early_branches: None,
+        }
     }
 
     /// Adds a key to the bucket that is being written. Keys must come in order.
@@ -107,6 +120,12 @@ impl<W: Write> Writer<W> {
         let node = std::mem::take(&mut self.leaf);
         let page = self.write(LEAF, &node)?;
         self.leaves.push((node.first, page));
+        // Half of the leaves stay, so that the last branch has more than one child.
+        if self.early_branches.is_some() && self.leaves.len() == 2 * LEAVES_AT_ONCE {
+            let earlier: Children = self.leaves.drain(..LEAVES_AT_ONCE).collect();
+            let branches = self.branches(&earlier)?;
+            self.early_branches.get_or_insert_default().extend(branches);
+        }
         Ok(())
     }
 
@@ -117,6 +136,12 @@ impl<W: Write> Writer<W> {
             self.end_leaf()?;
         }
         let mut level = std::mem::take(&mut self.leaves);
+        if let Some(mut earlier) =
+            self.early_branches.as_mut().map(std::mem::take).filter(|earlier| !earlier.is_empty())
+        {
+            earlier.extend(self.branches(&level)?);
+            level = earlier;
+        }
         for mut children in path.into_iter().rev() {
             children.append(&mut level);
             level = self.branches(&children)?;

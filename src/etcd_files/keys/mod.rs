@@ -4,6 +4,8 @@
 //! of any size can be listed, measured and compared.
 
 pub(crate) mod difference;
+mod revisions;
+mod rewind;
 pub mod rewrite;
 mod selection;
 mod sorter;
@@ -23,6 +25,8 @@ use super::key_value::{KeyValue, Revision};
 use super::source::ReadAt;
 
 pub use difference::{KeyDifference, difference};
+pub use revisions::revisions;
+pub use rewind::{REVIVED_LEASE_TTL, write_rewound};
 pub use rewrite::rewrite;
 pub use selection::{Selection, namespace_of};
 pub use sorter::{Mark, Sorted, Sorter};
@@ -51,20 +55,20 @@ impl Keys {
 
     /// Like `read`, with hashes of the values for comparisons.
     pub fn hashed<S: ReadAt + ?Sized>(source: &S, selection: &Selection, hasher: &RandomState) -> Result<Self, Damage> {
-        Self::with(source, selection, |value| hasher.hash_one(value))
+        Self::with(source, selection, |stored| hasher.hash_one(stored.value))
     }
 
     fn with<S: ReadAt + ?Sized>(
         source: &S,
         selection: &Selection,
-        hash: impl Fn(&[u8]) -> u64,
+        fingerprint: impl Fn(&KeyValue<'_>) -> u64,
     ) -> Result<Self, Damage> {
         let mut sorter = Sorter::default();
         entries(source, |revision, deleted, stored, bytes| {
             if !selection.has(stored.key) {
                 return Ok(());
             }
-            let mark = Mark { revision, deleted, leased: stored.lease != 0, bytes, value: hash(stored.value) };
+            let mark = Mark { revision, deleted, leased: stored.lease != 0, bytes, value: fingerprint(stored) };
             sorter.push(stored.key, mark).map_err(|error| unsorted(&error))
         })?;
         sorter.sorted().map(Self).map_err(|error| unsorted(&error))

@@ -1,17 +1,58 @@
-//! Opens the database of a backup of any form.
+//! Opens the database of a backup of any form, at its last revision or an earlier one.
 
+use std::collections::BTreeMap;
 use std::fs::File;
+use std::io;
 use std::path::Path;
 
+use super::revisions;
 use crate::etcd_files::archive::{entries, is_archive};
+use crate::etcd_files::bolt::{Database, Edit, Patch};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::data_dir::DATABASE;
+use crate::etcd_files::key_value::Revision;
 use crate::etcd_files::source::{FileSource, ReadAt, SourcePart};
 
 /// The part of a file that is a database.
-pub type DatabasePart = SourcePart<FileSource>;
+#[derive(Debug)]
+pub struct DatabasePart {
+    part: SourcePart<FileSource>,
+    /// Hides the entries after a revision. It is never written to the file.
+    patch: Option<Patch>,
+}
+
+impl ReadAt for DatabasePart {
+    fn size(&self) -> u64 {
+        self.patch.as_ref().map_or(self.part.size(), Patch::patched_size)
+    }
+
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        match &self.patch {
+            Some(patch) => patch.read_patched(&self.part, offset, buffer),
+            None => self.part.read_at(offset, buffer),
+        }
+    }
+}
 
 impl DatabasePart {
+    fn of(file: FileSource, offset: u64, size: u64) -> Self {
+        Self { part: SourcePart::of(file, offset, size), patch: None }
+    }
+
+    /// The database with its keys as of this revision, for every reader. Only one path of the tree is read. Leases, users and roles have no
+    /// history, and stay as they are.
+    pub fn as_of(self, revision: Option<u64>) -> Result<Self, Damage> {
+        let Some(revision) = revision else { return Ok(self) };
+        let available = revisions(&self.part)?;
+        if !available.contains(&revision) {
+            let (oldest, newest) = available.into_inner();
+            return Err(Damage::file(format!("it has the revisions {oldest} to {newest}, but not {revision}")));
+        }
+        let end = Edit::Truncate(Revision::first_of(revision.saturating_add(1)).written());
+        let patch = Database::open(&self.part)?.edit(&BTreeMap::from([(&b"key"[..], end)]))?;
+        Ok(Self { patch: Some(patch), ..self })
+    }
+
     /// Opens a backup. If it is an archive, the database in it is used.
     pub fn open(path: &Path) -> Result<Self, Damage> {
         let missing = || Damage::file("it has no database: it holds data of the v2 API alone");

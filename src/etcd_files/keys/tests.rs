@@ -65,6 +65,41 @@ fn only_the_last_revision_of_a_key_counts() {
     assert_eq!((value("/a/changed"), value("/a/gone")), (Some(b"2".to_vec()), None));
 }
 
+/// Trees of one to three levels. Each key has its own lease, and only the even leases still exist.
+#[test]
+fn a_database_is_read_and_copied_as_of_any_revision() {
+    for (count, value) in [(3_u64, 1), (60, 900), (300, 3000)] {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut writer = Writer::new(file.reopen().unwrap()).unwrap();
+        for main in 2..count + 2 {
+            let (key, value) = (main.to_be_bytes(), vec![7; value]);
+            let stored = KeyValue { key: &key, value: &value, lease: main, ..KeyValue::default() };
+            writer.put(&Revision::first_of(main).written(), &stored.written()).unwrap();
+        }
+        writer.end_bucket(b"key").unwrap();
+        for lease in (2..count + 2).step_by(2) {
+            writer.put(&lease.to_be_bytes(), b"kept").unwrap();
+        }
+        writer.end_bucket(b"lease").unwrap();
+        writer.finish().unwrap();
+        let as_of = |revision| DatabasePart::open(file.path()).unwrap().as_of(Some(revision));
+        for revision in 1..count + 2 {
+            let found = Keys::read(&as_of(revision).unwrap(), &Selection::default()).unwrap().count();
+            assert_eq!(found as u64, revision - 1, "{count} keys");
+        }
+        assert!(as_of(count + 2).is_err());
+
+        let copy = write_rewound(&as_of(count).unwrap(), tempfile::tempfile().unwrap()).unwrap();
+        assert_eq!(revisions(&copy).unwrap(), 1..=count);
+        let database = Database::open(&copy).unwrap();
+        let leases = database.buckets(&mut database.nothing_visited()).unwrap().remove(1);
+        let record = |lease: u64| database.get(&leases, &lease.to_be_bytes()).unwrap();
+        assert_eq!((record(2), record(3)), (Some(b"kept".to_vec()), Some(vec![0x08, 3, 0x10, 60])));
+        assert!((2..=count).all(|lease| record(lease).is_some()));
+        assert_eq!(record(count + 1).is_some(), count % 2 == 1, "a later lease is not recreated");
+    }
+}
+
 #[test]
 fn a_difference_compares_values_not_revisions() {
     let selection = Selection { prefix: Some("/a/".to_owned()), ..Selection::default() };

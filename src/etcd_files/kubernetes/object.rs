@@ -1,5 +1,6 @@
 //! A decoded object, and the fields through which it depends on other objects or competes with them.
 
+use jiff::Timestamp;
 use serde_json::Value as Json;
 
 use super::message::Message;
@@ -86,6 +87,11 @@ impl Object {
 
     fn spec_of(&self, group: &str, kind: &str) -> Option<Message<'_>> {
         self.body.message().get((2, "spec")).filter(|_| self.is(group, kind))
+    }
+
+    /// The time at which the holder of a Lease last renewed it.
+    pub fn renew_time(&self) -> Option<Timestamp> {
+        self.spec_of("coordination.k8s.io", "Lease")?.time((4, "renewTime"))
     }
 
     /// The cluster IPs of a Service. A headless Service has none.

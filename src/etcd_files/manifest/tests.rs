@@ -67,7 +67,7 @@ fn entries_that_a_database_lacks_are_described() {
             missing_entries,
             uncertain_entries,
             logical,
-            auth_disabled: false,
+            ..Extracted::default()
         });
         kept.manifest.lacks()
     };

@@ -1,6 +1,6 @@
 //! Takes, verifies, keeps and reads backups. `store` does the I/O on the backup store and on off-site copies.
 //!
-//! - Commands: `backup`, `backups`, `restore-keys`, `top`
+//! - Commands: `backup`, `backups`, `history`, `restore-keys`, `top`
 //! - Runbooks: `backup`, `backup-offline`, `backup-database`, `salvage`, `restore-keys`, `undo-restore-keys`
 //! - Actions: `backup.copy`, `backup.fetch`, `backup.prune`, `backup.salvage`, `backup.send`, `backup.take`,
 //!   `backup.verify`, `keys.compare`, `keys.restore`

@@ -16,7 +16,9 @@ pub fn due(library: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: T
     let fates = retention::decide(&all, keep, now);
     let is_wanted = |kept: &&StoredBackup| {
         let name = &kept.manifest.name;
-        kept.manifest.is_good() && fates.iter().any(|fate| fate.keep && fate.name == *name)
+        kept.manifest.is_good()
+            && kept.manifest.is_regular()
+            && fates.iter().any(|fate| fate.keep && fate.name == *name)
     };
     let send: Vec<String> = missing().filter(is_wanted).map(|kept| kept.manifest.name.clone()).collect();
     all.retain(|kept| is_there(kept) || send.contains(&kept.manifest.name));

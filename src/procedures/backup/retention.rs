@@ -10,6 +10,9 @@ use crate::etcd_files::manifest::{How, Manifest};
 use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::shelf::{StoredBackup, Upcoming};
 
+/// The number of days for which a history snapshot is kept.
+const HISTORY_DAYS: i64 = 14;
+
 /// The decision about a backup, and its reason.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct BackupDecision {
@@ -26,6 +29,7 @@ type Rule = (&'static str, Option<u32>, fn(Timestamp) -> String);
 /// - Without any rule, everything is kept.
 /// - Rules count and remove only verified live backups. Copies of a stopped member, files of other tools and damaged backups stay until they are
 ///   removed by name.
+/// - History snapshots are not counted, and expire by age.
 /// - Of each period (in UTC), the newest backup is kept.
 /// - These stay regardless of the rules: the newest verified backup, the newest one that a recovery chooses automatically (the former may be a cold
 ///   copy, or a file that does not name its cluster), and the last one of each cluster.
@@ -37,14 +41,14 @@ pub fn decide(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Back
         keep: true,
         why: "dated in the future (check the clocks)".to_owned(),
     });
-    ahead.chain(by_rules(dated, keep)).collect()
+    ahead.chain(by_rules(dated, keep, now)).collect()
 }
 
-fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<BackupDecision> {
+fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<BackupDecision> {
     let mut reasons: Vec<Vec<String>> = vec![Vec::new(); backups.len()];
     let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
     let newest = |fits: fn(&Manifest) -> bool| {
-        backups.iter().position(|kept| kept.manifest.is_good() && !kept.manifest.is_altered() && fits(&kept.manifest))
+        backups.iter().position(|kept| kept.manifest.is_good() && kept.manifest.is_original() && fits(&kept.manifest))
     };
     let taken = newest(|manifest| manifest.is_restorable() && manifest.source.cluster_id.is_some());
     let (verified, restorable) = (newest(|_| true), taken.or_else(|| newest(Manifest::is_restorable)));
@@ -74,7 +78,7 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep) -> Vec<BackupDecision> {
         } else if !reasons.is_empty() {
             Some(reasons.join(", "))
         } else {
-            exempt(kept)
+            exempt(kept, now)
         };
         BackupDecision {
             name: kept.manifest.name.clone(),
@@ -120,7 +124,7 @@ impl Upcoming {
 /// but empty. With the same settings the new cluster gets the same ID, so the backup with the highest revision is kept too.
 fn last_of_clusters(backups: &[StoredBackup]) -> Vec<(usize, String)> {
     let restorable =
-        |kept: &StoredBackup| kept.manifest.is_good() && kept.manifest.is_restorable() && !kept.manifest.is_altered();
+        |kept: &StoredBackup| kept.manifest.is_good() && kept.manifest.is_restorable() && kept.manifest.is_original();
     let mut places: Vec<usize> = (0..backups.len()).filter(|place| restorable(&backups[*place])).collect();
     let newest = first_of_clusters(backups, &places, "newest one");
     places.sort_by_key(|place| Reverse(backups[*place].manifest.content.store_revision()));
@@ -154,7 +158,7 @@ fn counts(kept: &StoredBackup) -> bool {
 }
 
 /// The reason why no rule may remove this backup.
-fn exempt(kept: &StoredBackup) -> Option<String> {
+fn exempt(kept: &StoredBackup, now: Timestamp) -> Option<String> {
     let why = match kept.manifest.how {
         _ if kept.manifest.damage.is_some() => "corrupt (never pruned)",
         _ if kept.manifest.is_altered() => "derived from another backup (never pruned)",
@@ -162,7 +166,10 @@ fn exempt(kept: &StoredBackup) -> Option<String> {
         How::Cold => "offline backup (never pruned)",
         How::Added => "imported (never pruned)",
         How::Live if kept.manifest.verified.is_none() => "not verified (never pruned)",
-        How::Live => return None,
+        How::History if now.duration_since(kept.manifest.taken).as_hours() < HISTORY_DAYS * 24 => {
+            return Some(format!("history snapshot (kept for {HISTORY_DAYS} days)"));
+        }
+        How::Live | How::History => return None,
     };
     Some(why.to_owned())
 }
@@ -225,7 +232,7 @@ mod tests {
             missing_entries: 0,
             uncertain_entries: 0,
             logical: true,
-            auth_disabled: false,
+            ..Extracted::default()
         });
         let one = keep_last(1);
         assert_eq!(kept(&backups, &one), ["b0", "b1"]);
@@ -301,6 +308,18 @@ mod tests {
         assert_eq!(kept(&backups, &one), ["b0", "b2", "b3"]);
         assert!(leaving(&backups, &Keep::default(), NOW).is_empty());
         assert!(decide(&[], &one, NOW).is_empty());
+    }
+
+    #[test]
+    fn history_snapshots_displace_no_backup_and_expire_by_age() {
+        let mut backups = hourly(4);
+        for kept in &mut backups[..2] {
+            (kept.manifest.how, kept.manifest.content.revision) = (How::History, 99);
+        }
+        let after = |days: i64| backups[0].manifest.taken + SignedDuration::from_hours(days * 24);
+        assert_eq!(leaving(&backups, &keep_last(2), after(13)), [""; 0]);
+        assert_eq!(leaving(&backups, &keep_last(0), after(13)), ["b3"]);
+        assert_eq!(leaving(&backups, &keep_last(2), after(14)), ["b0", "b1"]);
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub struct Note {
 /// For a healthy cluster that has no backup on this machine. Backups may be taken with another tool, so it is no warning.
 pub fn no_backup(cluster: &ClusterConfig, health: &Health, backups: &Shelf) -> Option<Note> {
     let is_reported = health.report.problems().any(|problem| problem.code == Code::BackupMissing);
-    (health.verdict == ClusterVerdict::Healthy && backups.backups.is_empty() && !is_reported).then(|| Note {
+    (health.verdict == ClusterVerdict::Healthy && backups.regular().next().is_none() && !is_reported).then(|| Note {
         text: format!("This machine has no backup of {}.", cluster.name),
         hint: etcdops("backup").into(),
     })

@@ -17,7 +17,7 @@ fn the_question_tells_what_a_database_lacks_of_the_copy_that_it_was_taken_out_of
             missing_entries: 3,
             uncertain_entries: 0,
             logical: false,
-            auth_disabled: false,
+            ..Extracted::default()
         });
     });
     let told = loss(&Asked::default().planned(&world, &cluster));

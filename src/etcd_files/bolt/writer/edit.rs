@@ -1,4 +1,4 @@
-//! Computes the new pages of a transaction that changes whole buckets or appends to them.
+//! Computes the new pages of a transaction that replaces, extends or truncates buckets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,6 +20,8 @@ pub enum Edit {
     Replace(Entries),
     /// The keys must sort after all keys of the bucket.
     Append(Entries),
+    /// Drops this key and all later ones. The result is only for reading: etcd cannot handle its branches with a single child.
+    Truncate(Vec<u8>),
 }
 
 impl<S: ReadAt + ?Sized> Database<'_, S> {
@@ -30,11 +32,13 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let names: BTreeSet<&[u8]> =
             buckets.iter().map(|bucket| bucket.name.as_slice()).chain(edits.keys().copied()).collect();
         let mut writer = Writer::at(Vec::new(), page_size, self.meta.high_water);
-        let mut headers = Vec::new();
+        let (mut headers, nothing) = (Vec::new(), Entries::new());
         for name in names {
             let old = buckets.iter().find(|bucket| bucket.name == name);
             let (entries, path) = match (edits.get(name), old) {
-                (Some(Edit::Append(entries)), Some(old)) => (entries, self.reopen(old, &mut writer)?),
+                (Some(Edit::Append(entries)), Some(old)) => (entries, self.reopen(old, None, &mut writer)?),
+                (Some(Edit::Truncate(end)), Some(old)) => (&nothing, self.reopen(old, Some(end), &mut writer)?),
+                (Some(Edit::Truncate(_)), None) => (&nothing, Vec::new()),
                 (Some(Edit::Append(entries) | Edit::Replace(entries)), _) => (entries, Vec::new()),
                 (None, old) => {
                     headers.extend(old.map(|old| (name, [bucket_header(old.root), old.inline.clone()].concat())));
@@ -61,7 +65,14 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
     }
 
     /// Puts the entries of the bucket's last leaf into the writer. Returns the other children of each branch above that leaf, the root first.
-    fn reopen(&self, bucket: &Bucket, writer: &mut Writer<Vec<u8>>) -> Result<Vec<Children>, Damage> {
+    /// Keys from `end` on are left out.
+    fn reopen(
+        &self,
+        bucket: &Bucket,
+        end: Option<&[u8]>,
+        writer: &mut Writer<Vec<u8>>,
+    ) -> Result<Vec<Children>, Damage> {
+        let is_kept = |key: &[u8]| end.is_none_or(|end| key < end);
         let (mut path, mut id, mut buffer) = (Vec::new(), bucket.root, Vec::new());
         for _ in 0..DEEPEST {
             let is_inline = bucket.root == 0;
@@ -69,13 +80,20 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
             if page.kind == PageKind::Leaf {
                 for leaf in page.leaves() {
                     let leaf = leaf?;
-                    writer.put(leaf.key, leaf.value).map_err(|error| too_large(&error))?;
+                    if is_kept(leaf.key) {
+                        writer.put(leaf.key, leaf.value).map_err(|error| too_large(&error))?;
+                    }
                 }
                 return Ok(path);
             }
             let children = page.branches().map(|branch| branch.map(|branch| (branch.key.to_vec(), branch.child)));
             let mut children = children.collect::<Result<Children, Damage>>()?;
-            id = children.pop().map_or(0, |(_, last)| last);
+            children.retain(|(key, _)| is_kept(key));
+            if children.is_empty() && end.is_some() {
+                return Ok(path);
+            }
+            // The leaf needs this key even if it keeps no entry.
+            (writer.leaf.first, id) = children.pop().unwrap_or_default();
             path.push(children);
         }
         Err(Damage::page(id, "the tree is deeper than any"))

@@ -71,7 +71,7 @@ impl BackupIs {
         }
         // The newest comes first.
         let library = library.filter(|_| self.restorable);
-        let mut all = library.into_iter().flat_map(|library| &library.backups).map(|kept| &kept.manifest);
+        let mut all = library.into_iter().flat_map(Shelf::regular).map(|kept| &kept.manifest);
         let earlier = all.find(|manifest| {
             let is_restorable = manifest.is_restorable() || manifest.is_cold();
             let is_same = manifest.source.cluster_id == damaged.source.cluster_id;

@@ -39,6 +39,7 @@ impl Condition for Terminating {
         }
         if !self.in_backup.is_empty() {
             hints.push("choose an older backup: etcdops backups list".to_owned());
+            hints.push("or find the revision before the deletion: etcdops history".to_owned());
         }
         refuse(found.join("\n"), hints.join("\n"))
     }

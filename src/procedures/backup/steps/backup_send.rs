@@ -98,7 +98,7 @@ fn places<'a>(site: &Site<'a>) -> impl Iterator<Item = &'a str> {
 
 /// The last update of this place succeeded, and included the newest complete backup.
 fn is_current(record: &Sent, place: &str, library: &Shelf) -> bool {
-    let newest = |kept: &&StoredBackup| kept.manifest.is_good() && !kept.manifest.is_altered();
+    let newest = |kept: &&StoredBackup| kept.manifest.is_good() && kept.manifest.is_original();
     let newest = library.backups.iter().find(newest).map(|kept| &kept.manifest.name);
     let known = record.places.get(place).filter(|known| known.failed.is_none());
     known.is_some_and(|known| newest.is_none_or(|name| known.backups.contains(name)))

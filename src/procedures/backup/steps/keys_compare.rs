@@ -14,6 +14,9 @@ use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, majority, unkno
 pub struct KeysCompare {
     /// The backup's name in the backup store.
     pub backup: String,
+    /// Read the backup as of this revision instead of its last one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
     /// Select the keys with this prefix.
     #[serde(default)]
     pub prefix: Option<String>,
@@ -87,6 +90,7 @@ impl Action for KeysCompare {
         let found: &KeysCompared = seen.read(&Look::Library(LibraryOp::CompareKeys(CompareKeys {
             backup: self.backup.clone(),
             undo: self.undo,
+            revision: self.revision,
             selection: self.selection(),
             delete_extra: self.delete_extra,
             leased: self.leased,
@@ -95,8 +99,9 @@ impl Action for KeysCompare {
         })))?;
         // The prefix may be mistyped: with `delete_extra`, all keys below the wrong prefix would be deleted.
         if found.in_backup == 0 && !self.undo {
+            let revision = self.revision.map_or_else(String::new, |revision| format!(" --revision {revision}"));
             return unknown(format!(
-                "backup {0} has none of these keys: etcdops backups keys {0} lists those that it has",
+                "backup {0} has none of these keys: etcdops backups keys {0}{revision} lists those that it has",
                 self.backup
             ));
         }

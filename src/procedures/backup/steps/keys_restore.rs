@@ -15,6 +15,9 @@ use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membershi
 pub struct KeysRestore {
     /// The backup's name.
     pub backup: String,
+    /// The revision as of which `keys.compare` read the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
     /// Restore the state before the `restore-keys` run whose ID is in `backup`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undo: bool,
@@ -56,7 +59,8 @@ impl Action for KeysRestore {
             .map(|(count, verb)| format!("{verb} {}", keys(*count)))
             .collect();
         let source = if self.undo { "before run" } else { "in backup" };
-        format!("{}, as {source} {}", parts.join(", "), self.backup)
+        let revision = self.revision.map_or_else(String::new, |revision| format!(" at revision {revision}"));
+        format!("{}, as {source} {}{revision}", parts.join(", "), self.backup)
     }
 
     fn loses(&self, _site: &Site<'_>) -> Option<String> {

@@ -21,7 +21,7 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::{Library, refused, unreadable};
+use super::{Library, refused};
 use crate::base::clock;
 use crate::base::files::safe_name;
 use crate::base::id::RunId;
@@ -80,10 +80,9 @@ impl Library {
     }
 
     /// Opens a backup, or with `undo` the undo record of the run with this name.
-    fn source(&self, name: &str, undo: bool, what: &str) -> Result<BackupDatabase, CallError> {
+    fn source(&self, name: &str, undo: bool, revision: Option<u64>, what: &str) -> Result<BackupDatabase, CallError> {
         let kept = if undo { self.undo_records().kept(name, what)? } else { self.kept(name, what)? };
-        let plain = self.plain(&kept)?;
-        let stored = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
+        let (stored, plain) = self.database(&kept, revision)?;
         Ok(BackupDatabase { stored, _plain: plain })
     }
 }

@@ -20,6 +20,7 @@ mod leases;
 mod off_site;
 mod pack;
 mod preview;
+mod rewind;
 mod rewrite;
 mod salvage;
 mod shelf;
@@ -46,7 +47,7 @@ use crate::base::draft::{self, FolderDraft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
-use crate::etcd_files::manifest::SCHEMA;
+use crate::etcd_files::manifest::{HISTORY_SCHEMA, SCHEMA};
 use crate::etcd_files::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
 use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp, THIS_MACHINE, Watch};
 
@@ -124,7 +125,9 @@ impl Library {
             LibraryOp::Copies => Ok(LibraryAnswer::Copies(self.copies(bound).await)),
             LibraryOp::Send { only } => self.send(only.as_ref(), watch).await.map(done),
             LibraryOp::Bring { name } => self.bring(name, watch).await.map(found),
-            LibraryOp::Take(take) => self.take(take, etcd, bound, watch).await.map(done),
+            LibraryOp::Take(take) => self.take((take, How::Live), etcd, bound, watch).await.map(done),
+            LibraryOp::SaveHistory(take) => self.take((take, How::History), etcd, bound, watch).await.map(done),
+            LibraryOp::Rewind { from, revision, name } => self.rewind((from, *revision), name, watch).await.map(found),
             LibraryOp::Verify { name, boot, run } => self.verify((name, *boot), run.as_ref(), watch).await.map(done),
             LibraryOp::Add(add) => block_in_place(|| self.add(add, watch)).map(found),
             LibraryOp::Salvage(salvage) => self.salvage(salvage, hosts, watch).await.map(found),
@@ -186,7 +189,11 @@ impl Library {
 }
 
 /// Writes the manifest, and gives the backup its name.
-fn publish(draft: FolderDraft, manifest: Manifest, what: &str) -> Result<StoredBackup, CallError> {
+fn publish(draft: FolderDraft, mut manifest: Manifest, what: &str) -> Result<StoredBackup, CallError> {
+    if !manifest.is_regular() {
+        HISTORY_SCHEMA.clone_into(&mut manifest.schema);
+        manifest.made_by = Some(env!("CARGO_PKG_VERSION").to_owned());
+    }
     write_private(&draft.folder().join(shelf::MANIFEST), &take::to_json(&manifest))
         .map_err(|error| on_disk("write the manifest", &error))?;
     let folder = draft.finish().map_err(|error| on_disk(what, &error))?;

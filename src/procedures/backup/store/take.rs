@@ -21,12 +21,12 @@ impl Library {
     /// Streams the snapshot, reads it back, and only then gives the backup its name.
     pub(super) async fn take(
         &self,
-        take: &TakeSnapshot,
+        (take, how): (&TakeSnapshot, How),
         etcd: &Etcd,
         bound: Duration,
         watch: &dyn Watch,
     ) -> Result<(), CallError> {
-        let (status, at_least) = current(take, etcd, bound, watch).await?;
+        let (status, at_least) = current(take, how, etcd, bound, watch).await?;
         let draft = self.draft(&take.name, WHAT)?;
         let (path, hidden) = self.new_file(draft.folder(), SNAPSHOT, WHAT)?;
         let op = EtcdOp::Snapshot { path: path.display().to_string() };
@@ -61,7 +61,7 @@ impl Library {
                 version: status.version,
                 agreement: take.agreement,
             },
-            ..self.new_manifest(&take.name, How::Live, take.run.as_ref(), (SNAPSHOT, found))
+            ..self.new_manifest(&take.name, how, take.run.as_ref(), (SNAPSHOT, found))
         };
         if let Some(file) = &hidden {
             tokio::task::block_in_place(|| self.store((file, draft.folder(), &[]), &mut manifest, WHAT, watch))?;
@@ -70,23 +70,28 @@ impl Library {
     }
 }
 
-/// The status of the member, and the present revision of the cluster, which the snapshot must contain.
+/// The status of the member, and the present revision of the cluster, which the snapshot must contain. A history snapshot needs only that of
+/// the member.
 async fn current(
     take: &TakeSnapshot,
+    how: How,
     etcd: &Etcd,
     bound: Duration,
     watch: &dyn Watch,
 ) -> Result<(StatusAnswer, u64), CallError> {
-    let read = etcd.perform(&take.endpoint, &EtcdOp::LinearizableRead, bound, watch).await?;
+    let read = match how {
+        How::History => None,
+        _ => Some(etcd.perform(&take.endpoint, &EtcdOp::LinearizableRead, bound, watch).await?),
+    };
     let status = match etcd.perform(&take.endpoint, &EtcdOp::Status, bound, watch).await? {
         EtcdAnswer::Status(status) => status,
         other => return Err(unexpected_answer(take, &other)),
     };
     let revision = match read {
-        EtcdAnswer::Read { revision, .. } => revision,
+        Some(EtcdAnswer::Read { revision, .. }) => revision,
         // The read went through the quorum before it was denied, and the status was requested after it: it is at least as new.
-        EtcdAnswer::ReadDenied => status.revision,
-        other => return Err(unexpected_answer(take, &other)),
+        Some(EtcdAnswer::ReadDenied) | None => status.revision,
+        Some(other) => return Err(unexpected_answer(take, &other)),
     };
     Ok((status, revision))
 }

@@ -1,6 +1,6 @@
 //! Data of an earlier look that is gone, with the hosts that may still have it.
 
-use super::{Evidence, and_list, difference, etcdctl, from_backup, sides, subject};
+use super::{Evidence, and_list, difference, from_backup, sides, subject};
 use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
@@ -113,12 +113,7 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
                 },
                 record.keys.unwrap_or_default()
             ),
-            Hint::text("etcd keeps deleted keys until the next compaction. Save them now:")
-                .line(etcdctl::command(
-                    evidence,
-                    cluster,
-                    &format!("get --prefix '' --rev={revision} --write-out=json >keys.json"),
-                ))
+            Hint::when("Save the deleted keys now, before the next compaction removes them", etcdops("history"))
                 .line(from_backup(None))
                 .line(accept()),
         ),

@@ -39,6 +39,8 @@ pub enum OtherLoss {
     NotLastCluster { found: Id, last: Id },
     /// Writes since a backup, which are not recorded anywhere.
     SinceBackup { age: String, gap: BackupGap },
+    /// Writes after the revision to which the operator goes back.
+    AfterRevision(u64),
     /// Data of the v2 API, which snapshots do not contain.
     V2Data,
     /// The backup itself is incomplete, as its manifest describes.

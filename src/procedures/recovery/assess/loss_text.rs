@@ -44,7 +44,7 @@ impl Loss {
         let text = match self.other.first() {
             _ if self.other.contains(&OtherLoss::V2Data) => "loses all data of the v2 API",
             None if self.entries == 0 => "loses nothing",
-            Some(OtherLoss::SinceBackup { .. }) => "loses any later writes",
+            Some(OtherLoss::SinceBackup { .. } | OtherLoss::AfterRevision(_)) => "loses any later writes",
             Some(OtherLoss::SinceBootstrap { .. }) => "loses the current data",
             Some(OtherLoss::UnreadablePages) => "loses unreadable keys",
             _ => "may lose recent writes",
@@ -61,7 +61,7 @@ impl Loss {
     }
 
     fn is_of_backup(&self) -> bool {
-        self.other.iter().any(|other| matches!(other, OtherLoss::SinceBackup { .. }))
+        self.other.iter().any(|other| matches!(other, OtherLoss::SinceBackup { .. } | OtherLoss::AfterRevision(_)))
     }
 
     fn describe(&self, other: &OtherLoss) -> Option<String> {
@@ -93,6 +93,10 @@ impl Loss {
                 BackupGap::Counted if self.revisions >= LEAST_BUMP => format!("all writes since the backup, {age} ago"),
                 BackupGap::Counted => format!("{} since the backup, {age} ago", self.lost_revisions()),
             },
+            OtherLoss::AfterRevision(revision) if (1..LEAST_BUMP).contains(&self.revisions) => {
+                format!("all writes after revision {revision} ({})", self.lost_revisions())
+            }
+            OtherLoss::AfterRevision(revision) => format!("all writes after revision {revision}"),
             OtherLoss::V2Data => "all data of the v2 API".to_owned(),
         })
     }

@@ -3,6 +3,7 @@
 use super::backups::{BackupRevision, BackupStanding};
 use super::loss::{BackupGap, Loss, OtherLoss};
 use super::{Assessment, owned};
+use crate::etcd_files::manifest::Rewound;
 use crate::op::copy::CopySeen;
 
 /// Why restoring all members from one copy is better than starting etcd from a copy.
@@ -30,6 +31,8 @@ pub struct RestoredBackup {
     pub revision: BackupRevision,
     /// Its age, in words.
     pub age: String,
+    /// Set if it is a copy as of an earlier revision, whose age is unknown.
+    pub rewound: Option<Rewound>,
     /// The hosts of voters on which no data was found.
     pub empty_hosts: Vec<String>,
     /// The cluster has data of the v2 API, and the backup does not.
@@ -42,11 +45,17 @@ impl Assessment<'_> {
     /// What is lost if all members are restored from this backup.
     pub fn backup_loss(&self, backup: RestoredBackup) -> Loss {
         let lost = self.revisions_lost_by(backup.revision);
-        let mut other = vec![OtherLoss::SinceBackup { age: backup.age, gap: lost.gap }];
+        let (revisions, writes) = match backup.rewound {
+            Some(Rewound { revision, source_revision }) => {
+                (lost.count.max(source_revision.saturating_sub(revision)), OtherLoss::AfterRevision(revision))
+            }
+            None => (lost.count, OtherLoss::SinceBackup { age: backup.age, gap: lost.gap }),
+        };
+        let mut other = vec![writes];
         other.extend((!backup.empty_hosts.is_empty()).then_some(OtherLoss::OnEmptyHosts(backup.empty_hosts)));
         other.extend(backup.drops_v2_data.then_some(OtherLoss::V2Data));
         other.extend(backup.gaps.into_iter().map(OtherLoss::IncompleteBackup));
-        Loss { revisions: lost.count, entries: 0, other }
+        Loss { revisions, entries: 0, other }
     }
 
     /// The revisions that are lost if this backup is restored.

@@ -104,6 +104,7 @@ impl Findings {
             let mut choice = backup.choice(&dead);
             let drops_v2_data = has_v2_data && !backup.v2;
             choice.loss = assessment.backup_loss(RestoredBackup {
+                rewound: None,
                 revision: backup.revision,
                 age: backup.age.clone(),
                 empty_hosts: unmanaged.bare.clone(),

@@ -34,7 +34,7 @@ pub struct RecoveryFromBackup {
     #[serde(default)]
     pub bump: u64,
     /// Without `bump`, bump the revision by 1000000000 or by twice the highest known revision, whichever is more.
-    /// Default: if the backup has keys under `/registry/`.
+    /// Default: if the backup has keys under `/registry/`, or is a copy as of an earlier revision.
     #[serde(default)]
     pub raise: Option<bool>,
     /// The host to which old data moves.

@@ -96,6 +96,7 @@ impl<'a> Remains<'a> {
         assessment.backup_loss(RestoredBackup {
             revision: self.revision_of(site, known, kept),
             age: manifest.age(site.run.reference_time()),
+            rewound: manifest.rewound(),
             empty_hosts: voters.bare,
             drops_v2_data: has_v2_data && !manifest.is_v2_backup(),
             gaps: fewer_keys.into_iter().chain(manifest.lacks()).collect(),

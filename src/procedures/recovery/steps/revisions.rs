@@ -14,7 +14,7 @@ const MOST_HEADROOM: u64 = 1000 * LEAST_BUMP;
 
 /// The highest revision under any cluster ID. Each restore changes the ID, but clients have seen all of them.
 fn highest_ever(remains: &Remains<'_>, known: &Remembered, at_least: u64) -> u64 {
-    let in_backups = remains.backups().iter().map(|other| other.manifest.content.store_revision());
+    let in_backups = remains.backups().iter().map(|other| other.manifest.highest_seen_revision());
     remains.copies().map(|copy| copy.revision).chain(in_backups).fold(at_least.max(known.revision), u64::max)
 }
 
@@ -63,7 +63,7 @@ impl Revisions {
         // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
         let reached = copies.map(CopySeen::reaches).fold(lost.highest, u64::max);
         let ever = highest_ever(remains, known, lost.highest);
-        let raise = wanted.raise.unwrap_or(kubernetes);
+        let raise = wanted.raise.unwrap_or(kubernetes || backup.rewound().is_some());
         let bump = if wanted.bump == 0 && raise { default_bump(ever) } else { wanted.bump };
         Self {
             in_logs: if remains.model.has_quorum() { 0 } else { reached - lost.highest },

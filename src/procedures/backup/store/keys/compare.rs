@@ -40,7 +40,7 @@ impl Library {
         let member = AskedMember { etcd, endpoint: &compare.endpoint, bound, watch };
         self.forget_old_lists();
         member.watch.line("reads the backup");
-        let source = block_in_place(|| self.source(&compare.backup, compare.undo, WHAT))?;
+        let source = block_in_place(|| self.source(&compare.backup, compare.undo, compare.revision, WHAT))?;
         let folder = self.list_folder(&compare.run);
         let mut tries = 1;
         loop {

@@ -36,7 +36,8 @@ impl Library {
             let why = "the list of its keys has changed since the plan; no key was written now: compare again with etcdops restore-keys";
             return Err(refused(WHAT, why));
         }
-        let source = block_in_place(|| self.source(&restore.backup, restore.undo, WHAT))?;
+        // The list has the revision of each value.
+        let source = block_in_place(|| self.source(&restore.backup, restore.undo, None, WHAT))?;
         let values = KeyValues::open(&source.stored).map_err(|damage| refused(WHAT, damage))?;
         let member = AskedMember { etcd, endpoint: &restore.endpoint, bound, watch };
         if progress.place > 0 {

@@ -121,7 +121,7 @@ pub(super) async fn prepare(
         found.removed -= occupied.len() as u64;
         kept.extend(occupied.into_keys());
     } else {
-        warnings.extend(needs::missing_owners(&mut survey.owners, &compare.backup, member).await?);
+        warnings.extend(needs::missing_owners(&mut survey.owners, compare, member).await?);
         if !survey.encryptions.is_empty() && compare.selection.namespace.is_none() {
             warnings.push(
                 "Kubernetes deletes an object whose owner is gone. Owners of encrypted objects are unknown.".into(),

@@ -69,7 +69,7 @@ pub(super) async fn find(
             "{} is now bound to another claim, so {} will be Lost. To take the volume back: {}",
             kubectl_name(key),
             describe(claim),
-            restore_command(key, &compare.backup)
+            restore_command(key, compare)
         ));
     }
     let addition = |(key, revision)| Difference { key, value: Some(revision), ..Difference::default() };
@@ -111,7 +111,7 @@ fn search_backup(
 /// Marks the owners that are neither restored nor in the cluster, and returns the warnings about them.
 pub(super) async fn missing_owners(
     owners: &mut Owners,
-    backup: &str,
+    compare: &CompareKeys,
     member: AskedMember<'_>,
 ) -> Result<Vec<String>, CallError> {
     let mut absent = HashMap::new();
@@ -140,7 +140,7 @@ pub(super) async fn missing_owners(
                 "Kubernetes will delete {} because {} is missing or was recreated. Restore that object first: {}",
                 describe(dependent),
                 kubectl_name(key),
-                restore_command(key, backup)
+                restore_command(key, compare)
             ));
         }
     }
@@ -150,6 +150,7 @@ pub(super) async fn missing_owners(
     Ok(warnings)
 }
 
-fn restore_command(key: &[u8], backup: &str) -> String {
-    format!("etcdops restore-keys {} --from {}", quote(&shown(key)), quote(backup))
+fn restore_command(key: &[u8], compare: &CompareKeys) -> String {
+    let revision = compare.revision.map_or_else(String::new, |revision| format!(" --revision {revision}"));
+    format!("etcdops restore-keys {}{revision} --from {}", quote(&shown(key)), quote(&compare.backup))
 }

@@ -1,0 +1,83 @@
+//! `--revision`: finds a backup that has a revision, or explains why one does not have it.
+
+use crate::base::hint::etcdops;
+use crate::etcd_files::{Manifest, Shelf, StoredBackup};
+use crate::session::Failure;
+
+/// Parses the value of `--revision`. etcd's first revision is 1.
+pub(in crate::commands) fn parser() -> clap::builder::RangedU64ValueParser {
+    clap::value_parser!(u64).range(1..=i64::MAX.unsigned_abs())
+}
+
+/// The newest verified backup that has the revision. Another cluster ID may use the same numbers for other writes, so it must not differ from
+/// that of `like`.
+fn newest_with<'s>(shelf: &'s Shelf, like: &Manifest, revision: u64) -> Option<&'s StoredBackup> {
+    let fitting = shelf.backups.iter().filter(|StoredBackup { manifest, .. }| {
+        let is_same = like.source.cluster_id.zip(manifest.source.cluster_id).is_none_or(|(one, other)| one == other);
+        is_same && manifest.is_good() && !manifest.is_altered() && manifest.revisions().contains(&revision)
+    });
+    fitting.min_by_key(|kept| (kept.manifest.is_suspect(), kept.manifest.source.cluster_id.is_none()))
+}
+
+/// The backup to read if none is named: the newest with the revision, or else `newest`, the newest backup of the cluster.
+pub(in crate::commands) fn choose<'s>(shelf: &'s Shelf, newest: &'s StoredBackup, revision: u64) -> &'s StoredBackup {
+    newest_with(shelf, &newest.manifest, revision).unwrap_or(newest)
+}
+
+/// Refuses a revision that the backup does not have. `flag` names a backup in the current command; it is `backup` for a positional argument.
+pub(in crate::commands) fn check(shelf: &Shelf, kept: &StoredBackup, revision: u64, flag: &str) -> Result<(), Failure> {
+    let (name, available) = (&kept.manifest.name, kept.manifest.revisions());
+    if available.contains(&revision) {
+        return Ok(());
+    }
+    let is_compacted = revision < *available.start();
+    let failure = if is_compacted {
+        Failure::refused(format!("cannot read revision {revision}: it has been compacted"))
+            .cause(format!("The oldest revision in backup {name} is {}.", available.start()))
+    } else {
+        Failure::refused(format!("cannot read revision {revision}: it is newer than the backup"))
+            .cause(format!("The last revision in backup {name} is {}.", available.end()))
+    };
+    Err(match newest_with(shelf, &kept.manifest, revision) {
+        Some(other) => failure
+            .cause(format!("The newest backup that has revision {revision} is {}.", other.manifest.name))
+            .hint(format!("repeat this command with {flag} {}", other.manifest.name)),
+        None if is_compacted => failure
+            .cause(format!("No backup in the backup store has revision {revision}."))
+            .hint(format!("to choose an earlier backup: {}", etcdops("backups list"))),
+        None => failure.hint(format!("to save and list the current history: {}", etcdops("history"))),
+    })
+}
+
+/// `backup NAME`, or `backup NAME at revision 7`.
+pub(in crate::commands) fn described(name: &str, revision: Option<u64>) -> String {
+    match revision {
+        Some(revision) => format!("backup {name} at revision {revision}"),
+        None => format!("backup {name}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::cluster::member::Id;
+    use crate::etcd_files::manifest::tests::sample;
+
+    #[test]
+    fn a_compacted_revision_is_found_only_in_a_backup_of_the_same_cluster() {
+        let backup = |name: &str, id: u64, compacted: u64, revision: u64| {
+            let mut kept = sample(name, Timestamp::UNIX_EPOCH);
+            kept.manifest.source.cluster_id = Some(Id(id));
+            (kept.manifest.content.compacted, kept.manifest.content.revision) = (Some(compacted), revision);
+            kept
+        };
+        let backups = vec![backup("new", 1, 50, 60), backup("foreign", 2, 1, 99), backup("old", 1, 20, 40)];
+        let shelf = Shelf { backups, broken: Vec::new() };
+        let chosen = |revision| choose(&shelf, &shelf.backups[0], revision).manifest.name.as_str();
+        assert_eq!([19, 20, 40, 49, 50, 61].map(chosen), ["new", "old", "old", "new", "new", "new"]);
+        let refusal = check(&shelf, &shelf.backups[0], 30, "--from").unwrap_err();
+        assert!(refusal.causes[0].ends_with("is 50.") && refusal.hint.unwrap().ends_with("--from old"));
+    }
+}

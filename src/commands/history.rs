@@ -1,0 +1,146 @@
+//! `etcdops history`: saves a snapshot, and lists the deletions and overwrites in its key history with the commands that undo them.
+
+use std::cmp::Reverse;
+
+use super::backups;
+use super::backups::keys::{SelectionArgs, key_parser, open, unreadable};
+use crate::base::hint::etcdops;
+use crate::base::id::RunId;
+use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::connect::RealTransport;
+use crate::etcd_files::history::{Query, search};
+use crate::etcd_files::keys::{Selection, revisions};
+use crate::etcd_files::{Agreement, How, Shelf, StoredBackup};
+use crate::observe::losses::UnexplainedLoss;
+use crate::observe::{Depth, observe};
+use crate::op::library::TakeSnapshot;
+use crate::op::{Fault, LibraryOp};
+use crate::session::calls::library;
+use crate::session::remembered::last_record;
+use crate::session::settings::Settings;
+use crate::session::{Context, Exit, Failure};
+use crate::ui::history_view::HistoryView;
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct HistoryArgs {
+    /// List the changes of this key only
+    #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with_all = ["prefix", "namespace"])]
+    pub key: Option<String>,
+    #[command(flatten)]
+    pub keys: SelectionArgs,
+    /// Read this backup instead of taking a snapshot
+    #[arg(long, value_name = "BACKUP")]
+    pub backup: Option<String>,
+    /// Show this many changes
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub rows: u16,
+}
+
+pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure> {
+    let (ui, settings) = (&context.ui, context.settings().await?);
+    let name = match &args.backup {
+        Some(name) => name.clone(),
+        None => save(context, &settings, &context.connect(&settings).await?).await?,
+    };
+    let shelf = backups::shelf_of(&settings.cluster)?;
+    let kept = backups::find(&settings.cluster.name, &shelf, &name)?;
+    let manifest = &kept.manifest;
+    if let Some(warning) = manifest.suspicion() {
+        ui.warn(&warning);
+    }
+    ui.status(Some("Reading the history"));
+    let source = open(&settings.cluster, kept, None)?;
+    let damaged = |damage| unreadable(&manifest.name, &damage);
+    let selection = Selection { key: args.key.clone(), ..args.keys.selection() };
+    let query = Query {
+        selection: &selection,
+        revisions: if manifest.lacks_history() { manifest.revisions() } else { revisions(&source).map_err(damaged)? },
+        taken: (matches!(manifest.how, How::Live | How::History) && !manifest.is_altered()).then_some(manifest.taken),
+        limit: usize::from(args.rows),
+    };
+    let history = search(&source, &query).map_err(damaged)?;
+    ui.status(None);
+    let older = older_backup(&shelf, kept, *query.revisions.start());
+    HistoryView { backup: &manifest.name, query: &query, history: &history, older, now: context.now() }.show(ui);
+    Ok(Exit::Done)
+}
+
+/// The newest backup of the same cluster whose history begins before `oldest`.
+fn older_backup<'s>(shelf: &'s Shelf, kept: &StoredBackup, oldest: u64) -> Option<&'s str> {
+    let mut manifests = shelf.backups.iter().map(|other| &other.manifest);
+    let older = manifests.find(|other| {
+        let is_same = other.source.cluster_id == kept.manifest.source.cluster_id && other.name != kept.manifest.name;
+        is_same && other.is_good() && !other.is_altered() && *other.revisions().start() < oldest
+    });
+    older.map(|other| other.name.as_str())
+}
+
+/// Saves a history snapshot in the backup store, and returns its name. It needs no quorum, and runs no retention rules.
+pub(super) async fn save(context: &Context, settings: &Settings, transport: &RealTransport) -> Result<String, Failure> {
+    let (ui, cluster) = (&context.ui, &settings.cluster);
+    if cluster.library().is_none() {
+        return Err(Failure::usage(format!("{} has no backup store", cluster.name))
+            .hint("set one in the inventory: backups: {store: DIR}"));
+    }
+    ui.status(Some("Saving a snapshot"));
+    let observed = observe(cluster, transport, settings.look_timeout(), Depth::Brief).await;
+    let name = format!("{}-history", RunId::new(context.now()));
+    let mut failure = Failure::refused(format!("cannot save a snapshot: no member of {} responds", cluster.name));
+    for member in sources(&observed) {
+        let take = TakeSnapshot {
+            name: name.clone(),
+            endpoint: member.endpoint.clone(),
+            host: member.host.clone(),
+            agreement: doubt(&cluster.name),
+            run: None,
+            step: None,
+        };
+        match library(transport, LibraryOp::SaveHistory(take), cluster.call_timeout).await {
+            Ok(_) => {
+                ui.status(None);
+                ui.say(&format!("Saved a snapshot, so compaction cannot remove this history.\nBackup: {name}\n\n"));
+                if !observed.quorum_proved {
+                    let source = member.host.as_deref().unwrap_or(&member.endpoint);
+                    ui.warn(&format!(
+                        "quorum is not confirmed, so the snapshot of {source} may lack the latest writes. Restoring keys needs quorum."
+                    ));
+                }
+                return Ok(name);
+            }
+            Err(error) if error.fault == Fault::DiskFull || error.is_local() => {
+                return Err(Failure::of(Exit::Refused, &error).hint("check the backup store: etcdops config check"));
+            }
+            Err(error) => failure = Failure::of(Exit::Refused, &error),
+        }
+    }
+    Err(failure.hint(format!(
+        "check the cluster: {}\nor copy a member's data: {}\nthen read that copy: {}",
+        etcdops("health"),
+        etcdops("backup").arg("--offline").placeholder("HOST"),
+        etcdops("history").arg("--backup").placeholder("BACKUP")
+    )))
+}
+
+/// The voters that respond, the newest data first. The leader has more load, so it comes after its equals.
+fn sources(observed: &Observed) -> Vec<&MemberSeen> {
+    let is_source = |seen: &&MemberSeen| {
+        let is_foreign = seen.cluster_id.zip(observed.cluster_id).is_some_and(|(own, cluster)| own != cluster);
+        seen.standing != Standing::Unreachable
+            && !is_foreign
+            && seen.member.as_ref().is_none_or(|member| !member.learner)
+    };
+    let mut found: Vec<&MemberSeen> = observed.members.iter().filter(is_source).collect();
+    found.sort_by_key(|seen| {
+        (seen.standing != Standing::Healthy, Reverse(seen.revision), seen.role == Some(Role::Leader))
+    });
+    found
+}
+
+/// Marks the snapshot as suspect if `health` has found that the members may have different data.
+fn doubt(cluster: &str) -> Option<Agreement> {
+    let record = last_record(cluster)?;
+    if record.findings.iter().any(UnexplainedLoss::is_revision_drop) {
+        return Some(Agreement::Disputed);
+    }
+    record.hashes.difference.map(|_| Agreement::Unknown)
+}

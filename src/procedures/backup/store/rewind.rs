@@ -1,0 +1,62 @@
+//! Reads a backup as of an earlier revision, and stores that state as a backup of its own.
+
+use std::path::Path;
+
+use super::derived::Derived;
+use super::{Library, Plain, SNAPSHOT, disk_error, refused, unnamed_file, unreadable};
+use crate::etcd_files::keys::{DatabasePart, write_rewound};
+use crate::etcd_files::manifest::Rewound;
+use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
+use crate::op::{CallError, Watch};
+
+impl Library {
+    /// The database of a backup as of `revision`, or at its last revision. `Plain` lets other readers share a decrypted file.
+    pub(super) fn database(
+        &self,
+        kept: &StoredBackup,
+        revision: Option<u64>,
+    ) -> Result<(DatabasePart, Plain), CallError> {
+        let (manifest, path) = (&kept.manifest, Path::new(&kept.path));
+        if manifest.lacks_history() && revision.is_some_and(|revision| !manifest.revisions().contains(&revision)) {
+            return Err(unreadable(path, format!("it has only revision {}", manifest.revisions().end())));
+        }
+        let plain = self.plain(kept)?;
+        let opened = DatabasePart::open(plain.path()).and_then(|database| database.as_of(revision));
+        Ok((opened.map_err(|damage| unreadable(path, damage))?, plain))
+    }
+
+    /// The source is verified first, because the copy gets digests of its own.
+    pub(super) async fn rewind(
+        &self,
+        (from, revision): (&str, u64),
+        name: &str,
+        watch: &dyn Watch,
+    ) -> Result<StoredBackup, CallError> {
+        let what = format!("copy backup {from} as of revision {revision}");
+        let kept = self.find_checked(from).await?.ok_or_else(|| refused(&what, "the backup was not found"))?;
+        if let Some(damage) = &kept.manifest.damage {
+            return Err(refused(&what, format!("the backup is corrupt: {damage}")));
+        }
+        tokio::task::block_in_place(|| {
+            let draft = self.begin(name, &what)?;
+            let (source, _plain) = self.database(&kept, Some(revision))?;
+            watch.line("copying the database");
+            let folder = draft.folder();
+            let to = unnamed_file::create(folder).map_err(|error| disk_error(&what, folder, &error))?;
+            let file = write_rewound(&source, to).map_err(|damage| refused(&what, damage))?;
+            let read = file.try_clone().map_err(|error| refused(&what, error))?;
+            let found =
+                inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&folder.join(SNAPSHOT), damage))?;
+            if found.content.store_revision() > revision {
+                return Err(refused(&what, "the copy has later revisions"));
+            }
+            let rewound = Some(Rewound { revision, source_revision: kept.manifest.highest_seen_revision() });
+            let before = kept.manifest.extracted.clone().unwrap_or_default();
+            // The entries that the source lacks come after the revision.
+            let extracted =
+                Extracted { from: from.to_owned(), rewound, missing_entries: 0, uncertain_entries: 0, ..before };
+            let made = Derived { name, file: &file, found, extracted, from: kept.manifest };
+            self.store_derived(made, draft, &what, watch)
+        })
+    }
+}
