@@ -8,7 +8,7 @@ use futures_util::stream::FuturesUnordered;
 
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::Observed;
+use crate::cluster::observed::{MemberSeen, Observed, Symptom};
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::engine::plan::build::{Built, build, looks_ahead};
 use crate::engine::plan::drift;
@@ -19,7 +19,7 @@ use crate::observe::together::together;
 use crate::observe::{self, Depth};
 use crate::op::host::HostOp;
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{CallError, Fault, Look, Observation, Observations};
+use crate::op::{ALLOW_FORWARDING, CallError, Fault, Look, Observation, Observations};
 use crate::transport::Transport;
 
 /// The maximum number of rounds: facts may depend on other facts, and each slow host may need a round of its own.
@@ -51,8 +51,8 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
             gathering.ask(looks_ahead(request));
         }
         for _ in 0..MOST_ROUNDS {
-            if let Some(proxy) = known.peek::<Observed>(&Look::Cluster).and_then(Observed::hidden_by_proxy) {
-                return Err(vec![Refusal { hint: Some(USE_MEMBERS.to_owned()), ..Refusal::at("", proxy) }]);
+            if let Some(refusal) = known.peek(&Look::Cluster).and_then(|observed| hidden_cluster(request, observed)) {
+                return Err(vec![refusal]);
             }
             let missing = match build(request, &known) {
                 Built::Plan(plan) => return Ok(plan),
@@ -68,6 +68,20 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
         let why = "planning does not finish because a fact depends on itself".to_owned();
         Err(vec![Refusal::at("", why)])
     })
+}
+
+/// The refusal if a proxy or sshd hides the cluster, or a member that the request names. A plan would take it for down.
+fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal> {
+    let refusal = |why: String, hint: &str| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", why) };
+    if let Some(proxy) = observed.hidden_by_proxy() {
+        return Some(refusal(proxy, USE_MEMBERS));
+    }
+    let is_needed = |seen: &&MemberSeen| {
+        seen.symptom() == Some(Symptom::ForwardingDisabled)
+            && (!observed.member_list_known || request.words().any(|word| seen.host.as_deref() == Some(word)))
+    };
+    let cause = observed.members.iter().find(is_needed)?.cause.as_ref()?;
+    Some(refusal(cause.message.clone(), ALLOW_FORWARDING))
 }
 
 /// Looks at the units of hosts that the parameters name. They are needed in any case, and need not wait for the cluster's answer.

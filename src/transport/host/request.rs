@@ -347,7 +347,8 @@ impl HostCall<'_> {
             let was_idle = shell.is_some();
             let pipes = match (shell, &state.ssh) {
                 (Some(shell), _) => shell,
-                (None, Some(ssh)) => match ssh.open(&self.what, &exchange.command_line(), self.left()).await? {
+                (None, Some(ssh)) => match Box::pin(ssh.open(&self.what, &exchange.command_line(), self.left())).await?
+                {
                     Some(shell) => shell,
                     None => continue,
                 },

@@ -56,6 +56,9 @@ impl Builder<'_> {
                 others.join(" ")
             ));
         }
+        if self.responds(first) {
+            return Some(check.to_owned());
+        }
         // For a replaced or a new member another host does as well: nothing is lost with this one.
         let flag = match chosen.get("host") {
             Some(host) if chosen.contains_key("member") && host.default.is_some() => "--host ",

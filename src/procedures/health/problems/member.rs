@@ -192,11 +192,6 @@ fn remedy(
     if let Some(hint) = refused_certificate(seen, evidence.service_of(seen)) {
         return hint;
     }
-    match seen.symptom() {
-        Some(Symptom::ForwardingDisabled) => return Hint::text(format!("To reach etcd, {ALLOW_FORWARDING}.")),
-        Some(Symptom::SshRestricted) => return Hint::when("Test the connection", etcdops("config check")),
-        _ => {}
-    }
     if let Some(why) = why {
         // Nothing is replaced without a quorum.
         return match verdict {
@@ -208,6 +203,11 @@ fn remedy(
             ClusterVerdict::Unknown if why.reason.is_lost() && quorum.voters == 1 => etcdops("recover").into(),
             _ => lost_host::without_refused_replacement(evidence, seen, why.hint),
         };
+    }
+    match seen.symptom() {
+        Some(Symptom::ForwardingDisabled) => return Hint::text(format!("To reach etcd, {ALLOW_FORWARDING}.")),
+        Some(Symptom::SshRestricted) => return Hint::when("Test the connection", etcdops("config check")),
+        _ => {}
     }
     let cause = seen.cause.as_ref().map(|cause| cause.kind);
     if seen.role == Some(Role::Unstarted) {
