@@ -85,7 +85,7 @@ impl HistoryView<'_> {
 
     fn time(&self, time: Timestamp) -> String {
         let day = |time: Timestamp| time.strftime("%F").to_string();
-        time.strftime(if day(time) == day(self.now) { "~%T" } else { "~%F %R" }).to_string()
+        time.strftime(if day(time) == day(self.now) { "~%T" } else { "~%b %d %R" }).to_string()
     }
 
     fn undo(&self, burst: &Burst) -> Command {

@@ -39,7 +39,7 @@ pub fn most(cli: &Cli, words: &[&str]) -> u64 {
 }
 
 /// As if another reader had read it: its pages are read again, not only its digest.
-fn forget_reader(manifest: &Path) {
+pub fn forget_reader(manifest: &Path) {
     let mut text: Value = serde_json::from_str(&fs::read_to_string(manifest).unwrap()).unwrap();
     text.as_object_mut().unwrap().remove("reader").unwrap();
     etcdops::base::files::replace(manifest, text.to_string().as_bytes()).unwrap();

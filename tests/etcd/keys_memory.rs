@@ -6,11 +6,12 @@ use std::time::Instant;
 
 use etcdops::base::clock::now;
 use etcdops::etcd_files::bolt::Writer;
+use etcdops::etcd_files::file::content_of;
 use etcdops::etcd_files::key_value::{KeyValue, Revision};
 use etcdops::etcd_files::{BackupContent, BackupSource, Form, How, Manifest, READER, Verified, blake3_of, manifest};
 
-use crate::etcd::backups_boot::serving;
-use crate::etcd::backups_memory::most;
+use crate::etcd::backups_boot::{cli_with, serving};
+use crate::etcd::backups_memory::{forget_reader, most};
 use crate::support::cli::Cli;
 use crate::support::etcd::USUAL;
 use crate::support::say;
@@ -51,7 +52,7 @@ pub fn write_database(path: &Path, size: Size) {
     writer.finish().unwrap().sync_all().unwrap();
 }
 
-fn keep(cli: &Cli, name: &str) {
+fn keep(cli: &Cli, name: &str, content: BackupContent) {
     let file = File::open(cli.work().join(format!("library/c/{name}/snapshot.db"))).unwrap();
     let manifest = Manifest {
         schema: manifest::SCHEMA.to_owned(),
@@ -69,7 +70,7 @@ fn keep(cli: &Cli, name: &str) {
         blake3: Some(blake3_of(&file).unwrap()),
         reader: Some(READER),
         source: BackupSource::default(),
-        content: BackupContent::default(),
+        content,
         v2_data: false,
         forced: None,
         extracted: None,
@@ -96,8 +97,8 @@ fn measured(keys: Size) -> Vec<(String, u64)> {
     write_database(&large.join("snapshot.db"), keys);
     std::fs::hard_link(large.join("snapshot.db"), other.join("snapshot.db")).unwrap();
     let size = large.join("snapshot.db").metadata().unwrap().len();
-    keep(&cli, "large");
-    keep(&cli, "other");
+    keep(&cli, "large", BackupContent::default());
+    keep(&cli, "other", BackupContent::default());
     let one = name(keys.count / 2, keys);
     let commands: [&[&str]; 7] = [
         &["top", "--backup", "large"],
@@ -135,6 +136,41 @@ fn six_times_the_keys_take_hardly_more_memory() {
     for ((what, few), (_, many)) in few.into_iter().zip(many) {
         let more = many.saturating_sub(few) >> 20;
         assert!(more < 30 && many < BOUND / 2, "{what}: {more} MB more, {many} bytes in all");
+    }
+}
+
+/// Each key is written and then deleted. The number of keys exceeds what the reader counts in memory.
+#[test]
+#[ignore = "takes minutes and 12 GB of disk: make soak"]
+fn the_history_of_eight_gigabytes_is_read_in_200_megabytes() {
+    let size = Size { count: 7_000_000, value: 900, digits: 10 };
+    let cli = cli_with(USUAL);
+    let folder = cli.work().join("library/c/large");
+    std::fs::create_dir_all(&folder).unwrap();
+    let mut writer = Writer::new(File::create_new(folder.join("snapshot.db")).unwrap()).unwrap();
+    let value = vec![b'x'; size.value];
+    for number in 0..2 * size.count {
+        let (key, deleted) = (name(number % size.count, size), number >= size.count);
+        let mut revision = Revision::first_of(number + 2).written();
+        revision.extend(deleted.then_some(b't'));
+        let stored = KeyValue { key: key.as_bytes(), value: if deleted { &[] } else { &value }, ..KeyValue::default() };
+        writer.put(&revision, &stored.written()).unwrap();
+    }
+    writer.end_bucket(b"key").unwrap();
+    writer.end_bucket(b"meta").unwrap();
+    writer.finish().unwrap();
+    let content = content_of(&File::open(folder.join("snapshot.db")).unwrap()).unwrap();
+    keep(&cli, "large", content);
+    forget_reader(&folder.join("manifest.json"));
+    let revision = size.count.to_string();
+    for words in [
+        &["backups", "verify", "large"][..],
+        &["history", "--backup", "large"],
+        &["backups", "diff", "large", "--revision", &revision],
+    ] {
+        let memory = most(&cli, words);
+        say(&format!("{} MB: {}", memory >> 20, words.join(" ")));
+        assert!(memory < BOUND, "{words:?}: {memory}");
     }
 }
 

@@ -18,6 +18,7 @@ mod completion;
 mod disable_auth;
 mod flags;
 mod health;
+mod history;
 mod init;
 mod inventory_change;
 pub mod keys_memory;

@@ -3,6 +3,7 @@
 mod again;
 mod encrypted;
 mod off_site;
+mod revision;
 mod upgrade_backup;
 
 use std::fs;

@@ -1,6 +1,7 @@
 //! Golden screens at 80 columns. After a change of text, run these tests with `INSTA_UPDATE=always` and review the diff.
 mod health;
 mod help;
+mod history;
 mod plan;
 mod progress;
 mod recover;

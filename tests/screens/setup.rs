@@ -35,7 +35,7 @@ fn machine(ssh_error: &str) -> Cli {
 }
 
 /// Each command with its output and its exit code.
-fn transcript(cli: &Cli, commands: &[&str]) -> String {
+pub(super) fn transcript(cli: &Cli, commands: &[&str]) -> String {
     let mut text = String::new();
     for command in commands {
         let ran = cli.run(command.split(' '));

@@ -3,9 +3,10 @@
 use serde_json::json;
 
 use crate::etcd::backups_boot::serving;
+use crate::etcd::history::{json, undo};
 use crate::etcd::restore_keys::{backup, cli_for, suggested};
 use crate::support::cli::Cli;
-use crate::support::etcd::USUAL;
+use crate::support::etcd::{Etcds, USUAL};
 use crate::support::kubernetes::Kubernetes;
 use crate::support::wait_until;
 
@@ -156,12 +157,33 @@ fn refuse_a_removed_encryption_key(kubernetes: &mut Kubernetes, cli: &Cli) {
     assert!(is_gone(kubernetes, "secret/token"));
 }
 
+/// Deletes a namespace for which no backup exists, and follows the advice of `history` after a compaction.
+fn undo_a_deleted_namespace(kubernetes: &Kubernetes, etcds: &Etcds, cli: &Cli) {
+    for line in ["namespace blog", "-n blog secret generic token", "-n blog deployment web --image=web --replicas=2"] {
+        kubectl(kubernetes, &format!("create {line}"));
+    }
+    wait_until("the pods exist", || kubectl(kubernetes, "get -n blog pods -o name").lines().count() == 2);
+    let objects = "get -n blog deployments,replicasets,secrets,serviceaccounts -o custom-columns=:.kind,:.metadata.uid";
+    let before = kubectl(kubernetes, objects);
+    kubectl(kubernetes, "delete namespace/blog --wait=false");
+    wait_until("the namespace is deleted", || is_gone(kubernetes, "namespace/blog"));
+
+    let history = json(cli, &["history"]);
+    let change = &history["changes"][0];
+    assert!(change["namespace"] == "blog" && change["approximate_time"].is_string(), "{history}");
+    etcds.control(0, &["compact", &history["revision"].to_string()]);
+    let restored = cli.run(undo(change)).code(0);
+    assert_eq!(kubectl(kubernetes, objects), before, "{}", restored.stderr);
+    assert_eq!(kubectl(kubernetes, "get namespace/blog -o jsonpath={.status.phase}").trim(), "Active");
+}
+
 #[test]
 #[ignore = "needs Kubernetes: make test-pods"]
 fn restored_objects_stay_restored_and_can_be_undone() {
     let etcds = serving(USUAL, &[]);
     let cli = cli_for(&etcds);
     let mut kubernetes = Kubernetes::start(&etcds, &["key1"]);
+    undo_a_deleted_namespace(&kubernetes, &etcds, &cli);
     create_objects(&kubernetes);
     // The garbage collector would discover the CRD only after 30 seconds.
     kubernetes.restart_controllers();
