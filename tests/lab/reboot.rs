@@ -49,6 +49,7 @@ fn a_host_that_does_not_come_back_stops_the_reboots_and_resume_continues() {
     assert!(said.contains(&format!("etcdops resume {run}")), "{said}");
 
     lab.exec("etcd-1", "true");
+    wait_until("etcd-2 is off", || lab.try_exec("etcd-2", "true").code != Some(0));
     lab.start("etcd-2");
     lab.exec("etcd-2", "rm /etc/systemd/system/reboot.target && systemctl daemon-reload");
     let resumed = lab.etcdops(&["resume", &run, "--yes"]);

@@ -21,7 +21,9 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceRestart>("service.res
 /// The old process is exiting, or the new one is about to start.
 fn is_between_processes(service: &ServiceSeen) -> bool {
     let is_starting = service.active == "activating" && !service.is_restarting() && service.main_pid.is_none();
-    service.active == "deactivating" || is_starting
+    // Between the stop and the start of a restart, the unit is inactive or failed for a moment.
+    let is_queued = service.has_job && !service.is_active();
+    service.active == "deactivating" || is_starting || is_queued
 }
 
 /// Whether systemd is still working on a restart that this step has requested.
@@ -112,6 +114,15 @@ mod tests {
                 assert_eq!(restart.is_under_way(&site, &seen), waits, "{active} ({sub}) after {attempts} calls");
             }
         });
+    }
+
+    #[test]
+    fn a_unit_with_a_queued_start_is_still_being_restarted() {
+        for (active, sub) in [("inactive", "dead"), ("failed", "failed")] {
+            let service = ServiceSeen { active: active.to_owned(), sub: sub.to_owned(), ..ServiceSeen::default() };
+            assert!(!is_between_processes(&service));
+            assert!(is_between_processes(&ServiceSeen { has_job: true, ..service }));
+        }
     }
 
     #[test]
