@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use crate::base::counted::and_list;
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::host::{ClusterConfig, ServiceKind};
+use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{CauseKind, MemberSeen, Observed, Standing};
@@ -135,7 +135,7 @@ impl<'a> Tested<'a> {
     /// The fault if the destination has no listener with the scheme and port of its peer URL.
     fn listens_elsewhere(&self, to: &MemberSeen, url: &str) -> Option<LinkFault> {
         // A container may publish its port under another number.
-        let service = self.service(to.host.as_deref()?).filter(|service| service.kind != ServiceKind::Container)?;
+        let service = self.service(to.host.as_deref()?).filter(|service| service.config.container.is_none())?;
         let (listens, wanted) = (service.setting(FOR_PEERS)?, parse_url(url)?);
         let mut own = listens.split(',').filter_map(parse_url);
         let serves = own.any(|own| (own.is_https, own.port) == (wanted.is_https, wanted.port));
@@ -157,8 +157,7 @@ impl<'a> Tested<'a> {
             service.main_pid.is_some() && binds && (same_machine || !address.is_loopback())
         };
         let destination = self.service(to.host.as_deref()?).filter(|service| service.setting(FOR_PEERS).is_some())?;
-        if listens(destination) || destination.ground.addresses.is_none() || destination.kind == ServiceKind::Container
-        {
+        if listens(destination) || destination.ground.addresses.is_none() || destination.config.container.is_some() {
             return None;
         }
         let other = self.hosts.iter().find(|(_, service)| listens(service));

@@ -3,6 +3,7 @@
 mod api_servers;
 mod backup_names;
 mod calls;
+mod changeable;
 mod checks;
 mod conditions;
 mod deletions;

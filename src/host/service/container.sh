@@ -89,15 +89,23 @@ run_confined() {
   timeout -s KILL 10 env -i PATH="$PATH" unshare --net --ipc --pid --kill-child setpriv --no-new-privs \
     nsenter --target "$target" --mount --root --wd --setuid 65534 --setgid 65534 -- "$@" </dev/null 3<&- 4<&- 5<&- 6<&- 7<&- 8<&- 9<&-
 }
+# The image's tag may not be a version, so the binary of process $pid is asked.
+report_version() { put container_version "$(run_confined "$pid" "$(readlink "/proc/$pid/exe")" --version 2>/dev/null | head -n 1)"; }
 # Reports the facts of a container. $1: the command line, $2: the time of the unit's start.
 container_facts() {
-  find_engine "$1" || return 0
+  find_run_line "$1" || return 0
+  if [ -n "$start_script_path" ]; then
+    put script "$start_script_path
+$(head -c 65536 -- "$start_script_path")"
+    # The script may be named etcd. Asking it for its version would start a container.
+    binary=$engine files="$files $sourced"
+    set -- "$run_line $start_arguments" "$2"
+  fi
   pid= confirmed=
   # If the unit does not run, a process found now would be that of another container.
   case $state in active | activating | reloading | deactivating) find_in_container "$2" ;; esac
   put process "$pid"
-  # The image's tag may not be a version, so the binary is asked.
-  [ -z "$confirmed" ] || put container_version "$(run_confined "$pid" "$(readlink "/proc/$pid/exe")" --version 2>/dev/null | head -n 1)"
+  [ -z "$confirmed" ] || report_version
   for f in $(engine_options "$1" | sed -n 's/^env-file //p'); do files="$files $f"; done
   for f in $(engine_options "$1" | sed -n 's/^volume \([^/.$:][^:]*\):.*/\1/p'); do
     put volume "$f
@@ -108,6 +116,9 @@ $(with_host_paths "$1")"
 }
 # Stops a container that has outlived the command that started it.
 end_container() {
-  find_engine "$(show ExecStart)" && [ -n "$container" ] || return 0
+  run_line=$(show ExecStart); run_line=${run_line#*'argv[]='}
+  find_run_line "${run_line%% ; ignore_errors=*}" && [ -n "$container" ] || return 0
+  # docker applies a restart policy when its daemon starts, even to a container that was stopped. The unit's next start creates a new container.
+  case $run_line in *' --restart'[=\ ]*) "$engine" update --restart=no "$container" >/dev/null 2>&1 ;; esac
   [ "$("$engine" inspect -f '{{.State.Running}}' "$container" 2>/dev/null)" != true ] || try "$engine" stop -t 60 "$container"
 }

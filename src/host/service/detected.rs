@@ -22,6 +22,7 @@ impl ServiceManager for Detected {
             "find_manifests\n! has_pod || systemctl -q is-active \"$unit.service\" 2>/dev/null || is_other=yes\nfi\n",
             "if [ -z \"${is_other:-}\" ]; then\n",
             include_str!("container.sh"),
+            include_str!("wrapper.sh"),
             include_str!("systemd.sh"),
             "fi\n"
         )

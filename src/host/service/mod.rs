@@ -1,4 +1,4 @@
-//! The kinds of services that run etcd on a host: a systemd unit, a container in such a unit, a static pod, k3s or rke2, or a plain process.
+//! The kinds of services that run etcd on a host: a systemd unit, a container with or without a unit, a static pod, k3s or rke2, or a plain process.
 //! Each kind is one file with its shell functions next to it; `of_kind` chooses between them.
 
 pub mod cold_copy;
@@ -14,6 +14,7 @@ mod peer_link;
 mod process;
 mod seen;
 pub mod signs;
+mod standalone;
 pub mod static_pod;
 mod systemd;
 mod traces;
@@ -23,7 +24,7 @@ use std::collections::BTreeMap;
 
 use crate::base::frame::Frame;
 use crate::base::quote::quote;
-use crate::cluster::host::{Host, ServiceKind};
+use crate::cluster::host::{Engine, Host, ServiceKind};
 use crate::host::settings::ConfigSeen;
 use crate::host::settings::overriding::OverridePath;
 
@@ -94,14 +95,20 @@ pub trait ServiceManager: Sync {
 
 /// The manager of the service on this host.
 pub fn manager(host: &Host) -> &'static dyn ServiceManager {
-    if host.service.assumed { &detected::Detected } else { of_kind(host.service.kind) }
+    match host.service.engine {
+        Some(Engine::Docker) => &standalone::Standalone(Some(Engine::Docker)),
+        Some(Engine::Podman) => &standalone::Standalone(Some(Engine::Podman)),
+        None if host.service.assumed => &detected::Detected,
+        None => of_kind(host.service.kind),
+    }
 }
 
 /// The manager of a service kind.
 pub fn of_kind(kind: ServiceKind) -> &'static dyn ServiceManager {
     match kind {
         ServiceKind::Systemd => &systemd::Systemd { in_container: false },
-        ServiceKind::Container | ServiceKind::StandaloneContainer => &systemd::Systemd { in_container: true },
+        ServiceKind::Container => &systemd::Systemd { in_container: true },
+        ServiceKind::StandaloneContainer => &standalone::Standalone(None),
         ServiceKind::StaticPod => &static_pod::StaticPod,
         ServiceKind::K3s => &k3s::K3s,
         ServiceKind::Process => &process::Process,

@@ -9,6 +9,7 @@ use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::findings::problem::Code;
 use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart, Start, StartTrouble};
+use crate::host::settings::understood::Known;
 use crate::host::settings::{ConfigSeen, Setting};
 
 /// The state of the unit and its process.
@@ -140,6 +141,16 @@ impl ServiceSeen {
     /// The command that runs one of etcd's tools.
     pub fn tool_command<'a>(&'a self, tool: &'a str) -> &'a str {
         self.tool_paths.get(tool).map_or(tool, String::as_str)
+    }
+
+    /// A setting in force, for deriving names and advice.
+    pub fn known(&self, key: &str) -> Known<'_> {
+        // Without a container, the main process may be the script and not etcd.
+        let is_of_etcd = self.main_pid.is_some() && self.process_unread.is_none() && self.config.container.is_some();
+        match self.config.known(key) {
+            doubt @ Known::NotUnderstood(_) if !is_of_etcd => doubt,
+            _ => Known::of(self.setting(key)),
+        }
     }
 
     pub fn is_active(&self) -> bool {

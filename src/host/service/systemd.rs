@@ -8,6 +8,7 @@ use super::facts::{read_run, titled};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
 use crate::cluster::host::ServiceKind;
+use crate::cluster::version::Version;
 use crate::host::settings::reader::{self, Sources};
 use crate::host::settings::{ConfigKind, ConfigSeen};
 
@@ -17,7 +18,12 @@ pub(super) struct Systemd {
 
 impl ServiceManager for Systemd {
     fn script(&self) -> &'static str {
-        concat!(include_str!("timers.sh"), include_str!("container.sh"), include_str!("systemd.sh"))
+        concat!(
+            include_str!("timers.sh"),
+            include_str!("container.sh"),
+            include_str!("wrapper.sh"),
+            include_str!("systemd.sh")
+        )
     }
 
     fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
@@ -26,9 +32,7 @@ impl ServiceManager for Systemd {
         let config = read_files(host, records, &properties, seen);
         if let Some(container) = &config.container {
             seen.kind = ServiceKind::Container;
-            let runs = records.text("container_version");
-            let runs = runs.and_then(|text| text.rsplit(' ').next()?.trim().parse().ok());
-            seen.version = runs.or_else(|| container.version());
+            seen.version = running_version(records).or_else(|| container.version());
             // The unit's main process is the engine's.
             seen.main_pid = records.number("process");
         }
@@ -53,6 +57,11 @@ impl ServiceManager for Systemd {
                    daemon-reload && etcdops restart HOST";
         (self.in_container && action == "etcd.upgrade").then(|| why.to_owned())
     }
+}
+
+/// The version that the binary in a running container reports.
+pub(super) fn running_version(records: &Frame) -> Option<Version> {
+    records.text("container_version")?.rsplit(' ').next()?.trim().parse().ok()
 }
 
 /// The properties of the unit, as `systemctl show` prints them.

@@ -120,6 +120,7 @@ op_override() {
     try chmod --reference="$original" -- "$ours/$name.yaml"
     try chown -h --reference="$original" -- "$ours/$name.yaml"
   fi
+  [ -z "${wrapper_copy:-}" ] || write_wrapper_copy
   ( umask 077; printf '%s' "$env" | base64 -d >"$ours/$name.env" ) || fail disk-full "cannot write $ours/$name.env"
   printf '%s\n' "$settings" >"$ours/$name.settings" || fail disk-full "cannot write $ours/$name.settings"
   printf '%s' "$exec" | base64 -d >"$drop_in/zz-etcdops-$name.conf" || fail disk-full "cannot write $drop_in"
@@ -127,7 +128,7 @@ op_override() {
 }
 op_drop_override() {
   [ -e "$drop_in/zz-etcdops-$name.conf" ] || [ -e "$ours/$name.settings" ] || return 0
-  try rm -f "$drop_in/zz-etcdops-$name.conf" "$ours/$name.env" "$ours/$name.yaml" "$ours/$name.settings"
+  try rm -f "$drop_in/zz-etcdops-$name.conf" "$ours/$name.env" "$ours/$name.yaml" "$ours/$name.wrapper" "$ours/$name.settings"
   rmdir "$drop_in" "$ours" 2>/dev/null
   reload
 }

@@ -43,7 +43,7 @@ impl<'a> AdvertisedUrl<'a> {
 
     /// The reason why connections would fail, and the line that corrects it.
     pub fn why_not(&self, config: &ConfigSeen) -> Option<(String, String)> {
-        let set = &config.settings.get(self.setting)?.value;
+        let set = config.known(self.setting).value()?;
         if self.is_served_by(Some(set)) {
             return None;
         }

@@ -1,8 +1,16 @@
 //! etcd in a container: reads and changes its settings in a command line such as `podman run … IMAGE etcd …`. Pure.
 
+pub mod standalone;
+mod wrapper;
+
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::{SettingFrom, escape_for_command, variable_of};
+use self::standalone::Standalone;
+pub(super) use self::wrapper::Channel;
+pub use self::wrapper::Wrapper;
+use super::understood::COMPUTED;
+use super::{Setting, SettingFrom, escape_for_command, variable_of};
 use crate::cluster::version::Version;
 use crate::host::systemd::{Word, flags, words, write};
 
@@ -56,6 +64,22 @@ pub struct Container {
     pub passed: Vec<String>,
     /// The engine restarts it, independently of systemd.
     pub restarts: bool,
+    /// The host's port for each published port. Only known for a standalone container.
+    pub ports: BTreeMap<u16, u16>,
+    /// etcd's working directory, without a trailing slash. Only known for a standalone container.
+    pub working_dir: Option<String>,
+    pub launcher: Launcher,
+}
+
+/// What creates the container, and therefore decides how its settings can be changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Launcher {
+    /// The unit's own command line.
+    #[default]
+    Unit,
+    Script(Box<Wrapper>),
+    /// Nothing: the engine starts an existing container.
+    Engine(Standalone),
 }
 
 /// A folder or file of the host, and its path in the container.
@@ -73,6 +97,11 @@ pub(super) struct ContainerLine {
     pub(super) variables: Vec<(String, String)>,
     /// The position of the first word after the image.
     pub(super) rest: usize,
+    pub(super) entrypoint: Option<String>,
+    /// The container gets the engine's whole environment.
+    pub(super) passes_environment: bool,
+    is_named: bool,
+    restart_policy: String,
 }
 
 pub(super) fn file_name(path: &str) -> &str {
@@ -144,6 +173,12 @@ pub(super) fn read(line: &[&str], volume: &dyn Fn(&str) -> Option<String>) -> Op
 }
 
 impl ContainerLine {
+    /// Whether a stop lasts in spite of a restart policy. `end_container` removes the policy of a container that it finds by name. podman
+    /// may be unable to, but does not apply `on-failure` after a stop.
+    pub(super) fn can_be_kept_stopped(&self) -> bool {
+        self.is_named && (self.container.engine != "podman" || self.restart_policy.starts_with("on-failure"))
+    }
+
     fn apply_option(&mut self, key: &str, value: &str, volume: &dyn Fn(&str) -> Option<String>) {
         let container = &mut self.container;
         let mount = match key {
@@ -155,7 +190,7 @@ impl ContainerLine {
             _ => None,
         };
         if let Some((source, inside)) = mount {
-            let outside = if source.starts_with('/') {
+            let outside = if source.starts_with('/') || source.contains(COMPUTED) {
                 Some(source.to_owned())
             } else {
                 volume(source).or_else(|| default_volume(&container.engine, source))
@@ -166,7 +201,13 @@ impl ContainerLine {
             }));
         }
         match (key, value.split_once('=')) {
-            ("restart", _) => container.restarts = value != "no",
+            ("restart", _) => {
+                container.restarts = value != "no";
+                value.clone_into(&mut self.restart_policy);
+            }
+            ("name", _) => self.is_named = !value.contains(COMPUTED),
+            ("entrypoint", _) => self.entrypoint = Some(value.to_owned()),
+            ("env-host", _) => self.passes_environment = value != "false",
             ("env-file", _) => container.env_files.push(value.to_owned()),
             ("env", Some((name, value))) => self.variables.push((name.to_owned(), value.to_owned())),
             ("env", None) => container.passed.push(value.to_owned()),
@@ -228,6 +269,31 @@ impl Container {
         version_of_image(&self.image)
     }
 
+    pub fn wrapper(&self) -> Option<&Wrapper> {
+        match &self.launcher {
+            Launcher::Script(wrapper) => Some(wrapper),
+            Launcher::Unit | Launcher::Engine(_) => None,
+        }
+    }
+
+    pub fn standalone(&self) -> Option<&Standalone> {
+        match &self.launcher {
+            Launcher::Engine(standalone) => Some(standalone),
+            Launcher::Unit | Launcher::Script(_) => None,
+        }
+    }
+
+    /// Makes the data directory absolute, if the working directory is known. etcd's default is `NAME.etcd`.
+    pub(super) fn resolve_data_dir(&self, settings: &mut BTreeMap<String, Setting>) {
+        let Some(working_dir) = &self.working_dir else { return };
+        let name = settings.get("name").map_or("default", |name| name.value.as_str());
+        let default = Setting { value: format!("{name}.etcd"), from: SettingFrom::UnitEnvironment };
+        let data = settings.entry("data-dir".to_owned()).or_insert(default);
+        if !data.value.starts_with('/') {
+            data.value = format!("{working_dir}/{}", data.value.trim_start_matches("./"));
+        }
+    }
+
     /// The path on the host of a path in the container; `None`: it is not mounted.
     pub fn outside(&self, path: &str) -> Option<String> {
         self.translate(path, |mount| (&mount.inside, &mount.outside))
@@ -247,8 +313,17 @@ impl Container {
         found.max_by_key(|(length, _)| *length).map(|(_, path)| path)
     }
 
-    /// The value of a setting with the host's path, if it is a path.
+    /// The value of a setting with the host's path or ports.
     pub(super) fn value_outside(&self, key: &str, value: &str) -> String {
+        if key.starts_with("listen-") {
+            let published = |url: &str| {
+                let (address, port) = url.trim_end_matches('/').rsplit_once(':')?;
+                Some(format!("{address}:{}", self.ports.get(&port.parse::<u16>().ok()?)?))
+            };
+            let urls: Vec<String> =
+                value.split(',').map(|url| published(url).unwrap_or_else(|| url.to_owned())).collect();
+            return urls.join(",");
+        }
         let found = is_path(key).then(|| self.outside(value)).flatten();
         found.unwrap_or_else(|| value.to_owned())
     }
@@ -268,6 +343,7 @@ impl Container {
     pub(super) fn decides(&self, key: &str, from: Option<&SettingFrom>) -> bool {
         match from {
             Some(SettingFrom::EnvFile(path)) => self.env_files.contains(path),
+            _ if self.wrapper().is_some() => false,
             Some(SettingFrom::UnitEnvironment) => !self.passed.contains(&variable_of(key)),
             Some(SettingFrom::ArgsVariable { .. } | SettingFrom::ConfigFile(_)) => false,
             Some(SettingFrom::Flag | SettingFrom::Process) | None => true,

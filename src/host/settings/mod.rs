@@ -14,6 +14,7 @@ pub mod renamed;
 pub mod running;
 mod shell;
 pub mod tls;
+pub mod understood;
 pub mod unit_paths;
 pub mod writer;
 
@@ -191,6 +192,12 @@ impl ConfigSeen {
         self.files.iter().find(|file| file.kind == ConfigKind::Manifest)
     }
 
+    /// The commands that apply settings which were edited by hand, if a restart is not enough.
+    pub fn how_to_apply(&self, host: &str) -> Option<String> {
+        let container = self.container.as_ref()?;
+        Some(container.standalone()?.how_to_apply(&container.engine, host))
+    }
+
     /// The text of a file that the unit names.
     pub fn text(&self, path: &str) -> Option<&str> {
         let mut named = self.files.iter().filter(|file| file.path == path);
@@ -228,6 +235,10 @@ impl ConfigSeen {
     pub fn place_of(&self, key: &str) -> Option<Place> {
         let in_file = |path: &str, line| Some(Place::new(path, line));
         let from = &self.settings.get(key)?.from;
+        let wrapper = self.container.as_ref().and_then(Container::wrapper);
+        if let Some(place) = wrapper.and_then(|wrapper| wrapper.fixed.get(&variable_of(key))?.clone()) {
+            return Some(place);
+        }
         if let Some(manifest) = self.manifest()
             && matches!(from, SettingFrom::Flag | SettingFrom::UnitEnvironment)
         {

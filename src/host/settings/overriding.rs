@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::{ConfigSeen, SettingFrom, escape_for_command, file_keys, manifest, variable_of};
+use super::container::{Container, Wrapper};
+use super::{ConfigSeen, SettingFrom, escape_for_command, file_keys, manifest, variable_of, writer};
 use crate::base::yaml;
 use crate::host::systemd::{command_of, env_file, flags};
 
@@ -29,6 +30,8 @@ pub struct Override {
     pub flags: Vec<String>,
     /// The config file that is copied, and its new text.
     pub config: Option<(String, String)>,
+    /// The script around the container that is copied (empty if it is no file), and its new text.
+    pub wrapper: Option<(String, String)>,
 }
 
 impl OverridePath<'_> {
@@ -43,6 +46,11 @@ impl OverridePath<'_> {
     /// The changed copy of etcd's config file.
     pub fn config_file(&self) -> String {
         format!("{}/{}.yaml", self.folder(), self.name)
+    }
+
+    /// The changed copy of the script that starts etcd's container.
+    pub fn wrapper_file(&self) -> String {
+        format!("{}/{}.wrapper", self.folder(), self.name)
     }
 
     pub fn drop_in_folder(&self) -> String {
@@ -85,42 +93,44 @@ pub fn draft(seen: &ConfigSeen, to: OverridePath<'_>, settings: &BTreeMap<String
         if value.contains(['\n', '\0']) || !key.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
             return Err(format!("`{key}` cannot be set to `{value}`"));
         }
-        if let Some(doubt) = seen.doubt_about(key) {
-            return Err(by_hand(&doubt.to_string(), settings));
-        }
+    }
+    attempt(seen, to, settings).map_err(|why| by_hand(&why, seen, settings))
+}
+
+/// Like `draft` for valid settings, with only the reason as its error.
+pub fn attempt(
+    seen: &ConfigSeen,
+    to: OverridePath<'_>,
+    settings: &BTreeMap<String, String>,
+) -> Result<Override, String> {
+    if let Some(standalone) = seen.container.as_ref().and_then(Container::standalone) {
+        return Err(standalone.why_fixed());
+    }
+    if let Some(doubt) = settings.keys().find_map(|key| seen.doubt_about(key)) {
+        return Err(doubt.to_string());
     }
     let mut draft = Override::default();
     if let Some(manifest) = seen.manifest()
         && !seen.settings.contains_key("config-file")
     {
-        let changed = manifest::edits(manifest, &settings.iter().collect(), &[], None);
-        let edit = changed.map_err(|why| by_hand(&why, settings))?.pop();
+        let edit = manifest::edits(manifest, &settings.iter().collect(), &[], None)?.pop();
         draft.config = edit.map(|edit| (manifest.path.clone(), edit.after));
         return Ok(draft);
     }
     // With a config file, etcd silently ignores flags and environment.
     let Some(file) = seen.value("config-file") else {
-        for (key, value) in settings {
-            draft.set(seen, to, key, value)?;
-        }
+        draft.set_all(seen, to, settings, None)?;
         return Ok(draft);
     };
     if to.process {
-        return Err(by_hand("etcd is started with a config file", settings));
+        return Err("etcd is started with a config file".to_owned());
     }
-    let unreadable = || by_hand(&format!("{file} cannot be read"), settings);
-    let mut text = seen.text(file).ok_or_else(unreadable)?.to_owned();
+    let mut text = seen.text(file).ok_or_else(|| format!("{file} cannot be read"))?.to_owned();
     for (key, value) in settings {
-        text =
-            set_in_config(&text, key, value).ok_or_else(|| by_hand(&format!("{file} is not simple YAML"), settings))?;
+        text = set_in_config(&text, key, value).ok_or_else(|| format!("{file} is not simple YAML"))?;
     }
-    draft.set(seen, to, "config-file", &to.config_file())?;
-    if seen.container.is_some() {
-        let copy = format!("--volume={0}:{0}:ro,z", to.config_file());
-        draft
-            .edit_command(seen, |command| seen.container.as_ref()?.add_option(command, &copy))
-            .ok_or_else(|| by_hand("the unit's command line cannot be changed for sure", settings))?;
-    }
+    let copy = BTreeMap::from([("config-file".to_owned(), to.config_file())]);
+    draft.set_all(seen, to, &copy, Some(format!("--volume={0}:{0}:ro,z", to.config_file())))?;
     draft.config = Some((file.to_owned(), text));
     Ok(draft)
 }
@@ -153,12 +163,41 @@ pub(super) fn set_in_config(text: &str, key: &str, value: &str) -> Option<String
 }
 
 impl Override {
+    /// `option` is for the engine, if etcd runs in a container.
+    fn set_all(
+        &mut self,
+        seen: &ConfigSeen,
+        to: OverridePath<'_>,
+        settings: &BTreeMap<String, String>,
+        option: Option<String>,
+    ) -> Result<(), String> {
+        if let Some(wrapper) = seen.container.as_ref().and_then(Container::wrapper) {
+            let script = wrapper.path.as_deref().unwrap_or("ExecStart=");
+            let text = wrapper.changed(seen, settings, option.into_iter().collect());
+            return text
+                .and_then(|text| self.copy_wrapper(seen, to, wrapper, text))
+                .ok_or_else(|| super::unclear(script));
+        }
+        for (key, value) in settings {
+            self.set(seen, to, key, value)?;
+        }
+        if let Some((container, option)) = seen.container.as_ref().zip(option) {
+            self.edit_command(seen, |command| container.add_option(command, &option))
+                .ok_or("the unit's command line cannot be changed for sure")?;
+        }
+        Ok(())
+    }
+
+    /// Starts a changed copy of the script. Neither a flag nor a variable of the unit could override the engine's environment file.
+    fn copy_wrapper(&mut self, seen: &ConfigSeen, to: OverridePath<'_>, wrapper: &Wrapper, text: String) -> Option<()> {
+        self.exec = Some(wrapper.command_for(seen.command.as_ref()?, &to.wrapper_file())?);
+        self.wrapper = Some((wrapper.path.clone().unwrap_or_default(), text));
+        Some(())
+    }
+
     /// Sets a flag or variable where it is set now. If it is not set yet, it becomes a variable of the environment.
     fn set(&mut self, seen: &ConfigSeen, to: OverridePath<'_>, key: &str, value: &str) -> Result<(), String> {
-        let unclear = || {
-            let wanted = BTreeMap::from([(key.to_owned(), value.to_owned())]);
-            by_hand(&super::unclear(format!("--{key}")), &wanted)
-        };
+        let unclear = || super::unclear(format!("--{key}"));
         let from = seen.settings.get(key).map(|setting| &setting.from);
         let container = seen.container.as_ref();
         if let Some(container) = container.filter(|container| container.decides(key, from)) {
@@ -199,7 +238,11 @@ impl Override {
     }
 }
 
-fn by_hand(why: &str, settings: &BTreeMap<String, String>) -> String {
+fn by_hand(why: &str, seen: &ConfigSeen, settings: &BTreeMap<String, String>) -> String {
+    if seen.container.is_some() && seen.not_understood().is_none() {
+        let lines = writer::by_hand(seen, &settings.iter().collect(), &[]);
+        return format!("{why}. Set by hand, and revert it afterwards: {}", lines.join("  "));
+    }
     let wanted: Vec<String> = settings.iter().map(|(key, value)| format!("--{key}={value}")).collect();
     format!("{why}; change it by hand to {} and restart the member", wanted.join(" "))
 }

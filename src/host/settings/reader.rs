@@ -2,6 +2,7 @@
 //! and `--manual` all use this reader.
 
 mod in_container;
+mod through_script;
 
 use std::collections::BTreeMap;
 
@@ -74,8 +75,10 @@ pub fn read(sources: &Sources<'_>) -> ConfigSeen {
         }
     }
     let arguments = reading.arguments();
-    let arguments = reading.through_shell(arguments);
-    let arguments = reading.in_container(arguments);
+    let arguments = reading.through_script(&arguments).unwrap_or_else(|| {
+        let arguments = reading.through_shell(arguments);
+        reading.in_container(arguments)
+    });
     finish(reading.seen, &reading.environment, &arguments, sources.version, sources.file)
 }
 
@@ -223,6 +226,7 @@ pub(super) fn finish(
     let (mut settings, own) =
         settings(environment, arguments, version, seen.container.as_ref(), file, &mut seen.doubts);
     if let Some(container) = &seen.container {
+        container.resolve_data_dir(&mut settings);
         let data = settings.get("data-dir").map(|setting| setting.value.as_str());
         seen.blocked = unsafe_container(container, data);
         to_outside(container, &mut settings);

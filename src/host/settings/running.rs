@@ -24,6 +24,7 @@ pub fn read(
     let container = next.container.as_ref();
     let (mut found, _) = settings(&environment, &arguments, version, container, file, &mut Vec::new());
     if let Some(container) = container {
+        container.resolve_data_dir(&mut found);
         to_outside(container, &mut found);
     }
     for (key, setting) in &mut found {

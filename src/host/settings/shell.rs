@@ -1,6 +1,8 @@
 //! Finds etcd's command line and settings if a shell, a script or a program such as `nice` starts it.
 
+pub(super) mod engine;
 mod text;
+mod variables;
 
 use std::collections::BTreeMap;
 
@@ -135,12 +137,8 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &She
             }
             Some("." | "source") => found.sources(rest.get(1), place, context),
             Some("eval") => found.doubts.push(Doubt { place, ..Doubt::of_all("an `eval` may set anything") }),
-            Some(program)
-                if is_engine(program)
-                    || PREFIXES.contains(&program) && rest.get(1).is_some_and(|word| is_engine(word)) =>
-            {
-                found.engine(rest, place, context);
-            }
+            // `docker start etcd` names a container, not the binary.
+            Some(_) if rest.iter().take_while(|word| file_name(word) != "etcd").any(|word| is_engine(word)) => {}
             Some(program) if program == "etcd" || PREFIXES.contains(&program) => {
                 let at = rest.iter().position(|word| file_name(word) == "etcd" && !word.starts_with('-'));
                 if let Some(at) = at {
@@ -166,20 +164,6 @@ impl StartLine {
         if !context.env_files.contains(&file) {
             self.doubts.push(Doubt { place, ..Doubt::of_all(format!("reads {file}, which may set anything")) });
         }
-    }
-
-    /// Reads `exec docker run …`. Other commands of the engine, such as `docker rm`, start nothing.
-    fn engine(&mut self, line: &[String], place: Option<Place>, context: &ShellContext<'_>) {
-        let at = line.iter().position(|word| is_engine(word)).unwrap_or(0);
-        if !line.iter().any(|word| word == "run") {
-            return;
-        }
-        let words = line[at..].iter().map(|word| expand(word, context));
-        self.arguments = words.map(literal).collect();
-        self.doubts.push(Doubt {
-            place,
-            ..Doubt::of_all("a shell starts the container of etcd, with options that are changed there by hand")
-        });
     }
 
     fn flags(&mut self, line: &[String], given: &[Argument], place: Option<&Place>, context: &ShellContext<'_>) {

@@ -6,6 +6,7 @@ mod shared;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::draft::SettingsDraft;
+use super::container::Container;
 use super::{ConfigSeen, SettingFrom, manifest, variable_of};
 use crate::base::diff;
 
@@ -58,6 +59,16 @@ pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &WantedSettings) -> Result<V
         return Ok(Vec::new());
     }
     let refuse = |why: String| Refused { why, lines: by_hand(seen, &differing, &unwanted) };
+    if let Some(standalone) = seen.container.as_ref().and_then(Container::standalone) {
+        let why = match seen.value("config-file") {
+            Some(file) => format!(
+                "etcdops cannot change the settings of the container {}, which come from {file}",
+                standalone.name
+            ),
+            None => standalone.why_fixed(),
+        };
+        return Err(refuse(why));
+    }
     // Doubts about other settings are no reason to refuse.
     let mut keys = unwanted.iter().copied().chain(differing.keys().copied());
     if let Some(doubt) = keys.find_map(|key| seen.doubt_about(key)) {
@@ -112,7 +123,7 @@ fn has_value(seen: &ConfigSeen, wanted: &WantedSettings, key: &str, value: &str)
 }
 
 /// The lines to write by hand, in the form of their place.
-fn by_hand(seen: &ConfigSeen, differing: &BTreeMap<&String, &String>, unwanted: &[&String]) -> Vec<String> {
+pub(super) fn by_hand(seen: &ConfigSeen, differing: &BTreeMap<&String, &String>, unwanted: &[&String]) -> Vec<String> {
     let file = seen.settings.get("config-file");
     let mut lines = Vec::new();
     for key in unwanted {
@@ -135,6 +146,8 @@ fn as_line(seen: &ConfigSeen, key: &str, value: Option<&str>) -> String {
     match (is_flag, value) {
         (true, Some(value)) => format!("--{key}={value}"),
         (true, None) => format!("--{key}"),
+        // An engine would keep the quotes as a part of the value.
+        (false, Some(value)) if seen.container.is_some() => format!("{}={value}", variable_of(key)),
         (false, Some(value)) => format!("{}=\"{value}\"", variable_of(key)),
         (false, None) => variable_of(key),
     }

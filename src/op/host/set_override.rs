@@ -44,6 +44,9 @@ impl Op for SetOverride {
         ];
         let (original, copy) = draft.config.unwrap_or_default();
         variables.extend([("original", original), ("copy", encoded(&copy))]);
+        if let Some((original, copy)) = draft.wrapper {
+            variables.extend([("wrapper_original", original), ("wrapper_copy", encoded(&copy))]);
+        }
         Ok(variables)
     }
 

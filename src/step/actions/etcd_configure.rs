@@ -74,7 +74,14 @@ impl EtcdConfigure {
             return Err(format!("{shared}: etcd would not start; nothing was written"));
         }
         let unit = site.host.map_or("etcd", |host| host.service.unit.as_str());
-        writer::edits(unit, seen, &wanted).map_err(|refused| refusal(site.host_name(), &refused))
+        writer::edits(unit, seen, &wanted).map_err(|mut refused| {
+            // The writer's lines depend on the present settings, both in their values and in their form.
+            if seen.not_understood().is_some() && self.for_version.is_none() {
+                refused.lines = self.asked(site).iter().map(|(key, value)| format!("{key}={value}")).collect();
+                refused.lines.push("(each as a flag or as a variable, wherever etcd gets its settings)".to_owned());
+            }
+            refusal(site.host_name(), &refused)
+        })
     }
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::quote::quote;
+use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::service::{ServiceSeen, cold_copy, log_level};
 use crate::host::settings::manifest;
@@ -15,7 +16,7 @@ use crate::step::restoring::tool;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
 
 pub(crate) use member::name;
-use member::{advertised, as_member};
+use member::{as_member, is_configured};
 
 /// Inspects the unit, its settings, its process and its data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -101,7 +102,7 @@ impl Action for ServiceInspect {
             "crashing": service.is_restarting() && !service.start_timed_out(),
             "restart_loop": service.is_in_restart_loop(),
             "failed": service.active == "failed",
-            "enabled": service.enabled != Some(false),
+            "enabled": service.enabled.unwrap_or(service.kind != ServiceKind::StandaloneContainer),
             "version": service.version,
             "data_dir": service.data_dir,
             "data_dir_empty": service.data_dir_empty || !service.data_dir_exists,
@@ -114,7 +115,7 @@ impl Action for ServiceInspect {
             "restore_wal_into": restore_wal_into(service, site),
             "name": name(service, site),
             "as_member": as_member(service, site),
-            "configured": advertised(service, site).is_some(),
+            "configured": is_configured(service, site),
             "unit_file": service.unit_file,
             "fenced": service.fenced,
             "overrides": service.overrides.keys().collect::<Vec<_>>(),

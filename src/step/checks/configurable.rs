@@ -10,7 +10,7 @@ use crate::cluster::observed::Observed;
 use crate::host::settings::ConfigSeen;
 use crate::op::{self, Observations};
 use crate::step::actions::etcd_configure::{ClusterState, EtcdConfigure};
-use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse, refuse_without_hint};
 use crate::step::membership::{listed, named_urls};
 use crate::step::{Deferred, Site};
 
@@ -60,7 +60,7 @@ impl Configurable {
             Some(members) => (members.clone(), ClusterState::New),
             None => (self.members(site, observed, host), ClusterState::Existing),
         };
-        let own = config.value("name").filter(|name| self.begins.is_some() && !name.is_empty());
+        let own = config.known("name").value().filter(|_| self.begins.is_some());
         EtcdConfigure {
             initial_cluster: Some(Deferred::Known(members)),
             state: Some(state),
@@ -107,7 +107,13 @@ impl Condition for Configurable {
             }
             let there = Site { host: site.cluster.host(host), ..*site };
             match self.configure(site, observed, config, host).outlook(&there, config) {
-                Err(why) => return refuse_without_hint(format!("{host}: {why}")),
+                Err(why) => {
+                    let saw = format!("{host}: {why}");
+                    return match config.how_to_apply(host) {
+                        Some(steps) => refuse(saw, format!("{steps}\nthen run the command again")),
+                        None => refuse_without_hint(saw),
+                    };
+                }
                 Ok(changes) => holds.push(format!("{host}: {changes}")),
             }
         }

@@ -84,6 +84,10 @@ fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, see
         lines.push(join(["cp", "-p", original, &to.config_file()]));
         lines.push(written(text, &to.config_file()));
     }
+    if let Some((original, text)) = &draft.wrapper {
+        lines.extend((!original.is_empty()).then(|| join(["cp", "-p", original, &to.wrapper_file()])));
+        lines.push(written(text, &to.wrapper_file()));
+    }
     lines.push(if draft.environment.is_empty() {
         join(["touch", &to.env_file()])
     } else {

@@ -107,7 +107,8 @@ fn a_shell_may_start_the_container() {
         "/bin/sh -c 'docker rm -f etcd; exec docker run --name etcd -v /srv/e:/data etcd:3.5 etcd --data-dir=/data'",
     );
     assert_eq!(config.value("data-dir"), Some("/srv/e"));
-    assert!(config.unreadable().unwrap().contains("a shell starts the container"));
+    assert_eq!(config.unreadable(), None);
+    assert_eq!(overridden(&config), "/bin/sh /run/etcdops/etcd/debug-log.wrapper");
 }
 
 #[test]

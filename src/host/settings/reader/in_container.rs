@@ -2,6 +2,7 @@
 
 use super::{UnitReading, Variables, values_of};
 use crate::host::settings::container::{self, Container};
+use crate::host::settings::understood::COMPUTED;
 use crate::host::settings::{Blocked, ConfigKind, Doubt, SettingFrom, literal};
 use crate::host::systemd::{self, Argument};
 
@@ -73,15 +74,44 @@ pub(super) fn unsafe_container(container: &Container, data: Option<&str>) -> Opt
             says: format!(
                 "{engine} starts the container again by itself (--restart), so that its unit cannot keep etcd stopped"
             ),
-            remedy: "take --restart out of the unit, which has Restart= for this, then: systemctl daemon-reload"
-                .to_owned(),
+            remedy: match container.wrapper().and_then(|wrapper| wrapper.path.as_ref()) {
+                Some(script) => format!("remove --restart from {script}, and use Restart= in the unit"),
+                None => "take --restart out of the unit, which has Restart= for this, then: systemctl daemon-reload"
+                    .to_owned(),
+            },
         });
     }
-    let data = data.filter(|data| container.outside(data).is_none())?;
+    let data = data?;
+    let script = container.wrapper().and_then(|wrapper| wrapper.path.as_deref()).unwrap_or("the unit");
+    let outside = container.outside(data);
+    let is_computed = match &outside {
+        Some(outside) => outside.contains(COMPUTED),
+        None => data.contains(COMPUTED) || container.mounts.iter().any(|mount| mount.inside.contains(COMPUTED)),
+    };
+    if is_computed {
+        return Some(Blocked {
+            says: format!("the data directory on the host is unknown, because {script} computes its path"),
+            remedy: format!("write the data directory and its volume as absolute paths in {script}"),
+        });
+    }
+    if outside.is_some() {
+        return None;
+    }
+    if let Some(standalone) = container.standalone() {
+        return Some(Blocked {
+            says: format!(
+                "the data directory {data} of the container {} is not on a bind mount or local volume",
+                standalone.name
+            ),
+            remedy: format!(
+                "take a backup with `etcdops backup`, then recreate the container with a bind mount for {data}"
+            ),
+        });
+    }
     Some(Blocked {
-        says: format!("the unit mounts no volume for etcd's data, {data}, and {engine} removes it with the container"),
+        says: format!("{script} mounts no volume for etcd's data, {data}, and {engine} removes it with the container"),
         remedy: format!(
-            "do not restart it. Take a backup first: etcdops backup. Then add --volume /var/lib/etcd:{data} to the unit"
+            "do not restart it. Take a backup first: etcdops backup. Then add --volume /var/lib/etcd:{data} to {script}"
         ),
     })
 }

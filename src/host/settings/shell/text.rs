@@ -1,14 +1,22 @@
 //! Splits a shell script into simple commands, precisely enough to find the one that starts etcd.
 
+use std::mem::take;
+use std::ops::Range;
+
 /// A command and its words, without quotes and with expansions as written.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ShellCommand {
     /// The number of its first line, counted from 1.
     pub(super) line: usize,
     pub(super) words: Vec<String>,
+    /// The place of each word in the text.
+    pub(super) spans: Vec<Range<usize>>,
+    /// It follows `&&` or `||`, or is inside a condition, a loop or a function.
+    pub(super) is_conditional: bool,
 }
 
 /// The text being read.
+#[derive(Default)]
 struct ShellReader {
     found: Vec<ShellCommand>,
     words: Vec<String>,
@@ -16,6 +24,11 @@ struct ShellReader {
     line: usize,
     /// The first line of the present command.
     first_line: usize,
+    spans: Vec<Range<usize>>,
+    /// The offset of the present letter, and that of the present word.
+    at: usize,
+    word_start: usize,
+    follows_operator: bool,
 }
 
 impl ShellReader {
@@ -27,28 +40,38 @@ impl ShellReader {
     }
 
     fn end_word(&mut self) {
-        self.words.extend(self.word.take());
+        if let Some(word) = self.word.take() {
+            self.words.push(word);
+            self.spans.push(self.word_start..self.at);
+        }
     }
 
     fn end_command(&mut self) {
         self.end_word();
         if !self.words.is_empty() {
-            self.found.push(ShellCommand { line: self.first_line, words: std::mem::take(&mut self.words) });
+            let (words, spans) = (take(&mut self.words), take(&mut self.spans));
+            let is_conditional = take(&mut self.follows_operator);
+            self.found.push(ShellCommand { line: self.first_line, words, spans, is_conditional });
         }
     }
 }
 
 /// The commands in their order.
 pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
-    let mut reader = ShellReader { found: Vec::new(), words: Vec::new(), word: None, line: 1, first_line: 1 };
+    let mut reader = ShellReader { line: 1, first_line: 1, ..ShellReader::default() };
     let mut quote = None;
     // Inside `$(…)`, and inside backquotes.
     let (mut depth, mut in_backquotes) = (0_u32, false);
-    let mut letters = text.chars().peekable();
-    while let Some(letter) = letters.next() {
+    let mut letters = text.char_indices().peekable();
+    while let Some((at, letter)) = letters.next() {
+        reader.at = at;
+        if reader.word.is_none() {
+            reader.word_start = at;
+        }
+        let next = letters.peek().map(|(_, next)| *next);
         let inside = quote.is_some() || depth > 0 || in_backquotes;
         match letter {
-            '\\' if quote != Some('\'') => match letters.next() {
+            '\\' if quote != Some('\'') => match letters.next().map(|(_, next)| next) {
                 Some('\n') => reader.line += 1,
                 None => {}
                 Some(next) => reader.push(next),
@@ -57,10 +80,10 @@ pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
                 in_backquotes = !in_backquotes;
                 reader.push(letter);
             }
-            '$' if quote != Some('\'') && letters.peek() == Some(&'(') => {
+            '$' | '<' if next == Some('(') && (quote.is_none() || quote == Some('"') && letter == '$') => {
                 letters.next();
                 depth += 1;
-                reader.push('$');
+                reader.push(letter);
                 reader.push('(');
             }
             ')' if depth > 0 => {
@@ -73,7 +96,11 @@ pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
                 reader.word.get_or_insert_default();
             }
             _ if inside => reader.push(letter),
-            '#' if reader.word.is_none() => while letters.next_if(|next| *next != '\n').is_some() {},
+            '#' if reader.word.is_none() => while letters.next_if(|(_, next)| *next != '\n').is_some() {},
+            '&' | '|' if next == Some(letter) => {
+                reader.end_command();
+                reader.follows_operator = true;
+            }
             '\n' | ';' | '&' | '|' | '(' | ')' => reader.end_command(),
             _ if letter.is_whitespace() => reader.end_word(),
             _ => reader.push(letter),
@@ -82,15 +109,31 @@ pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
             reader.line += 1;
         }
     }
+    reader.at = text.len();
     reader.end_command();
-    // Keywords of the shell that precede a command.
-    for command in &mut reader.found {
-        let own = ["then", "do", "else", "if", "while", "{", "!"];
-        while command.words.first().is_some_and(|word| own.contains(&word.as_str())) {
-            command.words.remove(0);
-        }
-    }
+    strip_keywords(&mut reader.found);
     reader.found
+}
+
+/// Removes the keywords of the shell that precede a command, and marks the commands inside the blocks that they open.
+fn strip_keywords(commands: &mut [ShellCommand]) {
+    let mut depth = 0_usize;
+    for command in commands {
+        while let Some(word) = command.words.first() {
+            match word.as_str() {
+                "if" | "while" | "until" | "for" | "case" | "{" => depth += 1,
+                "function" if command.words.contains(&"{".to_owned()) => depth += 1,
+                "fi" | "done" | "esac" | "}" => depth = depth.saturating_sub(1),
+                _ => {}
+            }
+            if !["then", "do", "else", "if", "while", "{", "!"].contains(&word.as_str()) {
+                break;
+            }
+            command.words.remove(0);
+            command.spans.remove(0);
+        }
+        command.is_conditional |= depth > 0;
+    }
 }
 
 #[cfg(test)]

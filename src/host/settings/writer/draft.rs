@@ -6,6 +6,7 @@ use std::ops::Range;
 use super::Edit;
 use super::shared::is_shared;
 use crate::base::yaml;
+use crate::host::settings::container::{Channel, Container};
 use crate::host::settings::overriding::set_in_config;
 use crate::host::settings::{ConfigKind, ConfigSeen, SettingFrom, container, escape_for_command, unclear, variable_of};
 use crate::host::systemd::{command_of, env_file, flags, unit_file};
@@ -151,6 +152,23 @@ impl<'a> SettingsDraft<'a> {
         let value = inside.as_deref().unwrap_or(value);
         if let Some(path) = self.config_file() {
             return self.change(&path, key, |text| set_in_config(text, key, value));
+        }
+        match container
+            .and_then(|container| Some(container.wrapper()?.channel(container, self.seen, key)))
+            .transpose()?
+        {
+            Some(Channel::EnvFile(path)) => {
+                return self.change(path, key, |text| container::set_variable(text, &variable_of(key), value));
+            }
+            Some(Channel::Flag) => {
+                self.refuse_second_source(key)?;
+                let value = escape_for_command(value);
+                return self.edit_command(key, |command| {
+                    let added = || Some((command.len()..command.len(), flags::add(command, key, &value)?));
+                    Some(vec![flags::set(command, key, &value).or_else(added)?])
+                });
+            }
+            Some(Channel::Unit) | None => {}
         }
         let from = self.seen.settings.get(key).map(|setting| setting.from.clone());
         if let Some(container) = container.filter(|container| container.decides(key, from.as_ref())) {
@@ -352,6 +370,9 @@ impl<'a> SettingsDraft<'a> {
         let name = variable_of(key);
         let from = self.seen.settings.get(key).map(|setting| setting.from.clone());
         let container = self.seen.container.as_ref();
+        if let Some(wrapper) = container.and_then(Container::wrapper) {
+            wrapper.refuse_fixed(key)?;
+        }
         if let Some(container) = container.filter(|container| container.decides(key, from.as_ref())) {
             return match from {
                 Some(SettingFrom::EnvFile(path)) => {

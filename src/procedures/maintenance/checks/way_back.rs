@@ -63,6 +63,12 @@ impl Condition for WayBack {
             if let Some(why) = service.process_unread.as_ref().filter(|_| by_process) {
                 return Err(Unmet::Unknown(format!("{host}: {why}")));
             }
+            if let Some(container) = service.config.container.as_ref().filter(|_| service.version.is_none()) {
+                return refuse(
+                    format!("the tag of the image {} on {host} is not a full etcd version", container.image),
+                    format!("use a tag such as v3.5.21 on {host}, then run the command again"),
+                );
+            }
             if let Some(program) = service.wrapper().filter(|_| service.version.is_none()) {
                 return refuse(
                     format!("the unit on {host} starts {program}, which chooses etcd's log level itself"),

@@ -82,6 +82,12 @@ impl Condition for VersionIs {
             if !service.exists {
                 return no_unit(site, host, &service.config);
             }
+            if let Some(container) = &service.config.container {
+                return refuse(
+                    format!("the tag of the image {} on {host} is not a full etcd version", container.image),
+                    "use a tag such as v3.5.21, or check the version yourself and add --accept version",
+                );
+            }
             if let Some(program) = service.wrapper() {
                 return refuse_without_hint(format!(
                     "the unit on {host} starts {program}, which does not report its version"

@@ -18,7 +18,7 @@ use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
-use crate::step::actions::service_inspect::member::{advertised, as_member};
+use crate::step::actions::service_inspect::member::{as_member, is_configured};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
@@ -194,7 +194,7 @@ impl Restoration<'_> {
         let recorded: Vec<&String> = self.backup.manifest.content.peer_urls().collect();
         let is_recorded =
             |name: &str| self.site.cluster.host(name).is_some_and(|host| self.remains.has_peer_url(host, &recorded));
-        let unset = self.units().filter(|(service, site)| advertised(service, site).is_none());
+        let unset = self.units().filter(|(service, site)| !is_configured(service, site));
         let unset = unset.filter_map(|(_, site)| Some(site.host?.name.as_str()));
         self.members().filter(|host| !is_recorded(host)).chain(unset.filter(|host| is_recorded(host))).collect()
     }

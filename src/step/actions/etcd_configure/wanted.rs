@@ -119,12 +119,18 @@ impl EtcdConfigure {
         set
     }
 
-    /// The settings as lines of an environment file, for a person to write.
-    pub(super) fn lines_by_hand(&self, site: &Site<'_>) -> Vec<String> {
+    /// The settings that the step asks for, whatever the host has now.
+    pub(super) fn asked(&self, site: &Site<'_>) -> BTreeMap<String, String> {
         let mut set = self.own_settings(site);
         if let Some(members) = self.initial_cluster.as_ref().filter(|_| !set.contains_key(BY_DNS)) {
             set.insert("initial-cluster".to_owned(), members.to_string());
         }
+        set
+    }
+
+    /// The settings as lines of an environment file, for a person to write.
+    pub(super) fn lines_by_hand(&self, site: &Site<'_>) -> Vec<String> {
+        let set = self.asked(site);
         let mut lines: Vec<String> =
             set.iter().map(|(key, value)| format!("{}=\"{value}\"", variable_of(key))).collect();
         if set.contains_key("initial-cluster") {

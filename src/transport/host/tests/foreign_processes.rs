@@ -6,7 +6,8 @@ use crate::base::quote::quote;
 use crate::transport::host::script::COMMON;
 use crate::transport::process;
 
-const CONTAINER: &str = include_str!("../../../host/service/container.sh");
+const CONTAINER: &str =
+    concat!(include_str!("../../../host/service/container.sh"), include_str!("../../../host/service/wrapper.sh"));
 const K3S: &str = include_str!("../../../host/service/k3s.sh");
 const STATIC_POD: &str =
     concat!(include_str!("../../../host/service/kubelet.sh"), include_str!("../../../host/service/static_pod.sh"));

@@ -1,0 +1,66 @@
+//! Refuses temporary settings and fences that would fail on their host. Otherwise the run would find that out after its first change.
+
+use super::Builder;
+use crate::base::quote::quote;
+use crate::engine::plan::request::Refusal;
+use crate::engine::plan::types::{PlannedCall, PlannedStep};
+use crate::host::service::{ServiceSeen, override_target};
+use crate::host::settings::overriding::{attempt, draft};
+use crate::step::actions::service_override::ServiceOverride;
+
+const FORCE: &str = "force-new-cluster";
+
+impl Builder<'_> {
+    pub(super) fn check_changeable(&mut self, planned: &PlannedStep) {
+        for call in &planned.calls {
+            let Some(host) = call.host.as_deref() else { continue };
+            if !matches!(call.action.name.as_str(), "service.override" | "service.stop") {
+                continue;
+            }
+            // `check_support` reports a host on which nothing may be changed.
+            let service = self.service(host).and_then(Result::ok);
+            let Some(service) = service.filter(|service| service.exists && service.config.blocked.is_none()) else {
+                continue;
+            };
+            let Some((why, hint)) =
+                self.failing_override(call, host, service).or_else(|| failing_fence(call, host, service))
+            else {
+                continue;
+            };
+            let why = format!("{host}: {why}");
+            if self.refusals.iter().all(|refusal| refusal.why != why) {
+                self.refusals.push(Refusal { hint, ..Refusal::at(&planned.path, why) });
+            }
+        }
+    }
+
+    fn failing_override(
+        &self,
+        call: &PlannedCall,
+        host: &str,
+        service: &ServiceSeen,
+    ) -> Option<(String, Option<String>)> {
+        let wanted: ServiceOverride = serde_json::from_value(call.action.with.clone()).ok()?;
+        let to = override_target(self.request.cluster.host(host)?, &wanted.name);
+        let refused = draft(&service.config, to, &wanted.settings).err().filter(|_| !wanted.off)?;
+        if wanted.settings.contains_key(FORCE) {
+            let why = attempt(&service.config, to, &wanted.settings).err()?;
+            // Set by hand, it would remove the other members at every start.
+            let hint =
+                format!("restore all members from the data on {host}: etcdops recover --from-copy {}", quote(host));
+            return Some((format!("cannot start etcd with {FORCE}: {why}"), Some(hint)));
+        }
+        Some((refused, service.config.how_to_apply(host)))
+    }
+}
+
+fn failing_fence(call: &PlannedCall, host: &str, service: &ServiceSeen) -> Option<(String, Option<String>)> {
+    let container = service.config.container.as_ref()?.standalone().filter(|container| container.has_fixed_policy)?;
+    (call.action.with["fence"] == true || call.action.with["disable"] == true).then(|| {
+        let why = format!(
+            "podman starts the container {} at boot, and this version cannot change that policy",
+            container.name
+        );
+        (why, Some(format!("until the run has ended, on {host}: systemctl disable podman-restart.service")))
+    })
+}

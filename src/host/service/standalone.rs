@@ -1,0 +1,143 @@
+//! A container of docker or podman that no unit starts, as `docker compose up` creates it. The engine starts and stops it.
+
+use serde_json::Value;
+
+use super::facts::{RUNNING, STOPPED, read_run, set_state};
+use super::files::Files;
+use super::systemd::running_version;
+use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
+use crate::base::quote::{join, quote};
+use crate::cluster::host::{Engine, ServiceKind};
+use crate::host::settings::container::standalone::{self, Inspected};
+use crate::host::settings::{Blocked, ConfigSeen, Doubt};
+
+/// The manager for containers of this engine, or of the first engine that has the container.
+pub(super) struct Standalone(pub(super) Option<Engine>);
+
+macro_rules! script_for {
+    ($engines:literal) => {
+        concat!(
+            "engines='",
+            $engines,
+            "'\n",
+            include_str!("timers.sh"),
+            include_str!("container.sh"),
+            include_str!("standalone.sh")
+        )
+    };
+}
+
+/// The exit codes of a container that the engine has stopped with SIGTERM.
+const STOPPED_CLEANLY: [i32; 2] = [0, 143];
+
+impl ServiceManager for Standalone {
+    fn script(&self) -> &'static str {
+        match self.0 {
+            Some(Engine::Docker) => script_for!("docker"),
+            Some(Engine::Podman) => script_for!("podman"),
+            None => script_for!("docker podman"),
+        }
+    }
+
+    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
+        seen.kind = ServiceKind::StandaloneContainer;
+        set_state(seen, STOPPED);
+        let json = |key: &str| serde_json::from_slice::<Value>(records.bytes(key)?).ok();
+        let Some(container) = json("container") else {
+            return records.filled("engine_error").map(|error| unreachable_engine(&error)).unwrap_or_default();
+        };
+        read_state(seen, records, &container);
+        let volumes = json("volumes").unwrap_or_default();
+        let engine = records.text("engine").unwrap_or_default();
+        let inspected = Inspected {
+            engine: &engine,
+            name: &host.service.unit,
+            container: &container,
+            volumes: volumes.as_array().map_or(&[][..], Vec::as_slice),
+            has_fixed_policy: records.yes("fixed_policy"),
+        };
+        let (files, runs) = (Files::of(records), running_version(records));
+        let config = standalone::read(&inspected, runs, &|path, kind| files.get(path, kind));
+        seen.version = runs.or_else(|| config.container.as_ref()?.version());
+        seen.user.clone_from(&config.user);
+        config
+    }
+
+    fn typed(&self, host: &Host, _fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+        let found = seen.and_then(|seen| seen.config.container.as_ref());
+        let engine = found.map_or(engine_of(host), |container| container.engine.as_str());
+        let name = host.service.unit.as_str();
+        let fence = format!("{}/container-{name}.fence", host.state_root());
+        let keep_stopped = || vec![join([engine, "update", "--restart=no", name]), join([engine, "stop", name])];
+        Some(match intent {
+            Intent::Inspect | Intent::ReadConfig => vec![join([engine, "container", "inspect", name])],
+            Intent::Log { lines } => vec![join([engine, "logs", "--tail", &lines.to_string(), name])],
+            Intent::Start { enable: false, unfence: false } => vec![join([engine, "start", name])],
+            Intent::Start { .. } => vec![
+                join(["rm", "-f", &fence]),
+                format!("# restore its restart policy: {engine} update --restart=POLICY {}", quote(name)),
+                join([engine, "start", name]),
+            ],
+            Intent::Stop { disable: false } => vec![join([engine, "stop", name])],
+            Intent::Stop { disable: true } => keep_stopped(),
+            Intent::Restart => vec![join([engine, "restart", name])],
+            Intent::Fence => {
+                [vec![join(["mkdir", "-p", &host.state_root()]), join(["touch", &fence])], keep_stopped()].concat()
+            }
+            Intent::Reload | Intent::Override { .. } | Intent::DropOverride { .. } => return None,
+        })
+    }
+
+    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+        ("the compose file or the command that creates the container", None)
+    }
+
+    fn how_to_start(&self, host: &Host) -> String {
+        format!("on {0}: {1} logs {2}, then {1} start {2}", host.name, engine_of(host), quote(&host.service.unit))
+    }
+
+    fn log_command(&self, host: &Host, since: &str, until: &str) -> String {
+        let time = |text: &str| text.replace(" UTC", "Z").replace(' ', "T");
+        join([engine_of(host), "logs", "--since", &time(since), "--until", &time(until), &host.service.unit])
+    }
+
+    fn lacks(&self, action: &str, _seen: &ServiceSeen) -> Option<String> {
+        let why = "the container's image determines etcd's version. On one host at a time, run `etcdops stop HOST`, recreate the \
+                   container with the new image, and run `etcdops start HOST`";
+        (action == "etcd.upgrade").then(|| why.to_owned())
+    }
+}
+
+fn engine_of(host: &Host) -> &'static str {
+    host.service.engine.unwrap_or(Engine::Docker).name()
+}
+
+/// The container may exist, and may even be running.
+fn unreachable_engine(error: &str) -> ConfigSeen {
+    let says = format!("the container engine does not respond: {error}");
+    let remedy = "start the container engine, for example with `systemctl start docker`".to_owned();
+    ConfigSeen { doubts: vec![Doubt::of_all(&says)], blocked: Some(Blocked { says, remedy }), ..ConfigSeen::default() }
+}
+
+fn read_state(seen: &mut ServiceSeen, records: &Frame, container: &Value) {
+    let text = |pointer: &str| container.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+    let code = container.pointer("/State/ExitCode").and_then(Value::as_i64).and_then(|code| i32::try_from(code).ok());
+    let status = text("/State/Status");
+    let state = match status {
+        "running" => RUNNING,
+        "paused" => ("active", "paused"),
+        "restarting" => ("activating", "auto-restart"),
+        "stopping" | "removing" => ("deactivating", "stop"),
+        _ if code.is_none_or(|code| STOPPED_CLEANLY.contains(&code)) => STOPPED,
+        _ => ("failed", "failed"),
+    };
+    set_state(seen, state);
+    seen.exists = true;
+    seen.main_pid = records.number("process");
+    seen.invocation = Some(format!("{}-{}", text("/Id"), text("/State/StartedAt")));
+    seen.exit_status = code.filter(|_| matches!(status, "exited" | "restarting"));
+    // Without a restart policy, there is nothing that etcdops could enable.
+    seen.enabled = if records.yes("boots") { Some(true) } else { records.yes("policy_saved").then_some(false) };
+    seen.fenced = records.text("fence").is_some();
+    read_run(seen, records);
+}

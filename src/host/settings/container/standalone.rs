@@ -1,0 +1,193 @@
+//! Reads a container that no unit starts from the output of `docker inspect`. Its settings are fixed until it is recreated.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{Container, Launcher, Mount, without_end_slash};
+use crate::base::quote::{join, quote};
+use crate::cluster::version::Version;
+use crate::host::settings::reader::{Variables, finish};
+use crate::host::settings::{Blocked, ConfigKind, ConfigSeen, ConfigText, Doubt, SettingFrom, literal};
+use crate::host::systemd::Argument;
+
+/// A container that only its engine manages.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Standalone {
+    pub name: String,
+    pub compose: Option<Compose>,
+    /// The engine starts it at boot, and cannot change its restart policy.
+    pub has_fixed_policy: bool,
+}
+
+/// The definition of a container, according to the labels that compose sets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Compose {
+    pub project: String,
+    pub service: String,
+    pub files: Vec<String>,
+}
+
+/// What the engine reports.
+pub struct Inspected<'a> {
+    pub engine: &'a str,
+    pub name: &'a str,
+    /// The output of `container inspect`.
+    pub container: &'a Value,
+    /// The output of `volume inspect` for its named volumes.
+    pub volumes: &'a [Value],
+    pub has_fixed_policy: bool,
+}
+
+impl Standalone {
+    /// Why etcdops cannot change a setting, and where it is defined.
+    pub(in crate::host::settings) fn why_fixed(&self) -> String {
+        let defined = match &self.compose {
+            Some(Compose { service, files, .. }) if !files.is_empty() => {
+                format!("the service {service} in {}", files.join(" and "))
+            }
+            Some(Compose { service, project, .. }) => format!("the service {service} of the compose project {project}"),
+            None => "the command that created it".to_owned(),
+        };
+        format!("etcdops cannot change the settings of the container {}, which come from {defined}", self.name)
+    }
+
+    /// How to apply edited settings. etcdops checks quorum and data before it stops or starts the member, and compose does not.
+    pub fn how_to_apply(&self, engine: &str, host: &str) -> String {
+        let recreate = match &self.compose {
+            Some(Compose { project, service, files }) => {
+                let files = files.iter().flat_map(|file| ["-f", file.as_str()]);
+                let words = [engine, "compose", "-p", project.as_str()].into_iter().chain(files);
+                join(words.chain(["up", "--no-start", "--no-deps", service.as_str()]))
+            }
+            None => {
+                format!("{engine} rm {0}, then {engine} create --name {0} with the same volumes", quote(&self.name))
+            }
+        };
+        format!(
+            "if etcd is running, stop it: etcdops stop {0}\nrecreate the container on {host}: {recreate}\n\
+             if you stopped etcd, start it: etcdops start {0}",
+            quote(host)
+        )
+    }
+}
+
+fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
+    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+}
+
+fn items<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v Value> {
+    value.pointer(pointer).and_then(Value::as_array).into_iter().flatten()
+}
+
+/// The settings of the container's next start.
+pub fn read(
+    inspected: &Inspected<'_>,
+    version: Option<Version>,
+    file: &dyn Fn(&str, ConfigKind) -> ConfigText,
+) -> ConfigSeen {
+    let Inspected { engine, name, container: found, has_fixed_policy, .. } = *inspected;
+    let standalone = Standalone { name: name.to_owned(), compose: compose(found), has_fixed_policy };
+    let container = Container {
+        engine: engine.to_owned(),
+        image: text(found, "/Config/Image").to_owned(),
+        mounts: items(found, "/Mounts").filter_map(|one| mount(one, inspected.volumes)).collect(),
+        ports: published(found),
+        working_dir: Some(text(found, "/Config/WorkingDir").trim_end_matches('/').to_owned()),
+        launcher: Launcher::Engine(standalone),
+        ..Container::default()
+    };
+    let variables = items(found, "/Config/Env").filter_map(|pair| pair.as_str()?.split_once('='));
+    let environment: Variables =
+        variables.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::UnitEnvironment))).collect();
+    let program = text(found, "/Path");
+    let mut words: Vec<&str> = items(found, "/Args").filter_map(Value::as_str).collect();
+    // podman repeats a command that has no arguments, and lists its init process.
+    let is_listed = words.first() == Some(&program) || program.ends_with("-init");
+    if is_listed {
+        words.retain(|word| *word != "--");
+    } else {
+        words.insert(0, program);
+    }
+    let arguments: Vec<Argument> = words.iter().copied().map(literal).collect();
+    let other = words.first().filter(|program| !program.ends_with("etcd"));
+    let doubt = other.map(|other| {
+        Doubt::of_all(format!("the container starts {other}, and what that starts etcd with is not known"))
+    });
+    let user = text(found, "/Config/User").split(':').next().filter(|user| user.parse().is_ok_and(|uid: u32| uid != 0));
+    let version = version.or_else(|| container.version());
+    let seen = ConfigSeen {
+        exists: true,
+        doubts: doubt.into_iter().collect(),
+        user: user.map(str::to_owned),
+        container: Some(container),
+        ..ConfigSeen::default()
+    };
+    let mut seen = finish(seen, &environment, &arguments, version, file);
+    seen.blocked = seen.blocked.or_else(|| not_ours_to_stop(inspected));
+    seen
+}
+
+fn compose(found: &Value) -> Option<Compose> {
+    let label = |name: &str| found.pointer("/Config/Labels")?.get(format!("com.docker.compose.{name}"))?.as_str();
+    let in_project = |file: &str| match label("project.working_dir") {
+        Some(directory) if !file.starts_with('/') => format!("{directory}/{file}"),
+        _ => file.to_owned(),
+    };
+    let files = label("project.config_files").unwrap_or_default().split(',').filter(|file| !file.is_empty());
+    Some(Compose {
+        project: label("project")?.to_owned(),
+        service: label("service")?.to_owned(),
+        files: files.map(in_project).collect(),
+    })
+}
+
+/// A mount whose files are on the host while the container is stopped.
+fn mount(found: &Value, volumes: &[Value]) -> Option<Mount> {
+    let volume = volumes.iter().find(|volume| text(volume, "/Name") == text(found, "/Name"));
+    let outside = match volume {
+        Some(volume) if text(volume, "/Driver") != "local" => return None,
+        // The engine mounts such a volume only while the container runs.
+        Some(volume) if !text(volume, "/Options/device").is_empty() => {
+            let is_bind = text(volume, "/Options/o").split(',').any(|option| matches!(option, "bind" | "rbind"));
+            is_bind.then(|| text(volume, "/Options/device"))?
+        }
+        _ => text(found, "/Source"),
+    };
+    let inside = without_end_slash(text(found, "/Destination")).to_owned();
+    outside.starts_with('/').then(|| Mount { inside, outside: without_end_slash(outside).to_owned() })
+}
+
+/// The host's port for each published port of the container.
+fn published(found: &Value) -> BTreeMap<u16, u16> {
+    let bindings = found.pointer("/HostConfig/PortBindings").and_then(Value::as_object);
+    let bindings = bindings.filter(|_| text(found, "/HostConfig/NetworkMode") != "host");
+    let pair = |(inside, outside): (&String, &Value)| {
+        Some((inside.strip_suffix("/tcp")?.parse::<u16>().ok()?, text(outside, "/0/HostPort").parse::<u16>().ok()?))
+    };
+    bindings.into_iter().flatten().filter_map(pair).collect()
+}
+
+/// Why a stop would remove the container, or would not last.
+fn not_ours_to_stop(inspected: &Inspected<'_>) -> Option<Blocked> {
+    let Inspected { engine, name, container: found, .. } = *inspected;
+    if let Some(service) = found.pointer("/Config/Labels/com.docker.swarm.service.name").and_then(Value::as_str) {
+        return Some(Blocked {
+            says: format!(
+                "the container {name} belongs to the swarm service {service}, which replaces it when it stops"
+            ),
+            remedy: "make this change with `docker service`; etcdops does not support swarm".to_owned(),
+        });
+    }
+    (found.pointer("/HostConfig/AutoRemove") == Some(&Value::Bool(true))).then(|| Blocked {
+        says: format!(
+            "{engine} removes the container {name} when it stops (--rm), so etcdops could not start it again"
+        ),
+        remedy:
+            "recreate the container without --rm. If a unit starts it, set `service: {unit: NAME}` in the inventory"
+                .to_owned(),
+    })
+}
+
+#[cfg(test)]
+mod tests;

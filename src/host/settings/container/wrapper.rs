@@ -1,0 +1,121 @@
+//! Changes the settings of a container that a script starts. etcdops never edits the script itself.
+
+use std::collections::BTreeMap;
+
+use super::Container;
+use crate::base::quote::quote;
+use crate::host::settings::{ConfigSeen, Place, SettingFrom, variable_of};
+use crate::host::systemd::{command_of, words};
+
+/// A script around `docker run` or `podman run`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wrapper {
+    /// `None`: the script is on the unit's command line.
+    pub path: Option<String>,
+    pub text: String,
+    /// The offset of the image in the text. `None`: a changed copy of the script would not work.
+    pub before_image: Option<usize>,
+    /// The offset after the last word of the `run` command.
+    pub end: usize,
+    /// A flag at the end of the unit's command line becomes etcd's last flag.
+    pub takes_flags: bool,
+    /// etcd gets all variables of the unit.
+    pub passes_environment: bool,
+    pub has_restart_policy: bool,
+    /// The settings whose values the script decides, by the names of their variables.
+    pub fixed: BTreeMap<String, Option<Place>>,
+}
+
+/// Where a setting must be written to reach etcd.
+#[derive(Debug, PartialEq, Eq)]
+pub(in crate::host::settings) enum Channel<'a> {
+    /// An environment file of the engine.
+    EnvFile(&'a str),
+    /// A flag on the unit's command line, which the script passes on.
+    Flag,
+    /// The unit's place for it, as without a container.
+    Unit,
+}
+
+impl Wrapper {
+    fn name(&self) -> &str {
+        self.path.as_deref().unwrap_or("the shell command in ExecStart=")
+    }
+
+    /// Fails if the script itself sets the setting.
+    pub(in crate::host::settings) fn refuse_fixed(&self, key: &str) -> Result<(), String> {
+        match self.fixed.get(&variable_of(key)) {
+            Some(Some(place)) => Err(format!("{place} sets {key}, and etcdops does not edit scripts")),
+            Some(None) => Err(format!("{} sets {key}, and etcdops does not edit scripts", self.name())),
+            None => Ok(()),
+        }
+    }
+
+    pub(in crate::host::settings) fn channel<'a>(
+        &self,
+        container: &'a Container,
+        seen: &'a ConfigSeen,
+        key: &str,
+    ) -> Result<Channel<'a>, String> {
+        let from = |key: &str| seen.settings.get(key).map(|setting| &setting.from);
+        // Of two flags, etcd uses the last.
+        if from(key) == Some(&SettingFrom::Flag) && self.takes_flags {
+            return Ok(Channel::Flag);
+        }
+        self.refuse_fixed(key)?;
+        let in_env_file = |key: &str| match from(key) {
+            Some(SettingFrom::EnvFile(path)) if container.env_files.contains(path) => Some(Channel::EnvFile(path)),
+            _ => None,
+        };
+        if from(key).is_some() {
+            return Ok(in_env_file(key).unwrap_or(Channel::Unit));
+        }
+        let is_passed = self.passes_environment || container.passed.contains(&variable_of(key));
+        let channel = in_env_file("initial-cluster")
+            .or_else(|| in_env_file("name"))
+            .or(self.takes_flags.then_some(Channel::Flag))
+            .or_else(|| container.env_files.last().map(|path| Channel::EnvFile(path)))
+            .or(is_passed.then_some(Channel::Unit));
+        channel.ok_or_else(|| format!("{} passes neither \"$@\" nor an environment file to etcd", self.name()))
+    }
+
+    /// The script with these settings and engine options. An option overrides environment files, and a later flag an earlier one.
+    pub(in crate::host::settings) fn changed(
+        &self,
+        seen: &ConfigSeen,
+        settings: &BTreeMap<String, String>,
+        mut options: Vec<String>,
+    ) -> Option<String> {
+        let mut flags = String::new();
+        for (key, value) in settings {
+            // etcd does not start if a setting has both a flag and a variable.
+            match seen.settings.get(key).map(|setting| &setting.from) {
+                Some(SettingFrom::Flag | SettingFrom::ArgsVariable { .. }) => {
+                    flags = format!("{flags} {}", quote(&format!("--{key}={value}")));
+                }
+                _ => options.push(format!("--env={}={value}", variable_of(key))),
+            }
+        }
+        // After a power failure, the engine must not start the container with temporary settings.
+        options.extend(self.has_restart_policy.then(|| "--restart=no".to_owned()));
+        let options: String = options.iter().map(|option| quote(option) + " ").collect();
+        let image = self.before_image?;
+        let (head, middle, tail) =
+            (self.text.get(..image)?, self.text.get(image..self.end)?, self.text.get(self.end..)?);
+        Some(format!("{head}{options}{middle}{flags}{tail}"))
+    }
+
+    /// The unit's `ExecStart=` for a copy of the script. It names the interpreter, because /run may be mounted with `noexec`.
+    pub(in crate::host::settings) fn command_for(&self, exec: &str, copy: &str) -> Option<String> {
+        let (command, _) = command_of(exec);
+        let marks = Some(&exec[..exec.len() - command.len()]).filter(|marks| !marks.contains('@'))?;
+        let interpreter = self.text.lines().next()?.strip_prefix("#!")?.trim();
+        let Some(path) = &self.path else { return Some(format!("{marks}{interpreter} {copy}")) };
+        let own = words(command)?.into_iter().find(|word| word.text == *path)?;
+        let before = if own.start == 0 { interpreter } else { command[..own.start].trim_end() };
+        Some(format!("{marks}{before} {copy}{}", &command[own.end..]))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,318 @@
+//! Reads a script that starts etcd's container with `docker run` or `podman run`.
+
+use std::collections::BTreeMap;
+
+use super::text::{self, ShellCommand};
+use super::variables::{Origin, Scope, Variable, only_variable};
+use super::{SHELLS, assignment};
+use crate::host::settings::container::{file_name, is_engine};
+use crate::host::settings::reader::Variables;
+use crate::host::settings::understood::COMPUTED;
+use crate::host::settings::{ConfigKind, ConfigText, Doubt, Place, literal};
+use crate::host::systemd::Argument;
+
+/// The script that a unit starts.
+pub(in crate::host::settings) struct StartScript<'l> {
+    /// `None`: the text is on the unit's command line, after `sh -c`.
+    pub path: Option<String>,
+    /// It begins with `#!`.
+    pub text: String,
+    pub arguments: &'l [Argument],
+}
+
+/// One word of the `run` command.
+pub(in crate::host::settings) struct RunWord {
+    pub argument: Argument,
+    /// The unit provides it, as an argument of the script or in a variable.
+    pub of_unit: bool,
+    /// Its offset in the script, if an option can be inserted there.
+    pub start: Option<usize>,
+}
+
+/// The command with which a script starts a container.
+pub(in crate::host::settings) struct RunCommand {
+    /// From the engine's name on.
+    pub words: Vec<RunWord>,
+    pub place: Option<Place>,
+    /// The offset after its last word.
+    pub end: usize,
+    /// Its last word is `"$@"`.
+    pub ends_with_arguments: bool,
+    /// The exported variables that come from the unit.
+    pub inherited: Variables,
+    /// The exported variables that the script sets, each with its place.
+    pub assigned: BTreeMap<String, (String, Option<Place>)>,
+    /// Variables that the script removes under a condition.
+    pub maybe_unset: Vec<String>,
+    /// The files that the script redirects output to.
+    pub written: Vec<String>,
+    /// The script uses its own path, so a copy would behave differently.
+    pub uses_own_path: bool,
+    pub doubts: Vec<Doubt>,
+}
+
+/// The option with which podman passes its whole environment on. `--env-file <(env)` is read as this.
+const WHOLE_ENVIRONMENT: &str = "--env-host";
+
+impl<'l> StartScript<'l> {
+    /// The script of a command line such as `/opt/etcd.sh ARGS`, `bash /opt/etcd.sh ARGS` or `sh -c TEXT`.
+    pub fn of(line: &'l [Argument], file: &dyn Fn(&str, ConfigKind) -> ConfigText) -> Option<Self> {
+        let is_launcher = |word: &str| file_name(word) == "env" || SHELLS.contains(&file_name(word));
+        let at = line.iter().position(|word| !is_launcher(&word.text) && !word.text.starts_with('-'))?;
+        let before: Vec<&str> = line[..at].iter().map(|word| word.text.as_str()).collect();
+        if let Some((flag, shell)) = before.split_last()
+            && let Some(others) =
+                flag.strip_suffix('c').filter(|others| others.starts_with('-') && !others.starts_with("--"))
+        {
+            let flags = if others == "-" { String::new() } else { format!(" {others}") };
+            let text = format!("#!{}{flags}\n{}\n", shell.join(" "), line[at].text);
+            return Some(Self { path: None, text, arguments: line.get(at + 2..).unwrap_or_default() });
+        }
+        let text = file(&line[at].text, ConfigKind::Script).text.filter(|text| text.starts_with("#!"))?;
+        Some(Self { path: Some(line[at].text.clone()), text, arguments: &line[at + 1..] })
+    }
+}
+
+/// The surroundings of a script.
+pub(in crate::host::settings) struct ScriptContext<'a> {
+    pub environment: &'a Variables,
+    /// The unit's environment files.
+    pub env_files: &'a [String],
+    pub machine: &'a str,
+    pub file: &'a dyn Fn(&str, ConfigKind) -> ConfigText,
+}
+
+/// A script being read.
+struct Reading<'a> {
+    context: &'a ScriptContext<'a>,
+    scope: Scope<'a>,
+    maybe_unset: Vec<String>,
+    doubts: Vec<Doubt>,
+}
+
+/// The last `run` command of the script. `None`: it starts no container.
+pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &ScriptContext<'_>) -> Option<RunCommand> {
+    let inherited = context.environment.iter().map(|(name, (value, from))| {
+        (name.clone(), Variable { value: value.clone(), origin: Origin::Unit(from.clone()), exported: true })
+    });
+    let scope = Scope {
+        variables: inherited.collect(),
+        arguments: Some(script.arguments.iter().map(|argument| argument.text.clone()).collect()),
+        machine: context.machine,
+        exports_all: false,
+        place: None,
+    };
+    let mut reading = Reading { context, scope, maybe_unset: Vec::new(), doubts: Vec::new() };
+    let commands = text::commands(&script.text);
+    // A function has its own arguments, unless its caller passes those of the script.
+    let passes_on = |command: &ShellCommand| command.words.len() == 2 && command.words[1] == "$@";
+    let may_lose_arguments = script.text.contains("()") && !commands.iter().any(passes_on);
+    let (mut found, mut written): (Option<RunCommand>, _) = (None, Vec::new());
+    for command in &commands {
+        reading.scope.place = script.path.as_ref().map(|path| Place::new(path, Some(command.line)));
+        written.extend(reading.redirected(command, &script.text));
+        if !command.words.iter().any(|word| word == "run") {
+            reading.command(command, &script.text, true);
+            continue;
+        }
+        if command.is_conditional && may_lose_arguments {
+            reading.scope.arguments = None;
+        }
+        let Some(mut run) = reading.run(command, script) else { continue };
+        let is_etcd = |run: &RunCommand| run.words.iter().any(|word| word.argument.text.contains("etcd"));
+        if found.as_ref().is_some_and(is_etcd) && command.is_conditional {
+            run.doubts.push(reading.doubt("the script chooses between several `run` commands"));
+        }
+        found = Some(run);
+    }
+    let uses_own_path = |command: &ShellCommand| {
+        let is_message = command.words.first().is_some_and(|word| word == "echo" || word == "printf");
+        !is_message
+            && command.words.iter().any(|word| ["$0", "${0", "BASH_SOURCE"].iter().any(|own| word.contains(own)))
+    };
+    found.map(|run| RunCommand { written, uses_own_path: commands.iter().any(uses_own_path), ..run })
+}
+
+/// The words of a command as they are written.
+fn written_words<'t>(command: &ShellCommand, text: &'t str) -> Vec<&'t str> {
+    command.spans.iter().map(|span| &text[span.clone()]).collect()
+}
+
+fn is_redirection(written: &str) -> bool {
+    let rest = written.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    rest.starts_with(['<', '>']) && !rest.starts_with("<(")
+}
+
+impl Reading<'_> {
+    fn doubt(&self, why: impl Into<String>) -> Doubt {
+        Doubt { place: self.scope.place.clone(), ..Doubt::of_all(why) }
+    }
+
+    fn redirected(&mut self, command: &ShellCommand, text: &str) -> Option<String> {
+        let words = written_words(command, text);
+        let at = words.iter().position(|word| word.starts_with('>'))?;
+        let target = Some(words[at].trim_start_matches('>')).filter(|target| !target.is_empty());
+        Some(self.scope.value(target.or(words.get(at + 1).copied())?))
+    }
+
+    /// Applies what a command does to the variables. `may_source`: it is in the script, not in a file that the script reads.
+    fn command(&mut self, command: &ShellCommand, text: &str, may_source: bool) {
+        let words = written_words(command, text);
+        let Some((first, rest)) = words.split_first() else { return };
+        match *first {
+            "export" | "declare" | "typeset" | "readonly" | "local" => {
+                for word in rest {
+                    self.assign(word, command.is_conditional);
+                    let known = self.scope.variables.get_mut(word.split('=').next().unwrap_or_default());
+                    if let Some(known) = known.filter(|_| *first == "export" || rest.contains(&"-x")) {
+                        known.exported = true;
+                    }
+                }
+            }
+            "unset" if command.is_conditional => self.maybe_unset.extend(rest.iter().map(|name| (*name).to_owned())),
+            "unset" => self.scope.variables.retain(|name, _| !rest.contains(&name.as_str())),
+            "read" | "for" => {
+                for name in rest.iter().take_while(|word| **word != "in").filter(|word| !word.starts_with('-')) {
+                    self.scope.assign(name, COMPUTED.to_owned());
+                }
+            }
+            "shift" => self.scope.arguments = None,
+            "set" if rest.contains(&"--") => self.scope.arguments = None,
+            "set" => {
+                for word in rest.iter().filter(|word| word.starts_with(['-', '+']) && word.contains('a')) {
+                    self.scope.exports_all = word.starts_with('-');
+                }
+                self.scope.exports_all |= rest == ["-o", "allexport"];
+            }
+            // The idiom `: "${NAME:=default}"`.
+            ":" => drop(self.scope.value(&rest.join(" "))),
+            "." | "source" => self.source(rest.first().copied().unwrap_or_default(), may_source),
+            "eval" => self.doubts.push(self.doubt("an `eval` may set anything")),
+            _ if words.iter().all(|word| assignment(&word.replacen("+=", "=", 1)).is_some()) => {
+                for word in &words {
+                    self.assign(word, command.is_conditional);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn assign(&mut self, written: &str, is_conditional: bool) {
+        let appends = written.split_once('=').and_then(|(name, value)| Some((name.strip_suffix('+')?, value)));
+        let Some((name, value)) = appends.or_else(|| assignment(written)) else { return };
+        let value = match appends {
+            _ if is_conditional => COMPUTED.to_owned(),
+            Some(_) => self.scope.value(&format!("${{{name}}}{value}")),
+            None => self.scope.value(value),
+        };
+        self.scope.assign(name, value);
+    }
+
+    fn source(&mut self, written: &str, may_source: bool) {
+        let path = self.scope.value(written);
+        if self.context.env_files.contains(&path) {
+            return;
+        }
+        let Some(text) = (self.context.file)(&path, ConfigKind::EnvFile).text.filter(|_| may_source) else {
+            self.doubts.push(self.doubt(format!("reads {path}, which may set anything")));
+            return;
+        };
+        for command in text::commands(&text) {
+            self.scope.place = Some(Place::new(&path, Some(command.line)));
+            self.command(&command, &text, false);
+        }
+    }
+
+    /// Expands a command that may start a container, perhaps behind a helper such as `exec` or `sdnotify-proxy SOCKET`.
+    fn run(&mut self, command: &ShellCommand, script: &StartScript<'_>) -> Option<RunCommand> {
+        let written = written_words(command, &script.text);
+        let written = &written[..written.iter().position(|word| is_redirection(word)).unwrap_or(written.len())];
+        if matches!(*written.first()?, "echo" | "printf" | "logger") {
+            return None;
+        }
+        let mut words = Vec::new();
+        for (word, span) in written.iter().zip(&command.spans) {
+            self.expand_into(&mut words, word, span.start, script);
+        }
+        let engine = words.iter().position(|word| is_engine(&word.argument.text))?;
+        let run = engine + words[engine..].iter().position(|word| word.argument.text == "run")?;
+        if words[engine..run].iter().any(|word| matches!(word.argument.text.as_str(), "compose" | "exec")) {
+            return None;
+        }
+        for (name, value) in words[..engine].iter().filter_map(|word| assignment(&word.argument.text)) {
+            let origin = Origin::Script(self.scope.place.clone());
+            self.scope.variables.insert(name.to_owned(), Variable { value: value.to_owned(), origin, exported: true });
+        }
+        let (mut inherited, mut assigned) = (Variables::new(), BTreeMap::new());
+        for (name, known) in self.scope.variables.iter().filter(|(_, known)| known.exported) {
+            match known.origin.clone() {
+                Origin::Unit(from) => drop(inherited.insert(name.clone(), (known.value.clone(), from))),
+                Origin::Script(place) => drop(assigned.insert(name.clone(), (known.value.clone(), place))),
+            }
+        }
+        Some(RunCommand {
+            words: words.split_off(engine),
+            place: self.scope.place.clone(),
+            end: command.spans[written.len() - 1].end,
+            ends_with_arguments: self.scope.arguments.is_some()
+                && matches!(only_variable(written.last()?), Some("@" | "*")),
+            inherited,
+            assigned,
+            maybe_unset: self.maybe_unset.clone(),
+            written: Vec::new(),
+            uses_own_path: false,
+            doubts: self.doubts.clone(),
+        })
+    }
+
+    fn expand_into(&mut self, words: &mut Vec<RunWord>, written: &str, start: usize, script: &StartScript<'_>) {
+        let own = |text: String, start| RunWord { argument: literal(text), of_unit: false, start };
+        let previous = words.last().map_or("", |word| word.argument.text.as_str());
+        let variable = only_variable(written);
+        if matches!(variable, Some("@" | "*")) && self.scope.arguments.is_some() {
+            let given = script.arguments.iter().cloned();
+            words.extend(given.map(|argument| RunWord { argument, of_unit: true, start: None }));
+        } else if is_whole_environment(written.trim_start_matches("--env-file=")) {
+            if previous == "--env-file" {
+                words.pop();
+            }
+            words.push(own(WHOLE_ENVIRONMENT.to_owned(), None));
+        } else if let Some(passed) = passed_variable(written, previous).filter(|name| self.is_of_unit(name)) {
+            words.push(own(passed.to_owned(), None));
+        } else {
+            // A variable of the unit can hold flags of etcd, as on the unit's own command line.
+            let variable = variable.filter(|name| !written.starts_with('"') && self.is_of_unit(name));
+            for (index, text) in self.scope.fields(written).into_iter().enumerate() {
+                let argument = Argument { text, variable: variable.map(str::to_owned) };
+                words.push(RunWord { argument, of_unit: variable.is_some(), start: (index == 0).then_some(start) });
+            }
+        }
+    }
+
+    fn is_of_unit(&self, name: &str) -> bool {
+        self.scope.variables.get(name).is_none_or(|known| matches!(known.origin, Origin::Unit(_)))
+    }
+}
+
+/// The name in `-e NAME=$NAME`, which passes the variable on like `-e NAME`.
+fn passed_variable<'w>(written: &'w str, previous: &str) -> Option<&'w str> {
+    let (name, value) = assignment(written.trim_start_matches('"'))?;
+    (matches!(previous, "-e" | "--env") && only_variable(value) == Some(name)).then_some(name)
+}
+
+/// Whether a word such as `<(env | grep ^ETCD_)` yields all of etcd's variables, and no further ones.
+fn is_whole_environment(written: &str) -> bool {
+    let Some(inner) = written.strip_prefix("<(").and_then(|rest| rest.strip_suffix(')')) else { return false };
+    let commands = text::commands(inner);
+    let words: Vec<Vec<&str>> = commands.iter().map(|one| one.words.iter().map(String::as_str).collect()).collect();
+    let keeps_settings = |words: &Vec<&str>| match words.as_slice() {
+        ["echo", rest @ ..] => rest.iter().all(|word| !word.contains("ETCD_")),
+        ["grep", pattern] | ["grep", "-E" | "-e", pattern] => {
+            matches!(pattern.trim_start_matches('^'), "ETCD" | "ETCD_")
+        }
+        _ => false,
+    };
+    words.split_first().is_some_and(|(first, rest)| {
+        matches!(first.as_slice(), ["env" | "printenv"]) && rest.iter().all(keeps_settings)
+    })
+}
