@@ -43,6 +43,12 @@ Examples:
   etcdops alarms disarm
   etcdops alarms disarm nospace";
 
+pub(super) const SETTINGS: &str = "\
+Examples:
+  etcdops settings
+  etcdops settings set quota-backend-bytes=8GiB auto-compaction-retention=1h
+  etcdops settings unset snapshot-count --plan";
+
 pub(super) const ADD_MEMBER: &str = "\
 Examples:
   etcdops add-member etcd-4

@@ -18,7 +18,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Inspect", &["health", "members", "logs", "debug-log", "alarms", "top"]),
     ("Membership", &["replace-member", "add-member", "remove-member", "promote-member", "update-member", "converge"]),
     ("Backup and recovery", &["backup", "backups", "recover", "history", "restore-keys", "rehearse"]),
-    (MAINTENANCE, &["upgrade", "downgrade", "certs", "clean"]),
+    (MAINTENANCE, &["settings", "upgrade", "downgrade", "certs", "clean"]),
     ("Runbooks", &["run", "plan", "apply", "resume", "runs", "runbooks"]),
     ("Setup", &["init", "config", "create-cluster", "playground", "completions", "help"]),
 ];

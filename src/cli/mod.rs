@@ -91,6 +91,12 @@ enum ProgramCommand {
     /// List and disarm alarms
     #[command(after_help = examples::ALARMS)]
     Alarms(commands::alarms::AlarmsArgs),
+    /// Show or change etcd's settings on all members
+    ///
+    /// Changes restart one member at a time, the leader last. If a member does not come back, its previous
+    /// configuration is restored and the run stops.
+    #[command(after_help = examples::SETTINGS)]
+    Settings(commands::settings::SettingsArgs),
     /// List and renew certificates, or replace the CA
     #[command(after_help = examples::CERTS)]
     Certs(commands::certs::CertsArgs),
@@ -189,6 +195,7 @@ async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, F
         ProgramCommand::PromoteMember(args) => commands::membership::promote(context, args).await,
         ProgramCommand::UpdateMember(args) => commands::membership::update(context, args).await,
         ProgramCommand::Alarms(args) => commands::alarms::run(context, args).await,
+        ProgramCommand::Settings(args) => commands::settings::run(context, args).await,
         ProgramCommand::Certs(args) => commands::certs::run(context, args).await,
         ProgramCommand::Converge(args) => commands::converge::run(context, args).await,
         ProgramCommand::CreateCluster(args) => commands::create_cluster::run(context, args).await,

@@ -27,5 +27,6 @@ pub mod resume;
 pub mod run;
 pub mod runbooks;
 pub mod runs;
+pub mod settings;
 pub mod top;
 pub mod upgrade;

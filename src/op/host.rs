@@ -48,6 +48,7 @@ pub mod read_journal;
 pub mod read_marker;
 pub mod read_part;
 pub mod reboot;
+pub mod reconfigure;
 pub mod reload;
 pub mod remove_copies;
 pub mod rename;
@@ -287,6 +288,7 @@ operations! {
         put_file::PutFile,
         raise_revision::RaiseRevision,
         reboot::Reboot,
+        reconfigure::Reconfigure,
         reload::Reload,
         remove_copies::RemoveCopies,
         rename::Rename,

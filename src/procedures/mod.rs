@@ -6,4 +6,5 @@ pub mod health;
 pub mod maintenance;
 pub mod membership;
 pub mod recovery;
+pub mod settings;
 pub mod upgrade;

@@ -33,6 +33,8 @@ const CHANGES: &[&str] = &[
     "restore-keys",
     "run",
     "update-member",
+    "settings set",
+    "settings unset",
     "upgrade",
 ];
 

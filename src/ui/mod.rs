@@ -33,6 +33,7 @@ pub mod runs_view;
 #[cfg(test)]
 mod sample;
 pub mod screen;
+pub mod settings_view;
 pub mod step_output;
 mod step_words;
 pub mod table;

@@ -46,6 +46,7 @@ pub fn render(plan: &Plan, view: &View<'_>) -> String {
         head(plan, view),
         observed(plan, view),
         requires(plan, view),
+        short::diff(plan, view),
         steps::render(plan, view),
         notes(plan, view),
         next_steps(plan, view),

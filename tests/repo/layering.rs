@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 31] = [
+const LAYERS: [&str; 32] = [
     "base",
     "cluster",
     "findings",
@@ -23,6 +23,7 @@ const LAYERS: [&str; 31] = [
     "procedures/membership",
     "procedures/certs",
     "procedures/maintenance",
+    "procedures/settings",
     "procedures/upgrade",
     "procedures/recovery",
     "procedures/health",

@@ -19,6 +19,7 @@ mod records;
 mod recovery;
 mod refusals;
 mod revert;
+mod settings;
 mod takeover;
 mod upgrade;
 mod waits;

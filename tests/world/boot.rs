@@ -121,6 +121,9 @@ impl State {
         if get("name").is_empty() {
             return fail(1, "the member has no name");
         }
+        if get("auth-token") == "broken" {
+            return fail(1, "auth: invalid auth options");
+        }
         let path = get("data-dir").to_owned();
         if self.hosts[host].disk_free == 0 {
             return fail(1, &format!("cannot write to {path}: no space left on device"));
@@ -140,7 +143,9 @@ impl State {
         let existing = self.hosts[host].files.get(&path).and_then(|entry| entry.copy);
         if let Some(copy) = existing {
             let forced = (get("force-new-cluster") == "true").then(|| get("snapshot-count") == "1");
-            return self.load(host, copy, forced);
+            // A setting with which etcd runs, but never serves.
+            let hangs = get("auth-token") == "hangs";
+            return self.load(host, copy, forced).map(|(copy, stuck)| (copy, stuck || hangs));
         }
         let listed = if get("discovery-srv").is_empty() {
             initial_cluster(get("initial-cluster"))

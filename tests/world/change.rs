@@ -38,6 +38,7 @@ impl State {
             // `change_control_plane` has done these.
             HostOp::StopControlPlane(_) | HostOp::StartControlPlane(_) => {}
             HostOp::Upgrade(upgrade) => self.upgrade(host, upgrade)?,
+            HostOp::Reconfigure(change) => self.reconfigure(host, change)?,
             HostOp::Reload(_) => self.hosts[host].unit.stale = false,
             HostOp::DropOverride(op::DropOverride { name }) => {
                 self.drop_override(host, name);

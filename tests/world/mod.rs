@@ -34,6 +34,7 @@ mod pod;
 mod promises;
 mod raft;
 mod raise;
+mod reconfigure;
 mod restore;
 mod service;
 mod shared;

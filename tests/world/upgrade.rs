@@ -69,7 +69,7 @@ fn rejects(version: Version, flag: &str) -> bool {
 impl State {
     pub(super) fn check_flags(&self, host: usize, check: &CheckFlags) -> RunOutput {
         let version = match &check.binary {
-            EtcdBinary::Installed => Some(self.hosts[host].version),
+            EtcdBinary::Installed | EtcdBinary::InUse => Some(self.hosts[host].version),
             EtcdBinary::Sent(path) if self.hosts[host].files.contains_key(path) => {
                 path.rsplit('-').next().and_then(|version| version.parse().ok())
             }

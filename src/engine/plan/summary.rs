@@ -13,6 +13,9 @@ pub struct Summary {
     pub phases: Vec<Phase>,
     /// Shown before the question.
     pub warnings: Vec<String>,
+    /// The lines of `plan.diff`. Omitted if empty, so that plans without it keep their hash.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub diff: Vec<String>,
     /// Replaces the downtime that is derived from the quorum model.
     pub downtime: Option<String>,
     /// The writes that clients lose.

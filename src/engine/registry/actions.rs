@@ -17,6 +17,7 @@ use crate::procedures::recovery::steps::{
     self, cluster_report, etcd_delete_data, etcd_force_new_cluster, etcd_prove, etcd_restore, etcd_restore_for,
     etcd_send_data, etcd_survey,
 };
+use crate::procedures::settings::steps::{settings_apply, settings_compare};
 use crate::procedures::upgrade::steps::{
     cluster_downgrade, etcd_raft_snapshot, etcd_send_programs, etcd_upgrade, etcd_upgrade_path,
 };
@@ -61,6 +62,8 @@ pub static ACTIONS: &[ActionKind] = &[
     etcd_compact::KIND,
     etcd_defragment::KIND,
     etcd_configure::KIND,
+    settings_compare::KIND,
+    settings_apply::KIND,
     certificates_inspect::KIND,
     certificates_make::KIND,
     certificates_renew::KIND,
@@ -107,6 +110,7 @@ pub static ACTIONS: &[ActionKind] = &[
     messages::CONFIRM,
     messages::NOTE,
     declarations::WARN,
+    declarations::DIFF,
     declarations::IMPACT,
     declarations::RESULT,
     declarations::NEXT_STEP,

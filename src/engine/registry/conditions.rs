@@ -9,6 +9,7 @@ use crate::procedures::membership::checks::{
 use crate::procedures::recovery::checks::{
     content, dead, disk, fenced, newest, old_copies, old_data, quota, restorable, startable, strangers, v2_data,
 };
+use crate::procedures::settings::checks::settings_valid;
 use crate::procedures::upgrade::checks::{cluster_version, member_store};
 use crate::step::checks::{
     clock, cluster, command, configurable, http, majority, member, next_start, quorum, reached, service,
@@ -40,6 +41,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
     strangers::KIND,
     bootstrap::KIND,
     next_start::KIND,
+    settings_valid::KIND,
     startable::KIND,
     old_copies::KIND,
     content::KIND,

@@ -2,6 +2,7 @@
 //! settings in place).
 
 pub mod called;
+pub mod catalog;
 pub mod container;
 pub mod file_keys;
 pub mod flag_check;
@@ -16,6 +17,7 @@ mod shell;
 pub mod tls;
 pub mod understood;
 pub mod unit_paths;
+pub mod value;
 pub mod writer;
 
 use std::collections::BTreeMap;

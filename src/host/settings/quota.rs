@@ -13,6 +13,16 @@ pub fn in_force(set: Option<&str>) -> u64 {
     }
 }
 
+/// The argument of `settings set` that doubles a quota, rounded up to whole units.
+pub fn doubled(quota: u64) -> String {
+    let mebibytes = quota.saturating_mul(2).div_ceil(1 << 20);
+    if mebibytes < 1024 {
+        format!("{SETTING}={mebibytes}MiB")
+    } else {
+        format!("{SETTING}={}GiB", mebibytes.div_ceil(1024))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::in_force;

@@ -11,6 +11,8 @@ use crate::host::settings::flag_check::RequiredFlags;
 
 /// The shell functions that this machine runs too.
 const PORTABLE: &str = include_str!("check_flags_probe.sh");
+/// Static pods need `run_confined` too.
+const CONTAINER: &str = include_str!("../../host/service/container.sh");
 pub const FUNCTIONS: &str =
     concat!(include_str!("script/runnable.sh"), include_str!("check_flags_probe.sh"), include_str!("check_flags.sh"));
 
@@ -25,6 +27,8 @@ pub struct CheckFlags {
 pub enum EtcdBinary {
     /// The binary that the unit starts. It runs as the unit's user. There is no report if etcd runs in a container or a pod.
     Installed,
+    /// The binary in the running container or pod, or else the installed one.
+    InUse,
     /// The path of an uploaded binary. It runs as user 65534.
     Sent(String),
 }
@@ -53,6 +57,11 @@ impl Op for CheckFlags {
                     [manager(host).script(), FILE, inspect_service::FUNCTIONS, upgrade::FUNCTIONS, FUNCTIONS];
                 Script::new(&functions, "op_check_installed")
             }
+            EtcdBinary::InUse => {
+                let service = manager(host).script();
+                let functions = [CONTAINER, service, FILE, inspect_service::FUNCTIONS, upgrade::FUNCTIONS, FUNCTIONS];
+                Script::new(&functions, "op_check_in_use")
+            }
             EtcdBinary::Sent(path) => Script::new(&[FUNCTIONS], "op_check_sent").with("path", path),
         };
         Ok(script.with("flags", self.flags.join("\n")))
@@ -60,7 +69,7 @@ impl Op for CheckFlags {
 
     fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         let binary = match &self.binary {
-            EtcdBinary::Installed => "etcd",
+            EtcdBinary::Installed | EtcdBinary::InUse => "etcd",
             EtcdBinary::Sent(path) => path,
         };
         self.flags.is_empty().then(|| vec![join([binary, "--version"])])

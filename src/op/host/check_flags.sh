@@ -24,3 +24,11 @@ op_check_installed() {
     put report "the service does not start an etcd binary of the host"
   fi
 }
+op_check_in_use() {
+  find_binary
+  if [ "${pid:-0}" != 0 ] && [ "$(readlink "/proc/$pid/ns/pid")" != "$(readlink /proc/self/ns/pid)" ]; then
+    probe_flags "$flags" run_confined "$pid" "$(readlink "/proc/$pid/exe")" | pute report
+  else
+    op_check_installed
+  fi
+}

@@ -44,7 +44,7 @@ impl SettingsEdit {
     }
 
     /// The line that `write_settings` reads. The colon keeps an empty content from shifting the fields.
-    fn line(&self) -> String {
+    pub(super) fn line(&self) -> String {
         let was = match &self.was {
             FileState::Nothing => "-",
             FileState::File(sha256) => sha256,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::next_start::UnitOnHost;
 use super::problems::and_list;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
@@ -57,12 +58,23 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
         let problem = warning(
             Code::SettingsDiffer,
             format!("The setting {key} differs between members: {}.", values.join(", ")),
-            format!("Set the same {key} on all members, and restart those that change."),
+            hint(key, &hosts_by_value),
         );
         let hosts = members.iter().map(|(host, ..)| (*host).to_owned()).collect();
         (values.len() > 1).then(|| CheckResult::failed(hosts, problem))
     };
     COMPARED.into_iter().filter_map(differs).collect()
+}
+
+/// Suggests the value that most members have.
+fn hint(key: &str, hosts_by_value: &BTreeMap<String, Vec<&str>>) -> Hint {
+    // The options of a token are not compared, so its value is incomplete.
+    match hosts_by_value.iter().max_by_key(|(_, hosts)| hosts.len()).filter(|_| key != "auth-token") {
+        Some((value, _)) => {
+            Hint::when(format!("To use {value} on all members"), etcdops("settings set").arg(format!("{key}={value}")))
+        }
+        None => Hint::when("To compare the values", etcdops("settings").arg(key)),
+    }
 }
 
 /// The value in force, written so that equal values compare as equal.

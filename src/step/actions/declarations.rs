@@ -1,5 +1,5 @@
-//! The actions `plan.warn`, `plan.impact`, `plan.result` and `plan.next_step`. They add text to the summary of a plan and never
-//! become steps.
+//! The actions `plan.warn`, `plan.diff`, `plan.impact`, `plan.result` and `plan.next_step`. They add text to the
+//! summary of a plan and never become steps.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -35,6 +35,16 @@ impl Texts {
         }
     }
 }
+
+/// Shows a diff in the plan, before the confirmation prompt.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Diff {
+    /// The lines. Removed ones start with `-`, added ones with `+`, and all others are headings.
+    pub lines: Vec<String>,
+}
+
+pub const DIFF: ActionKind = ActionKind::of::<Diff>("plan.diff");
 
 /// Fills in the Downtime and Data loss rows of the plan.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -73,10 +83,11 @@ pub struct FollowUp {
 
 pub const NEXT_STEP: ActionKind = ActionKind::of::<FollowUp>("plan.next_step");
 
-/// One of the four actions, with its parameters.
+/// One of these actions, with its parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Declaration {
     Warn(Warn),
+    Diff(Diff),
     Impact(Impact),
     Result(Outcome),
     NextStep(FollowUp),
@@ -84,7 +95,7 @@ pub enum Declaration {
 
 /// Whether the action with this name only adds to the summary.
 pub fn is_declaration(name: &str) -> bool {
-    [WARN.name, IMPACT.name, RESULT.name, NEXT_STEP.name].contains(&name)
+    [WARN.name, DIFF.name, IMPACT.name, RESULT.name, NEXT_STEP.name].contains(&name)
 }
 
 impl Declaration {
@@ -96,6 +107,7 @@ impl Declaration {
         let with = &nulls_as_empty(&named.with);
         let read = match named.name.as_str() {
             name if name == WARN.name => build(with).map(Self::Warn),
+            name if name == DIFF.name => build(with).map(Self::Diff),
             name if name == IMPACT.name => build(with).map(Self::Impact),
             name if name == RESULT.name => build(with).map(Self::Result),
             name if name == NEXT_STEP.name => build(with).map(Self::NextStep),
@@ -132,4 +144,4 @@ macro_rules! declares {
     )*};
 }
 
-declares!(Warn, Impact, Outcome, FollowUp);
+declares!(Warn, Diff, Impact, Outcome, FollowUp);

@@ -64,8 +64,14 @@ impl Scripts<'_> {
             None => Feed::Lifeline,
         };
         let mut text = self.body(op, None, values)?;
-        if let (HostOp::WriteFile(_) | HostOp::Upgrade(_) | HostOp::Restore(_) | HostOp::AppendWal(_), Some(content)) =
-            (op, op.input()?)
+        if let (
+            HostOp::WriteFile(_)
+            | HostOp::Upgrade(_)
+            | HostOp::Reconfigure(_)
+            | HostOp::Restore(_)
+            | HostOp::AppendWal(_),
+            Some(content),
+        ) = (op, op.input()?)
         {
             let place = "scratch=$(new_scratch) || fail disk-full 'no temporary folder'\nat_end 'rm -rf -- \"$scratch\"'\ninput=$scratch/input\n";
             text = text.replacen(INPUT, &format!("{place}{}", take(&content)), 1);

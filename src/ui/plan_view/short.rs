@@ -19,6 +19,7 @@ pub fn render(plan: &Plan, view: &View<'_>, asked: bool) -> String {
     remarks.extend(checks(plan, view));
     let parts = [
         heading(&title(plan), view),
+        diff(plan, view),
         outline.render(view),
         impact::render(plan, &open, view, &|index| outline.number_of(index)),
         remarks.join("\n"),
@@ -32,6 +33,19 @@ fn title(plan: &Plan) -> String {
     // In a title, "etcd" usually means the software.
     let is_named = name != "etcd" && plan.title.split_whitespace().any(|word| word == name);
     if is_named { plan.title.clone() } else { format!("{} (cluster {name})", plan.title) }
+}
+
+/// The lines of `plan.diff`.
+pub(super) fn diff(plan: &Plan, view: &View<'_>) -> String {
+    let line = |line: &String| {
+        let line = text::one_line(line);
+        match (line.strip_prefix('-'), line.strip_prefix('+')) {
+            (Some(old), _) => text::wrap(&format!("  {} ", view.paint.red("-")), old.trim_start(), view.columns),
+            (_, Some(new)) => text::wrap(&format!("  {} ", view.paint.green("+")), new.trim_start(), view.columns),
+            _ => text::wrap("  ", &line, view.columns),
+        }
+    };
+    plan.summary.diff.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// The checks were made before the first step, so they say nothing about a resumed run.

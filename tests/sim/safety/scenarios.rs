@@ -7,6 +7,7 @@ mod leases;
 mod membership;
 mod pods;
 mod recovery;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -147,6 +148,7 @@ fn ways(name: &str) -> Vec<Way> {
         .or_else(|| certificates::ways(name))
         .or_else(|| membership::ways(name))
         .or_else(|| recovery::ways(name))
+        .or_else(|| settings::ways(name))
         .unwrap_or_else(|| panic!("nobody has said how to try the runbook {name}"));
     found.extend(leases::ways(name));
     found.extend(pods::ways(name));

@@ -63,6 +63,7 @@ impl<'a> Builder<'a> {
                     self.summary.warnings.extend(text);
                 }
             }
+            Declaration::Diff(diff) => self.summary.diff.extend(diff.lines),
             Declaration::Impact(impact) => {
                 let (downtime, data_loss) = (self.tidy(&impact.downtime), self.tidy(&impact.data_loss));
                 append(&mut self.summary.downtime, downtime);

@@ -124,9 +124,8 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
 }
 
 fn more_quota(room: &QuotaUse<'_>) -> Hint {
-    Hint::text("If that frees too little, delete keys or raise the quota.")
-        .line(format!("To raise it, set ETCD_QUOTA_BACKEND_BYTES (now {}) on every host.", room.quota))
-        .line(Hint::when("Then restart the members one at a time", etcdops("restart")))
+    let raise = etcdops("settings set").arg(quota::doubled(room.quota.max(room.size)));
+    Hint::text("If that frees too little, delete keys or raise the quota.").line(Hint::when("To raise it", raise))
 }
 
 /// Members whose database is nearly full, in one line with the fullest one's numbers.

@@ -26,8 +26,13 @@ pub struct BelowQuota {
 pub const KIND: ConditionKind = ConditionKind::of::<BelowQuota>("below_quota");
 
 /// What else makes room, or makes a smaller database enough.
-const FEWER_KEYS: &str = "delete keys (etcdops top shows what fills the database) or raise quota-backend-bytes on every host and restart them \
-                          one at a time; then: etcdops defrag --compact";
+fn fewer_keys(size: u64) -> String {
+    format!(
+        "delete keys (etcdops top shows what fills the database), then run: etcdops defrag --compact\n\
+         or raise quota-backend-bytes: etcdops settings set {}",
+        quota::doubled(size)
+    )
+}
 
 /// The quota that each host of the inventory sets, if its unit can be read.
 pub(super) struct Quotas<'a>(BTreeMap<&'a str, u64>);
@@ -85,9 +90,9 @@ impl Condition for BelowQuota {
                     ),
                     // Another member may not have been among those that were defragmented.
                     if self.defragmented && member.db_size_in_use.is_none_or(|in_use| in_use >= quota) {
-                        FEWER_KEYS
+                        fewer_keys(taken)
                     } else {
-                        "etcdops defrag --compact, which also disarms it"
+                        "etcdops defrag --compact, which also disarms it".to_owned()
                     },
                 );
             }

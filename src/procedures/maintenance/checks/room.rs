@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::below_quota::Quotas;
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
-use crate::host::settings::quota::DEFAULT;
+use crate::host::settings::quota::{DEFAULT, doubled};
 use crate::op::Observations;
 use crate::step::Site;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -58,7 +58,10 @@ impl Condition for Room {
                         bytes(after),
                         bytes(quota)
                     ),
-                    "write fewer keys, free space with etcdops defrag --compact, or raise quota-backend-bytes",
+                    format!(
+                        "write fewer keys, or free space: etcdops defrag --compact\nor raise quota-backend-bytes: etcdops settings set {}",
+                        doubled(after)
+                    ),
                 );
             }
             least = Some(least.map_or(quota - after, |least| least.min(quota - after)));

@@ -1,0 +1,168 @@
+//! `etcdops settings`: the effective settings of all members. `set` and `unset` run the runbook `change-settings`.
+
+use futures_util::future::join_all;
+use serde_json::json;
+
+use super::logs::select_hosts;
+use crate::base::duration::Span;
+use crate::base::nearest::nearest;
+use crate::cluster::observed::Observed;
+use crate::host::service::ServiceSeen;
+use crate::observe::{Depth, observe};
+use crate::op::{self, CallError};
+use crate::procedures::settings::change::{Change, flag_name};
+use crate::procedures::settings::effective::{self, Effective, Inspected};
+use crate::session::act::{act, given};
+use crate::session::act_options::ActOptions;
+use crate::session::{Context, Exit, Failure};
+use crate::transport::ask_host;
+use crate::ui::health_view::not_checked_lines;
+use crate::ui::settings_view;
+
+/// The settings that are shown even if they have their defaults.
+const ALWAYS_SHOWN: [&str; 7] = [
+    "auto-compaction-mode",
+    "auto-compaction-retention",
+    "election-timeout",
+    "heartbeat-interval",
+    "max-request-bytes",
+    "quota-backend-bytes",
+    "snapshot-count",
+];
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct SettingsArgs {
+    #[command(subcommand)]
+    pub command: Option<SettingsCommand>,
+    /// Show only these settings
+    #[arg(value_name = "NAME")]
+    pub names: Vec<String>,
+    /// Also show names, URLs, paths and all defaults
+    #[arg(long)]
+    pub all: bool,
+}
+
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum SettingsCommand {
+    /// Change settings on all members with a rolling restart
+    Set {
+        /// Settings by their flag names, such as quota-backend-bytes=8GiB
+        #[arg(value_name = "NAME=VALUE", required = true)]
+        settings: Vec<String>,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Reset settings to their defaults with a rolling restart
+    Unset {
+        /// Settings by their flag names
+        #[arg(value_name = "NAME", required = true)]
+        names: Vec<String>,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct ChangeOptions {
+    /// Roll back a member that is not healthy DURATION after its restart
+    #[arg(long, value_name = "DURATION", default_value = "5m")]
+    pub start_timeout: Span,
+    #[command(flatten)]
+    pub act: ActOptions,
+}
+
+pub async fn run(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure> {
+    match &args.command {
+        None => show(context, args).await,
+        Some(SettingsCommand::Set { settings, options }) => change(context, settings, &[], options).await,
+        Some(SettingsCommand::Unset { names, options }) => change(context, &[], names, options).await,
+    }
+}
+
+async fn change(context: &Context, set: &[String], unset: &[String], options: &ChangeOptions) -> Result<Exit, Failure> {
+    if let Err(rejection) = Change::parse(set, unset) {
+        let exit = if rejection.is_usage { Exit::Usage } else { Exit::Refused };
+        let what = format!("cannot change the settings: {}", rejection.why);
+        return Err(Failure::new(exit, what).maybe_hint(rejection.hint));
+    }
+    let parameters = [("set", json!(set)), ("unset", json!(unset)), ("start_timeout", json!(options.start_timeout))];
+    act(context, &options.act, "change-settings", given(parameters)).await
+}
+
+async fn show(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure> {
+    let (settings, transport, timeout) = context.connected_to_look().await?;
+    let hosts = select_hosts(&settings, &[])?;
+    let ui = &context.ui;
+    ui.status(Some("Reading settings"));
+    let inspections = hosts
+        .iter()
+        .map(async |host| (host.name.as_str(), ask_host(&host.name, op::InspectService, &transport, timeout).await));
+    let (observed, services) =
+        tokio::join!(observe(&settings.cluster, &transport, timeout, Depth::Brief), join_all(inspections));
+    ui.status(None);
+    let (members, not_checked) = sort_out(&observed, &services);
+    if members.is_empty() {
+        let causes = not_checked.iter().map(|(host, reason)| format!("{host}: {reason}")).collect();
+        let failure = Failure::new(Exit::Unknown, "cannot read the settings of any member");
+        return Err(Failure { causes, ..failure }.hint("etcdops config check"));
+    }
+    let shown = select(effective::of(&members), &args.names, args.all || ui.is_json())?;
+    if ui.is_json() {
+        ui.json(&settings_view::json(&settings.cluster.name, &shown, &not_checked));
+        return Ok(Exit::Done);
+    }
+    ui.data(&settings_view::table(&shown).render(ui.paint(), ui.screen.data_columns));
+    let gaps: Vec<String> = not_checked.iter().map(|(host, reason)| format!("settings of {host} ({reason})")).collect();
+    if let Some(lines) = not_checked_lines(ui, &gaps) {
+        ui.data(&format!("\n{lines}"));
+    }
+    if args.names.is_empty() && !args.all {
+        ui.say("\nFor names, URLs, paths and all defaults, add --all.");
+    }
+    for warning in settings_view::warnings(&shown) {
+        ui.warn(&warning);
+    }
+    if shown.iter().any(|setting| setting.differs) {
+        ui.hint("to give all members the same value: etcdops settings set NAME=VALUE");
+    }
+    Ok(Exit::Done)
+}
+
+/// The members whose settings were read, and the reasons for everything that is missing. Spare hosts are left out.
+fn sort_out<'a>(
+    observed: &Observed,
+    services: &'a [(&'a str, Result<ServiceSeen, CallError>)],
+) -> (Vec<Inspected<'a>>, Vec<(String, String)>) {
+    let (mut members, mut not_checked) = (Vec::new(), Vec::new());
+    for (host, service) in services {
+        let row = observed.on_host(host).filter(|row| row.member.is_some());
+        if row.is_none() && observed.member_list_known {
+            continue;
+        }
+        let gap = match service {
+            Err(error) => Some(error.message.clone()),
+            Ok(service) if !service.exists => service.lacks_unit(),
+            Ok(service) => {
+                members.push(Inspected { host, service, version: row.and_then(|row| row.version).or(service.version) });
+                service.process_unread.clone().or_else(|| service.config.doubt_about_start().map(ToString::to_string))
+            }
+        };
+        not_checked.extend(gap.map(|reason| ((*host).to_owned(), reason)));
+    }
+    let strangers = observed.members.iter().filter(|row| row.host.is_none()).filter_map(|row| row.member.as_ref());
+    not_checked.extend(strangers.map(|member| (member.name.clone(), "not in the inventory".to_owned())));
+    (members, not_checked)
+}
+
+fn select(mut settings: Vec<Effective>, names: &[String], all: bool) -> Result<Vec<Effective>, Failure> {
+    let names: Vec<String> = names.iter().map(|name| flag_name(name)).collect();
+    if let Some(missing) = names.iter().find(|name| settings.iter().all(|setting| setting.name != **name)) {
+        let known = settings.iter().map(|setting| setting.name.as_str()).chain(["set", "unset"]);
+        let hint = nearest(missing, known).map(|near| format!("did you mean `{near}`?"));
+        let hint = hint.unwrap_or_else(|| "etcdops settings --all".to_owned());
+        return Err(Failure::usage(format!("no member has a setting `{missing}`")).hint(hint));
+    }
+    let is_notable = |one: &Effective| ALWAYS_SHOWN.contains(&one.name.as_str()) || one.is_set() && !one.per_member;
+    settings.retain(|one| if names.is_empty() { all || is_notable(one) } else { names.contains(&one.name) });
+    Ok(settings)
+}

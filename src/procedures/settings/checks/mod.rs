@@ -1,0 +1,3 @@
+//! The conditions of a change of settings.
+
+pub mod settings_valid;

@@ -1,0 +1,120 @@
+//! The settings in effect on each member, with their sources. Values that may be secret do not leave this module.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::{Setting, SettingFrom, catalog, quota};
+
+/// Replaces a value that may be secret.
+pub const HIDDEN: &str = "(hidden)";
+
+/// A member whose host was inspected.
+#[derive(Clone, Copy, Debug)]
+pub struct Inspected<'a> {
+    pub host: &'a str,
+    pub service: &'a ServiceSeen,
+    pub version: Option<Version>,
+}
+
+/// One setting on all members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Effective {
+    pub name: String,
+    /// A name, URL, path or bootstrap setting, which each member may set differently.
+    pub per_member: bool,
+    /// The members should have the same value, but do not.
+    pub differs: bool,
+    pub members: Vec<OnMember>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct OnMember {
+    pub host: String,
+    /// In the form of a flag. `None`: not set, and the default is unknown.
+    pub value: Option<String>,
+    pub source: Source,
+    pub file: Option<String>,
+    pub line: Option<usize>,
+    /// The value at the next start, if the files have changed since etcd started. Empty: it is no longer set.
+    pub pending: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Source {
+    Flag,
+    Environment,
+    ConfigFile,
+    /// Only the running process has this value.
+    Process,
+    Default,
+}
+
+impl Effective {
+    /// Whether any member sets it, now or at its next start.
+    pub fn is_set(&self) -> bool {
+        self.members.iter().any(|member| member.source != Source::Default || member.pending.is_some())
+    }
+}
+
+/// Every setting that a member sets or has a known default for, sorted by name.
+pub fn of(members: &[Inspected<'_>]) -> Vec<Effective> {
+    let mut names: BTreeSet<String> = BTreeSet::new();
+    for Inspected { service, version, .. } in members {
+        let keys = service.settings.keys().chain(service.at_next_start.keys());
+        names.extend(keys.filter_map(|key| service.config.flag_for(key)));
+        let known = catalog::ALL.iter().filter(|known| version.is_some_and(|version| known.is_in(version)));
+        names.extend(known.map(|known| known.name.to_owned()));
+    }
+    names.into_iter().map(|name| setting(name, members)).collect()
+}
+
+fn setting(name: String, members: &[Inspected<'_>]) -> Effective {
+    let mut members: Vec<OnMember> = members.iter().map(|member| on_member(&name, member)).collect();
+    let per_member = catalog::structural(&name).is_some();
+    let values: BTreeSet<&Option<String>> = members.iter().map(|member| &member.value).collect();
+    // Defaults change between versions, and a metrics listener usually has the address of its host.
+    let is_set = members.iter().any(|member| member.source != Source::Default);
+    let differs = is_set && !per_member && name != "listen-metrics-urls" && values.len() > 1;
+    for member in &mut members {
+        for value in member.value.iter_mut().chain(&mut member.pending) {
+            if !value.is_empty() && !catalog::is_public(&name, value) {
+                HIDDEN.clone_into(value);
+            }
+        }
+    }
+    Effective { name, per_member, differs, members }
+}
+
+fn on_member(name: &str, member: &Inspected<'_>) -> OnMember {
+    let (service, kind) = (member.service, catalog::kind_of(name));
+    let key = service.config.key_for(name);
+    let set = given(&service.settings, &key);
+    let known = catalog::find(name).zip(member.version).filter(|(known, version)| known.is_in(*version));
+    let default = known.map(|(known, version)| known.default_in(version).to_owned());
+    let value = set.map(|setting| kind.normalize(setting)).filter(|value| name != quota::SETTING || value != "0");
+    let source = match set.map(|setting| &setting.from) {
+        Some(SettingFrom::Flag | SettingFrom::ArgsVariable { .. }) => Source::Flag,
+        Some(SettingFrom::UnitEnvironment | SettingFrom::EnvFile(_)) => Source::Environment,
+        Some(SettingFrom::ConfigFile(_)) => Source::ConfigFile,
+        Some(SettingFrom::Process) => Source::Process,
+        None => Source::Default,
+    };
+    let place = service.config.place_of(&key).filter(|_| !matches!(source, Source::Process | Source::Default));
+    let next = || given(&service.config.settings, &key).map(|setting| kind.normalize(setting)).unwrap_or_default();
+    OnMember {
+        host: member.host.to_owned(),
+        value: value.or(default),
+        source,
+        line: place.as_ref().and_then(|place| place.line),
+        file: place.map(|place| place.path),
+        pending: service.at_next_start.contains_key(&key).then(next),
+    }
+}
+
+fn given<'s>(settings: &'s BTreeMap<String, Setting>, key: &str) -> Option<&'s Setting> {
+    settings.get(key).filter(|setting| !setting.value.is_empty())
+}

@@ -1,0 +1,122 @@
+//! The effect of a change on one member: the files to edit, and whether etcd must restart.
+
+use super::change::{Change, Rejection};
+use crate::base::quote::quote;
+use crate::cluster::host::ServiceKind;
+use crate::cluster::observed::MemberSeen;
+use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::writer::{self, Edit, WantedSettings};
+use crate::host::settings::{ConfigSeen, catalog, quota};
+use crate::op::{self, CallError, Observations};
+use crate::step::Site;
+
+pub(super) const RETENTION: &str = "auto-compaction-retention";
+pub(super) const MODE: &str = "auto-compaction-mode";
+
+/// A member with its configuration and the requested change.
+pub(super) struct MemberChange<'a> {
+    pub host: &'a str,
+    unit: &'a str,
+    pub change: &'a Change,
+    pub service: &'a ServiceSeen,
+    pub config: &'a ConfigSeen,
+    /// `None`: the cluster did not respond, or the host has no member.
+    pub status: Option<&'a MemberSeen>,
+}
+
+impl<'a> MemberChange<'a> {
+    pub fn of(
+        site: &Site<'a>,
+        host: &'a str,
+        change: &'a Change,
+        seen: &'a Observations,
+    ) -> Result<Self, &'a CallError> {
+        let (service, config) = (seen.service(host), seen.ask(host, op::ReadConfig));
+        let status = seen.cluster().ok().and_then(|observed| observed.on_host(host));
+        let unit = site.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
+        Ok(Self { host, unit, change, service: service?, config: config?, status })
+    }
+
+    /// The version that the next start uses.
+    pub fn version(&self) -> Option<Version> {
+        self.service.version.or_else(|| self.status?.version)
+    }
+
+    /// The value in the host's files, as the value of a flag.
+    pub fn configured(&self, name: &str) -> Option<String> {
+        let setting = self.config.setting_for(name).filter(|setting| !setting.value.is_empty())?;
+        Some(catalog::kind_of(name).normalize(setting))
+    }
+
+    /// The value after the change. `None`: the default applies.
+    pub fn next(&self, name: &str) -> Option<String> {
+        self.change.0.get(name).map_or_else(|| self.configured(name), Clone::clone)
+    }
+
+    /// The settings in the form that the host's files need.
+    pub fn wanted(&self) -> WantedSettings {
+        let written = |(name, value): (&str, &str)| {
+            // Without a mode in the configuration file, etcd ignores a retention that has no unit.
+            let lacks_unit = name == RETENTION && self.next(MODE).is_none() && value.parse::<u64>().is_ok();
+            let value = match (self.config.uses_config_file(), lacks_unit) {
+                (false, _) => value.to_owned(),
+                (true, true) => format!("{value}h"),
+                (true, false) => catalog::kind_of(name).in_file(value),
+            };
+            (name.to_owned(), value)
+        };
+        let removed = self.change.0.iter().filter(|(_, value)| value.is_none());
+        WantedSettings {
+            set: self.change.values().map(written).collect(),
+            without: removed.map(|(name, _)| self.config.key_for(name)).collect(),
+            ..WantedSettings::default()
+        }
+    }
+
+    /// The edits of the host's files. There are none if the files have the settings already.
+    pub fn edits(&self) -> Result<Vec<Edit>, Rejection> {
+        let host = self.host;
+        if self.service.kind == ServiceKind::K3s {
+            return Err(Rejection::new(
+                "k3s and rke2 overwrite the configuration of etcd at each start",
+                "add the settings to `etcd-arg` in their config.yaml, then restart one server at a time",
+            ));
+        }
+        if let Some(why) = self.service.lacks_unit() {
+            return Err(Rejection::new(format!("{host}: {why}"), "etcdops config check"));
+        }
+        // The edits would go to the override's files, which disappear with it.
+        if let Some(name) = self.service.overrides.keys().next() {
+            return Err(Rejection::new(
+                format!("{host} has temporary settings ({name})"),
+                if name == "debug-log" { "etcdops debug-log off" } else { "to remove them, see: etcdops health" },
+            ));
+        }
+        writer::edits(self.unit, self.config, &self.wanted()).map_err(|refused| {
+            let lines = refused.lines.join(" ");
+            let hint = format!("edit the configuration of {host}: {lines}\nthen run: etcdops restart {}", quote(host));
+            Rejection::new(format!("{host}: {}", refused.why), hint)
+        })
+    }
+
+    /// Whether the running process is known to have other values than the files.
+    pub fn is_outdated(&self) -> bool {
+        let differs = |name: &str| self.service.outdated(&self.config.key_for(name)) == Some(true);
+        self.change.names().into_iter().any(differs) || self.reports_other_quota()
+    }
+
+    /// A process does not reveal what it read from its configuration file, but etcd 3.6 reports its quota.
+    fn reports_other_quota(&self) -> bool {
+        let configured = quota::in_force(self.configured(quota::SETTING).as_deref());
+        let reported = self.status.and_then(|status| status.db_quota).filter(|reported| *reported > 0);
+        self.config.uses_config_file()
+            && self.change.has(quota::SETTING)
+            && reported.is_some_and(|reported| reported != configured)
+    }
+
+    /// Whether the values of the running process can be compared with the files.
+    pub fn is_process_known(&self) -> bool {
+        !self.config.uses_config_file() && self.service.process_unread.is_none()
+    }
+}

@@ -1,0 +1,13 @@
+//! Shows and changes the settings of etcd on all members.
+//!
+//! - Commands: `settings`, `settings set`, `settings unset`
+//! - Runbooks: `change-settings`
+//! - Actions: `settings.apply`, `settings.compare`
+//! - Conditions: `settings_valid`
+
+pub mod change;
+pub mod checks;
+pub mod effective;
+mod member;
+mod rules;
+pub mod steps;

@@ -1,0 +1,4 @@
+//! The actions that change settings.
+
+pub mod settings_apply;
+pub mod settings_compare;

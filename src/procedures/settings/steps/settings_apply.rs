@@ -1,0 +1,172 @@
+//! The action `settings.apply`.
+//!
+//! The host itself rolls back if etcd exits, so that this does not depend on the connection. Only this machine can tell
+//! whether a running member is healthy, so it requests the rollback of a member that stays unhealthy.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::duration::Span;
+use crate::base::hash::sha256_hex;
+use crate::cluster::observed::Standing;
+use crate::host::service::{self, ServiceSeen};
+use crate::host::settings::ConfigSeen;
+use crate::host::settings::writer::Edit;
+use crate::op::host::reconfigure::Reconfiguration;
+use crate::op::host::upgrade::SettingsEdit;
+use crate::op::host::{Command, FileState};
+use crate::op::{self, Call, CallError, Fault, Observations};
+use crate::procedures::settings::change::{Change, Rejection};
+use crate::procedures::settings::member::MemberChange;
+use crate::step::{Action, ActionKind, Probe, Site, Undone, not_yet, observation};
+
+/// Edits etcd's settings and restarts it, unless it already runs with them. If the member does not come back, the
+/// previous configuration is restored and the step fails.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SettingsApply {
+    /// The settings to set, as `NAME=VALUE`.
+    #[serde(default)]
+    pub set: Vec<String>,
+    /// The names of the settings to remove.
+    #[serde(default)]
+    pub unset: Vec<String>,
+    /// The time that etcd has to become healthy. Default: 5m.
+    #[serde(default = "default_start_timeout")]
+    pub start_timeout: Span,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<SettingsApply>("settings.apply").starts_member();
+
+/// Enough for two restarts that each wait for a slow stop and a slow start.
+const CALL_TIMEOUT: Span = Span::seconds(1500);
+
+/// The step outlasts `start_timeout` by this much, so that it can request the rollback.
+const RESTORE_MARGIN: Span = Span::seconds(60);
+
+fn default_start_timeout() -> Span {
+    Span::seconds(300)
+}
+
+/// What the member needs next.
+enum Next {
+    Nothing,
+    Apply(Vec<SettingsEdit>),
+    Wait,
+    /// With the reason.
+    Restore(String),
+}
+
+impl From<Rejection> for Undone {
+    fn from(rejection: Rejection) -> Self {
+        Self::Conflict(rejection.why)
+    }
+}
+
+impl SettingsApply {
+    fn next(&self, site: &Site<'_>, seen: &Observations) -> Result<Next, Undone> {
+        let change = Change::parse(&self.set, &self.unset)?;
+        let is_restarted = observation::last_call_succeeded(site, seen);
+        let member = MemberChange::of(site, site.host_name(), &change, seen)?;
+        if member.service.fenced {
+            return Err(Undone::Conflict(
+                "etcd is fenced on this host, so a restart would leave it stopped".to_owned(),
+            ));
+        }
+        let edits = member.edits()?;
+        // An interrupted call may have edited the files without restarting etcd.
+        let may_be_outdated = site.attempts > 0 && !is_restarted && !member.is_process_known();
+        if !edits.is_empty() || member.is_outdated() || may_be_outdated {
+            return Ok(Next::Apply(edits.into_iter().map(|edit| placed(edit, member.config)).collect()));
+        }
+        if member.status.is_some_and(|status| status.standing == Standing::Healthy) {
+            return Ok(Next::Nothing);
+        }
+        Ok(match self.failure(&member) {
+            None => Next::Wait,
+            Some(why) if is_restarted => Next::Restore(why),
+            Some(_) => Next::Apply(Vec::new()),
+        })
+    }
+
+    /// Why it is pointless to wait longer for a member that is not healthy.
+    fn failure(&self, member: &MemberChange<'_>) -> Option<String> {
+        if has_exited(member.service) {
+            return Some("etcd exited with the new settings".to_owned());
+        }
+        let cause = member.status.and_then(|status| status.cause.as_ref());
+        let cause = cause.map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
+        let is_overdue = member.service.age.is_some_and(|age| age >= self.start_timeout.0.as_secs());
+        is_overdue.then(|| format!("etcd was not healthy within {} with the new settings{cause}", self.start_timeout))
+    }
+}
+
+fn has_exited(service: &ServiceSeen) -> bool {
+    service.main_pid.is_none() || !service.previous_log.is_empty()
+}
+
+/// kubelet would restart etcd as soon as its manifest changes, so the new manifest is written next to it.
+fn placed(edit: Edit, config: &ConfigSeen) -> SettingsEdit {
+    let is_manifest = config.manifest().is_some_and(|manifest| manifest.target == edit.path);
+    match config.later.as_ref().filter(|_| is_manifest) {
+        Some(later) => SettingsEdit {
+            path: later.path.clone(),
+            was: FileState::of(later.there.then_some(edit.before.as_str())),
+            content: edit.after,
+        },
+        None => SettingsEdit::new(edit, config),
+    }
+}
+
+impl Action for SettingsApply {
+    fn describe(&self, _site: &Site<'_>) -> String {
+        let set = self.set.iter().map(|pair| format!("set {pair}"));
+        let changes: Vec<String> = set.chain(self.unset.iter().map(|name| format!("unset {name}"))).collect();
+        format!("{} and restart etcd; roll back if it does not become healthy", changes.join(", "))
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        match self.next(site, seen)? {
+            Next::Nothing => Ok(json!({})),
+            Next::Apply(_) => not_yet("etcd does not run with the new settings"),
+            Next::Wait => not_yet("etcd is not healthy yet"),
+            Next::Restore(why) => not_yet(why),
+        }
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        let what = match self.next(site, seen).ok()? {
+            Next::Nothing | Next::Wait => return None,
+            Next::Apply(edits) => Reconfiguration::Apply(edits),
+            Next::Restore(why) => Reconfiguration::Restore { why },
+        };
+        let id = sha256_hex(site.step.as_bytes()).chars().take(12).collect();
+        Some(observation::slow_on_host(site, op::Reconfigure { id, what }, CALL_TIMEOUT))
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        let Some(host) = site.host else { return Vec::new() };
+        let (place, afterwards) = service::manager(host).settings_by_hand();
+        let place = host.service.env_file.as_deref().unwrap_or(place);
+        let change = Change::parse(&self.set, &self.unset).unwrap_or_default();
+        let lines = change.0.iter().map(|(name, value)| match value {
+            Some(value) => format!("# in {place}: set {name} to {value}"),
+            None => format!("# in {place}: remove {name}"),
+        });
+        let run = |line| observation::on_host(site, op::Run { command: Command::Script(line), become_root: true });
+        let edits = lines.chain(afterwards.map(str::to_owned)).map(run);
+        edits.chain([observation::on_host(site, op::Restart)]).collect()
+    }
+
+    fn takes_member_down(&self) -> bool {
+        true
+    }
+
+    fn left_behind(&self, _site: &Site<'_>, error: &CallError, _seen: &Observations) -> Option<String> {
+        (error.fault == Fault::Refused).then(|| "to find the cause: etcdops logs --since 15m".to_owned())
+    }
+
+    fn patience(&self) -> Span {
+        Span(self.start_timeout.0.saturating_add(RESTORE_MARGIN.0))
+    }
+}

@@ -1,0 +1,125 @@
+//! Changing settings: validation, idempotence and rollback.
+
+use super::meanwhile::{At, Told, is_done, told};
+use super::*;
+use crate::world::Builder;
+
+const ENV_FILE: &str = "/etc/default/etcd";
+const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
+
+/// Three members that run with these additional lines in their environment file.
+fn running_with(version: &str, lines: &str) -> (World, ClusterConfig) {
+    let (world, cluster) = World::of(version.parse().unwrap(), 3).build();
+    for host in HOSTS {
+        world.write_file(host, ENV_FILE, &(world.read_file(host, ENV_FILE).unwrap() + lines));
+        world.stop_etcd(host);
+        world.start_etcd(host);
+        world.pass(Duration::from_secs(30));
+    }
+    (world, cluster)
+}
+
+/// A word without `=` is a setting to remove.
+fn plan(world: &World, cluster: &ClusterConfig, words: &str) -> Prepared {
+    let (set, unset): (Vec<&str>, Vec<&str>) = words.split(' ').partition(|word| word.contains('='));
+    let parameters = BTreeMap::from([("set".to_owned(), json!(set)), ("unset".to_owned(), json!(unset))]);
+    planned(world, cluster, "change-settings", &parameters)
+}
+
+fn run(world: &World, cluster: &ClusterConfig, words: &str) -> Told {
+    told(world, &plan(world, cluster, words).unwrap_or_else(|why| panic!("{why:#?}")), At::Begins("none"), |_| {})
+}
+
+fn restarted(plan: &Plan) -> Vec<&str> {
+    plan.calls().filter(|(_, call)| call.takes_member_down).filter_map(|(_, call)| call.host.as_deref()).collect()
+}
+
+fn values(world: &World, name: &str) -> [Option<String>; 3] {
+    HOSTS.map(|host| world.running_setting(host, name))
+}
+
+#[test]
+fn invalid_changes_are_refused_before_the_first_restart() {
+    for (version, lines, words, expected) in [
+        ("3.5.35", "", "compaction-batch-limit=5", "settings set experimental-compaction-batch-limit=5"),
+        ("3.7.3", "", "experimental-compaction-batch-limit=5", "settings set compaction-batch-limit=5"),
+        ("3.7.3", "", "experimental-initial-corrupt-check=true", "feature-gates=InitialCorruptCheck=true"),
+        ("3.3.25", "", "log-level=warn", "does not support log-level"),
+        ("3.6.16", "", "vendor-acl-file=/acl", "unknown setting `vendor-acl-file`"),
+        ("3.5.35", "", "snapshot-cuont", "did you mean `snapshot-count`"),
+        (
+            "3.6.16",
+            "ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT=9\n",
+            "compaction-batch-limit=5",
+            "settings unset experimental-compaction-batch-limit",
+        ),
+        ("3.5.35", "", "heartbeat-interval=500", "at least 5 times"),
+        ("3.5.35", "ETCD_HEARTBEAT_INTERVAL=500\nETCD_ELECTION_TIMEOUT=5000\n", "election-timeout", "at least 5 times"),
+        (
+            "3.5.35",
+            "ETCD_HEARTBEAT_INTERVAL=1000\nETCD_ELECTION_TIMEOUT=5000\n",
+            "election-timeout heartbeat-interval",
+            "first run: etcdops settings set heartbeat-interval=100",
+        ),
+        ("3.5.35", "", "election-timeout=1m", "exceeds"),
+        ("3.5.35", "", "quota-backend-bytes=4KiB", "would block all writes"),
+        ("3.5.35", "", "auto-compaction-mode=revision auto-compaction-retention=1h", "number of revisions"),
+        ("3.5.35", "ETCD_AUTO_COMPACTION_RETENTION=1\n", "auto-compaction-mode=revision", "changes the meaning"),
+        ("3.5.35", "", "client-cert-auth=true", "needs trusted-ca-file"),
+        ("3.5.35", "", "listen-metrics-urls=http://0.0.0.0:2379", "port 2379"),
+        ("3.5.35", "", "force-new-cluster=true", "etcdops recover"),
+    ] {
+        let (world, cluster) = running_with(version, lines);
+        let changes = world.changes();
+        let refusals = plan(&world, &cluster, words).err().unwrap_or_else(|| panic!("{words} is accepted"));
+        assert!(format!("{refusals:?}").contains(expected), "{words}: {refusals:#?}");
+        assert_eq!(world.changes(), changes);
+    }
+}
+
+#[test]
+fn only_members_that_differ_are_restarted_and_the_leader_is_last() {
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
+    assert_eq!(restarted(&plan(&world, &cluster, "max-txn-ops=256").unwrap()), ["etcd-2", "etcd-3", "etcd-1"]);
+    // etcd-2 already runs with the setting. etcd-3 has it only in its file.
+    for host in ["etcd-2", "etcd-3"] {
+        world.write_file(host, ENV_FILE, &(world.read_file(host, ENV_FILE).unwrap() + "ETCD_MAX_TXN_OPS=256\n"));
+    }
+    world.stop_etcd("etcd-2");
+    world.start_etcd("etcd-2");
+    world.pass(Duration::from_secs(30));
+    assert_eq!(restarted(&plan(&world, &cluster, "max-txn-ops=256").unwrap()), ["etcd-3", "etcd-1"]);
+    is_done(&run(&world, &cluster, "max-txn-ops=256"));
+    assert!(values(&world, "max-txn-ops").iter().all(|value| value.as_deref() == Some("256")));
+    assert!(restarted(&plan(&world, &cluster, "max-txn-ops=256").unwrap()).is_empty());
+    is_done(&run(&world, &cluster, "max-txn-ops"));
+    assert_eq!(values(&world, "max-txn-ops"), [None, None, None]);
+    assert!(restarted(&plan(&world, &cluster, "max-txn-ops").unwrap()).is_empty());
+}
+
+#[test]
+fn a_member_that_does_not_come_back_is_rolled_back_and_stops_the_run() {
+    let layouts: [fn(Builder) -> Builder; 3] = [|units| units, Builder::containers, Builder::static_pods];
+    for layout in layouts {
+        for (token, expected) in [("broken", "did not start"), ("hangs", "was not healthy within 5m")] {
+            let (world, cluster) = layout(World::of("3.5.35".parse().unwrap(), 3)).build();
+            let told = run(&world, &cluster, &format!("auth-token={token} snapshot-count=500"));
+            assert_eq!(told.ending.outcome, RunOutcome::Failed);
+            let (why, _) = told.failed.unwrap();
+            assert!(why.contains(expected) && why.contains("previous configuration was restored"), "{why}");
+            world.pass(Duration::from_secs(30));
+            assert_eq!(values(&world, "snapshot-count"), [None, None, None]);
+            assert_eq!(values(&world, "name"), HOSTS.map(|host| Some(host.to_owned())), "all members run");
+            assert!(world.write());
+        }
+    }
+}
+
+#[test]
+fn temporary_settings_are_not_edited() {
+    let (world, cluster) = running_with("3.5.35", "");
+    let debug = planned(&world, &cluster, "debug-log-on", &BTreeMap::new()).unwrap();
+    is_done(&told(&world, &debug, At::Begins("none"), |_| {}));
+    let refusals = plan(&world, &cluster, "max-txn-ops=256").unwrap_err();
+    assert_eq!(refusals[0].hint.as_deref(), Some("etcdops debug-log off"));
+}
