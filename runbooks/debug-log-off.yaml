@@ -16,7 +16,7 @@ command:
 parameters:
   hosts: {type: host, many: true, default: cluster.hosts, help: The hosts to turn debug logging off for.}
 facts:
-  unit: {hosts: "${{ hosts }}", do: {service.inspect: {process: true}}}
+  unit: {hosts: "${{ hosts }}", do: {service.inspect: {process: true, required: true}}}
 requires:
   - cluster: {quorum: true}
 steps:

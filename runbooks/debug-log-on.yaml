@@ -21,7 +21,7 @@ parameters:
   hosts: {type: host, many: true, default: cluster.hosts, help: The hosts to turn debug logging on for.}
   for: {type: duration, default: 30m, help: How long debug logging stays on.}
 facts:
-  unit: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
+  unit: {hosts: "${{ hosts }}", do: {service.inspect: {required: true}}}
 let:
   running: ${{ facts.unit.all | selectattr('active') | map(attribute='host') | list }}
   restarted: ${{ hosts | selectattr('log_level_needs_restart') | map(attribute='name') | select('in', running) | list }}

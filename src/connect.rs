@@ -10,6 +10,7 @@ use crate::base::clock;
 use crate::base::secret::{Secret, in_command, keep};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
+use crate::observe::services;
 use crate::op::host::RunOutput;
 use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, THIS_MACHINE, Tag, To, Watch};
 use crate::procedures::backup::store::{Library, Plain};
@@ -34,6 +35,7 @@ pub struct RealTransport {
     http: Http,
     hosts: Option<Arc<Hosts>>,
     library: Option<Library>,
+    cluster: ClusterConfig,
     records: Option<PathBuf>,
     /// In tests, the simulated cluster that answers all calls.
     simulation: Option<Arc<dyn Transport>>,
@@ -76,6 +78,7 @@ impl RealTransport {
             dialer,
             hosts,
             library: Library::of(cluster),
+            cluster: cluster.clone(),
             records: None,
             simulation: None,
         })
@@ -87,7 +90,7 @@ impl RealTransport {
         Self { simulation, ..self }
     }
 
-    /// Uses the last known state of the cluster in this directory, and records differences between members there.
+    /// Uses the last known state of the cluster in this directory, and records there the members' services and differences between members.
     #[must_use]
     pub fn with_records(self, directory: PathBuf) -> Self {
         Self { records: Some(directory), ..self }
@@ -137,7 +140,10 @@ impl RealTransport {
             },
             To::Bastion { command, .. } => Box::pin(run_locally(command, bound)).await.map(Reply::Ran),
             To::Host { host, op, tag } => {
-                let answer = Box::pin(self.on_host(host, op, tag.as_ref(), bound, watch)).await;
+                let mut answer = Box::pin(self.on_host(host, op, tag.as_ref(), bound, watch)).await;
+                if let (Ok(HostAnswer::Service(seen)), Some(records)) = (&mut answer, &self.records) {
+                    services::remember(records, &self.cluster, host, seen);
+                }
                 answer.map(Reply::Host)
             }
         }

@@ -7,6 +7,7 @@ mod draft;
 mod hosts;
 mod problems;
 mod reach;
+mod service;
 mod start;
 mod write;
 
@@ -172,6 +173,9 @@ fn show(context: &Context, found: &[FoundHost], local: Option<&str>) {
         let service = one.service.as_deref();
         let runs = service.filter(|service| service.exists).map(|service| match service.kind {
             ServiceKind::StaticPod => "static pod".to_owned(),
+            ServiceKind::StandaloneContainer => "container".to_owned(),
+            // The file of an instance is its template.
+            _ if service.identity.aliases.iter().any(|name| name.contains('@')) => service.identity.aliases.join(" "),
             _ => service.unit_file.as_deref().map_or_else(
                 || "yes".to_owned(),
                 |file| {

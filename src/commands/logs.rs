@@ -1,6 +1,7 @@
 //! `etcdops logs`: the logs of all members in one stream, sorted by time. A host that cannot be reached is reported and left out.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -11,7 +12,6 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::nearest::nearest_host;
 use crate::cluster::host::{ClusterConfig, Host};
-use crate::cluster::observed::Observed;
 use crate::host::service;
 use crate::observe::{self, Depth};
 use crate::op::host::LogSeen;
@@ -63,69 +63,69 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
     let bound = settings.look_timeout();
     let mut stream = LogStream::since(context.now(), args.since);
     let reads = async {
-        let first = async {
-            tokio::join!(
-                poll(context, &transport, &hosts, args, bound, &mut stream),
-                warn_if_misplaced(context, &settings, &transport, &hosts)
-            )
-        };
-        tokio::select! {
-            ((), ()) = first => {}
+        let checked = misplaced::unknown_services(context, &settings, &transport, (&hosts, !args.hosts.is_empty()));
+        let first = async { tokio::join!(query(context, &transport, &hosts, args, bound, &stream), checked) };
+        let (answers, unknown) = tokio::select! {
+            found = first => found,
             // A silent host is given up sooner if its etcd does not answer either.
-            () = observe_endlessly(&settings.cluster, &transport, bound) => {}
-        }
+            never = observe_endlessly(&settings.cluster, &transport, bound) => match never {},
+        };
+        // What another service has logged is not the member's log.
+        let known = answers.into_iter().filter(|answer| unknown.iter().all(|one| one.host != answer.host.name));
+        show_answers(context, known, &mut stream);
+        misplaced::require_known("read the log", &unknown)?;
         while args.follow && !context.ui.data_closed() {
             tokio::time::sleep(INTERVAL).await;
-            poll(context, &transport, &hosts, args, bound, &mut stream).await;
+            let answers = query(context, &transport, &hosts, args, bound, &stream).await;
+            show_answers(context, answers, &mut stream);
         }
+        Ok::<(), Failure>(())
     };
     if args.follow {
         tokio::select! {
-            () = reads => {}
+            ended = reads => ended?,
             () = signals::stop() => {}
         }
     } else {
-        reads.await;
+        reads.await?;
     }
     Ok(stream.exit())
 }
 
-/// The lines of such a host are another one's.
-pub(super) async fn warn_if_misplaced(
-    context: &Context,
-    settings: &Settings,
-    transport: &dyn Transport,
-    hosts: &[Host],
-) {
-    for found in misplaced::find(settings, hosts, &Observed::default(), transport).await {
-        context.ui.warn(&found.text);
-        context.ui.hint(&found.remedy(&settings.cluster.name, "; "));
-    }
-}
-
 /// Asks all members, and never returns.
-async fn observe_endlessly(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) {
+async fn observe_endlessly(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Infallible {
     observe::observe(cluster, transport, bound, Depth::Brief).await;
-    std::future::pending::<()>().await;
+    std::future::pending().await
 }
 
-/// Queries every host once, and shows new lines sorted by time.
-async fn poll(
+/// The reply of a host, and when it arrived.
+struct Answer<'h> {
+    host: &'h Host,
+    log: Result<LogSeen, CallError>,
+    now: Timestamp,
+}
+
+/// Queries every host once.
+async fn query<'h>(
     context: &Context,
     transport: &dyn Transport,
-    hosts: &[Host],
+    hosts: &'h [Host],
     args: &LogsArgs,
     bound: Span,
-    stream: &mut LogStream,
-) {
+    stream: &LogStream,
+) -> Vec<Answer<'h>> {
     let looks = hosts.iter().map(|host| {
         let look = stream.look(&host.name, args.grep.as_deref(), context.now(), bound);
-        async move { (ask_host(&host.name, look, transport, bound).await, context.now()) }
+        async move { Answer { host, log: ask_host(&host.name, look, transport, bound).await, now: context.now() } }
     });
-    let answers = join_all(looks).await;
+    join_all(looks).await
+}
+
+/// Shows new lines, sorted by time.
+fn show_answers<'h>(context: &Context, answers: impl IntoIterator<Item = Answer<'h>>, stream: &mut LogStream) {
     let mut records = Vec::new();
-    for (host, (answer, now)) in hosts.iter().zip(answers) {
-        match answer {
+    for Answer { host, log, now } in answers {
+        match log {
             Ok(log) => {
                 if let Some((gap, rest)) = stream.missed_lines(host, &log) {
                     context.ui.warn(&gap);

@@ -1,11 +1,11 @@
 //! Finds hosts whose ssh or unit leads to another etcd than that of their member. A plan for such a host would change the wrong one.
 
 mod ports;
+mod service;
 
-use std::collections::BTreeSet;
-
-pub use ports::{NAME, ports_in, runs_another};
 use ports::{outside_unit, unit_line};
+pub use ports::{ports_in, runs_another};
+pub use service::{SAME_SERVICE, SERVICE_MOVED};
 
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Shell};
@@ -18,15 +18,26 @@ use crate::host::service::ServiceSeen;
 /// The settings with the URLs of a member. Others find it there.
 const ADVERTISED: [&str; 2] = ["initial-advertise-peer-urls", "advertise-client-urls"];
 
+/// The inspected service of a host, if the host has responded.
+type Units<'f, 's> = &'f dyn Fn(&str) -> Option<&'s ServiceSeen>;
+
+/// The part of a host's entry that does not match its member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wrong {
+    Ssh,
+    Service,
+    /// The member is stopped, so the evidence is indirect. The operator may have moved it on purpose.
+    ServiceOfStopped,
+}
+
 /// A host of the inventory that leads to another etcd.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Misplaced {
     pub host: String,
     pub text: String,
-    /// The correct line below `hosts:` of the inventory.
+    /// The correct line below `hosts:` of the inventory. Empty: no line would be correct.
     pub line: String,
-    /// The ports of the host's member, if its line lacks the unit: they lead to it. Empty: ssh leads to the wrong host.
-    pub ports: BTreeSet<u16>,
+    pub wrong: Wrong,
     /// The commands that stop an etcd which runs outside its unit. The inventory is correct then.
     pub stop_outside: Option<String>,
 }
@@ -38,26 +49,35 @@ impl Misplaced {
             let stop = Hint::text(format!("On {}: {commands}", self.host));
             return stop.line(Hint::when("then", etcdops("start").arg(&self.host)));
         }
-        let check = etcdops("config check");
-        if self.ports.is_empty() {
-            Hint::text(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
-                .line(Hint::when("then", check))
-        } else {
-            check + ", which looks for the unit and prints the line to correct"
+        match self.wrong {
+            Wrong::Ssh => Hint::text(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
+                .line(Hint::when("then", etcdops("config check"))),
+            _ if self.line.is_empty() => {
+                Hint::text(format!("On {}, run etcd in a systemd unit of its own, or in a container.", self.host))
+            }
+            _ => Hint::text(format!("set the service under `hosts:` of cluster {cluster} in the inventory:"))
+                .line(self.line.clone()),
         }
     }
 
     /// Why no change is made on the host.
     pub fn refusal(&self) -> String {
-        match self.stop_outside {
-            Some(_) => format!("{}, so etcdops cannot stop or start it", self.text),
-            None => format!("{}, so changes for {} would reach the wrong etcd", self.text, self.host),
+        match (&self.stop_outside, self.wrong) {
+            (None, Wrong::Ssh) => format!("{}, so changes for {} would reach the wrong etcd", self.text, self.host),
+            _ if self.line.is_empty() => format!("{}, so etcdops cannot stop or start it", self.text),
+            _ => self.text.clone(),
         }
+    }
+
+    /// The hint of a refusal. A line for the inventory stands alone, so that it can be copied.
+    pub fn advice(&self, cluster: &str) -> String {
+        let has_line = self.wrong != Wrong::Ssh && !self.line.is_empty();
+        if has_line { self.hint(cluster).to_string() } else { self.remedy(cluster, "; ") }
     }
 
     /// The hint as text. `between`: separates the steps.
     pub fn remedy(&self, cluster: &str, between: &str) -> String {
-        self.hint(cluster).to_string().replace('\n', between)
+        self.hint(cluster).to_string().replace(":\n", ": ").replace('\n', between)
     }
 }
 
@@ -78,8 +98,11 @@ impl<'a> Homes<'a> {
 
     /// Whether ssh to this host, or its unit, clearly leads to another etcd. `units`: the units of hosts, as far as they answer.
     pub fn misplaced<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceSeen>) -> Option<Misplaced> {
-        let in_unit = |service| outside_unit(host, service).or_else(|| self.in_another_unit(host, service));
-        self.on_another_host(host, units).or_else(|| in_unit(units(&host.name)?))
+        self.on_another_host(host, units).or_else(|| {
+            let seen = units(&host.name)?;
+            let by_service = || self.in_another_service(host, seen, units);
+            outside_unit(host, seen).or_else(by_service).or_else(|| self.in_another_unit(host, seen))
+        })
     }
 
     /// ssh to the host leads to the etcd of another one.
@@ -108,13 +131,17 @@ impl<'a> Homes<'a> {
             _ => self.machine_of(host),
         };
         let (name, of) = (&host.name, &owner.name);
-        let (line, ports) = if right == *destination {
-            (unit_line(name), self.ports(host))
+        let (line, wrong) = if right == *destination {
+            // Several members share this machine.
+            if let Some(found) = self.in_another_service(host, service, units) {
+                return Some(found);
+            }
+            (unit_line(name), Wrong::Service)
         } else {
-            (format!("{name}: {{ssh: {right}}}"), BTreeSet::new())
+            (format!("{name}: {{ssh: {right}}}"), Wrong::Ssh)
         };
         let text = format!("ssh to {name} (`ssh {destination}`) leads to the etcd of {of}, which advertises {url}");
-        Some(Misplaced { host: name.clone(), text, line, ports, stop_outside: None })
+        Some(Misplaced { host: name.clone(), text, line, wrong, stop_outside: None })
     }
 
     /// The host to which the etcd belongs that was found at `place`, and the URL that shows it. `None`: it is unclear.

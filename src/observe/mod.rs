@@ -12,6 +12,7 @@ pub mod rows;
 #[cfg(test)]
 pub(crate) mod sample;
 pub mod separate;
+pub mod services;
 pub mod stores;
 pub mod survey;
 pub mod together;

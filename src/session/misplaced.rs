@@ -1,11 +1,13 @@
 //! Hosts that lead to the etcd of another one. A plan refuses them; commands without a new plan find them here.
 
-use super::Failure;
 use super::manual::Units;
 use super::settings::Settings;
+use super::{Context, Failure};
 use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Remembered};
-use crate::host::misplaced::{Homes, Misplaced};
+use crate::host::misplaced::{Homes, Misplaced, Wrong};
+use crate::host::service::identity::ServiceName;
+use crate::host::service::{Absence, ServiceSeen};
 use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::transport::Transport;
 
@@ -36,5 +38,68 @@ pub(crate) fn among(settings: &Settings, hosts: &[Host], observed: &Observed, un
 pub(crate) fn failure(cluster: &str, found: &Misplaced) -> Failure {
     Failure::refused(format!("{}: what is meant for {} would be done to another etcd", found.text, found.host))
         .cause("nothing was changed")
-        .hint(found.remedy(cluster, "; "))
+        .hint(found.advice(cluster))
+}
+
+/// A host on which etcdops does not know what runs etcd.
+pub(crate) struct UnknownService {
+    pub(crate) host: String,
+    why: String,
+    hint: String,
+}
+
+/// Checks the hosts of a command that reads from their services. A host that leads to the etcd of another one only gets a warning.
+/// `are_named`: the operator has asked for exactly these hosts.
+pub(crate) async fn unknown_services(
+    context: &Context,
+    settings: &Settings,
+    transport: &dyn Transport,
+    (hosts, are_named): (&[Host], bool),
+) -> Vec<UnknownService> {
+    let units = units(settings, hosts, transport).await;
+    let cluster = &settings.cluster.name;
+    let mut unknown = Vec::new();
+    for found in among(settings, hosts, &Observed::default(), &units) {
+        if found.wrong == Wrong::Ssh || found.stop_outside.is_some() {
+            context.ui.warn(&found.text);
+            context.ui.hint(&found.remedy(cluster, "; "));
+        } else {
+            unknown.push(UnknownService { hint: found.advice(cluster), host: found.host, why: found.text });
+        }
+    }
+    let has_others = !are_named && units.values().any(|seen| seen.exists);
+    let is_missing = |seen: &ServiceSeen| match seen.absence() {
+        // kubelet keeps the pod's log for a while.
+        Some(Absence::ManifestMissing) => false,
+        // A spare or rebuilt host has nothing to read.
+        Some(_) => !has_others,
+        None => !seen.exists && seen.masked.is_none(),
+    };
+    for host in hosts {
+        let is_listed = unknown.iter().any(|one| one.host == host.name);
+        if !is_listed && units.get(&host.name).is_some_and(is_missing) {
+            unknown.push(UnknownService {
+                host: host.name.clone(),
+                why: format!("{} was not found on {}", ServiceName::of(&host.service, host.service.kind), host.name),
+                hint: "etcdops config check".to_owned(),
+            });
+        }
+    }
+    unknown
+}
+
+/// Fails if any service is unknown. `goal`: what cannot be done, as in `read the log`.
+pub(crate) fn require_known(goal: &str, unknown: &[UnknownService]) -> Result<(), Failure> {
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    let hosts: Vec<&str> = unknown.iter().map(|one| one.host.as_str()).collect();
+    let mut hints: Vec<&str> = Vec::new();
+    for line in unknown.iter().flat_map(|one| one.hint.lines()) {
+        if !hints.contains(&line) {
+            hints.push(line);
+        }
+    }
+    let failure = Failure::refused(format!("cannot {goal} of {}", hosts.join(", "))).hint(hints.join("\n"));
+    Err(unknown.iter().fold(failure, |failure, one| failure.cause(one.why.as_str())))
 }

@@ -13,7 +13,6 @@ pub(super) mod current_run;
 mod explained;
 pub(crate) mod failed_starts;
 pub mod failure;
-pub(crate) mod find_unit;
 pub mod folders;
 pub(crate) mod inventory_change;
 pub(crate) mod manual;

@@ -16,13 +16,13 @@ use crate::base::files::read_private_secret;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::cluster::tls;
-use crate::host::misplaced::{self, Homes, Misplaced};
+use crate::host::misplaced::{Homes, Wrong};
 use crate::host::service::{Absence, ServiceSeen};
 use crate::observe::{self, Depth};
 use crate::op::{CallError, Look};
 use crate::procedures::health::examine::{Request, examine};
 use crate::session::settings::{PasswordSource, Settings};
-use crate::session::{Context, Exit, Failure, find_unit};
+use crate::session::{Context, Exit, Failure};
 use crate::step::checks::next_start::around;
 use crate::step::explain::for_member;
 use crate::transport::Transport;
@@ -135,7 +135,11 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
             finding(&host.name, "next start", CheckVerdict::Warning, text)
         }));
     }
-    found.extend(misplaced(cluster, &observed, &services, transport).await);
+    let wrong = misplaced(cluster, &observed, &services);
+    // What was seen of another service says nothing about the member.
+    let is_other = |host: &str| wrong.iter().any(|one| one.place == host && one.what == "unit" && one.line.is_some());
+    found.retain(|one| one.what == "shell" || !is_other(&one.place));
+    found.extend(wrong);
     found.extend(peers::missing_lines(cluster, &observed, &services));
     for seen in &observed.members {
         let place = seen.host.as_ref().unwrap_or(&seen.endpoint);
@@ -155,12 +159,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
 }
 
 /// Hosts whose ssh or unit leads to another etcd.
-async fn misplaced(
-    cluster: &ClusterConfig,
-    observed: &Observed,
-    services: &[Option<Box<ServiceSeen>>],
-    transport: &dyn Transport,
-) -> Vec<Finding> {
+fn misplaced(cluster: &ClusterConfig, observed: &Observed, services: &[Option<Box<ServiceSeen>>]) -> Vec<Finding> {
     let before = Remembered::default();
     let homes = Homes::new(cluster, observed, &before);
     let units = |name: &str| {
@@ -168,23 +167,16 @@ async fn misplaced(
         services[at].as_deref()
     };
     let found = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
-    let findings = found.map(async |found| {
-        if found.stop_outside.is_some() {
+    let findings = found.map(|found| {
+        if found.line.is_empty() {
             let text = format!("{}. {}", found.text, found.remedy(&cluster.name, ". "));
             return finding(&found.host, "unit", CheckVerdict::Wrong, text);
         }
-        let Misplaced { host, text, mut line, ports, .. } = found;
-        let what = if ports.is_empty() { "ssh" } else { "unit" };
-        let wanted = find_unit::WantedEtcd { host: &host, ports: &ports, stopped: false };
-        if !ports.is_empty()
-            && let Some(unit) = find_unit::find(&wanted, cluster, transport).await
-        {
-            line = line.replace(misplaced::NAME, &unit);
-        }
-        let text = format!("{text}; correct its line in the inventory");
-        Finding { line: Some(line), ..finding(&host, what, CheckVerdict::Wrong, text) }
+        let what = if found.wrong == Wrong::Ssh { "ssh" } else { "unit" };
+        let text = format!("{}; correct its line in the inventory", found.text);
+        Finding { line: Some(found.line), ..finding(&found.host, what, CheckVerdict::Wrong, text) }
     });
-    join_all(findings).await
+    findings.collect()
 }
 
 fn no_shell(host: &Host, error: &CallError) -> Finding {
@@ -258,9 +250,9 @@ mod tests {
     use super::*;
     use crate::base::clock;
     use crate::cluster::inventory::ClusterEntry;
+    use crate::host::service::identity::{Server, ServiceName};
     use crate::host::settings::{Setting, SettingFrom};
-    use crate::op::host::RunOutput;
-    use crate::op::{Call, Fault, HostAnswer, HostOp, Reply, To};
+    use crate::op::{Call, Fault, HostAnswer, Reply, To};
     use crate::transport::FutureReply;
     use std::collections::BTreeMap;
     use std::pin::Pin;
@@ -272,11 +264,6 @@ mod tests {
     impl Transport for Stage {
         fn perform<'a>(&'a self, call: &'a Call, _watch: &'a dyn crate::op::Watch) -> FutureReply<'a> {
             let reply = match &call.to {
-                To::Host { op: HostOp::RunLook(_), .. } => Ok(Reply::Host(HostAnswer::Ran(RunOutput {
-                    code: 0,
-                    stdout: "etcd-events\n".into(),
-                    stderr: String::new(),
-                }))),
                 To::Host { host, .. } => {
                     self.0[host.as_str()].clone().map(|seen| Reply::Host(HostAnswer::Service(Box::new(seen))))
                 }
@@ -329,12 +316,17 @@ mod tests {
     #[tokio::test]
     async fn a_unit_of_another_cluster_is_wrong_and_the_right_one_is_named() {
         let urls = Setting { value: "http://etcd-1:2379".to_owned(), from: SettingFrom::Flag };
-        let main = ServiceSeen {
+        let mut main = ServiceSeen {
             settings: BTreeMap::from([("advertise-client-urls".to_owned(), urls)]),
             main_pid: Some(7),
             ports_open: vec![2379, 2380],
             ..running()
         };
+        main.identity.servers = vec![Server {
+            listens: vec![([0, 0, 0, 0], 2479).into()],
+            service: Some(ServiceName::Unit("etcd-events".to_owned())),
+            ..Server::default()
+        }];
         let mut events = cluster(&["etcd-1"]);
         events.hosts[0].client_url = Some("http://etcd-1:2479".to_owned());
         let found = check_hosts(&events, &Stage(BTreeMap::from([("etcd-1", Ok(main))])), Span::seconds(2)).await;

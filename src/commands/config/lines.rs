@@ -30,6 +30,10 @@ impl WrittenHosts {
             match (whole.get(&key).cloned(), value) {
                 // `service: {kind: …, unit: …}`
                 (Some(Value::Object(mut parts)), Value::Object(new)) => {
+                    // A container excludes the keys of a unit, and the reverse.
+                    if parts.contains_key("container") != new.contains_key("container") {
+                        parts.clear();
+                    }
                     parts.extend(new);
                     whole.insert(key, Value::Object(parts));
                 }
@@ -68,6 +72,7 @@ mod tests {
             ("d: {ssh: d}", Some("d: {ssh: ops@d}")),
             ("e: {peer_url: \"https://e:2380\"}", Some("e: {peer_url: https://e:2380}")),
             ("f: {service: {unit: other}}", Some("f: {service: {kind: container, unit: other}}")),
+            ("f: {service: {container: kv}}", Some("f: {service: {container: kv}}")),
             ("new: {ssh: new}", None),
         ] {
             assert_eq!(hosts.completed(line).as_deref(), expected);

@@ -10,6 +10,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::inventory::{Inventory, Origin};
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
+use crate::host::service::identity::ServiceName;
 use crate::session::yaml_line::scalar;
 use crate::ui::text::{fill, one_line};
 
@@ -30,10 +31,10 @@ pub(super) struct ClusterDraft {
     pub(super) through_ssh: bool,
     pub(super) ssh_user: Option<String>,
     pub(super) ssh_config: Option<String>,
-    /// The unit, if it is not `etcd`.
-    pub(super) unit: Option<String>,
-    /// Those of hosts with another one, by the names under which ssh knows them.
-    pub(super) units: BTreeMap<String, String>,
+    /// The service, if it is not the default.
+    pub(super) unit: Option<ServiceName>,
+    /// Those of hosts with another one, by their names in the inventory.
+    pub(super) units: BTreeMap<String, ServiceName>,
     pub(super) hosts: Vec<HostLine>,
     /// The host that is this machine.
     pub(super) local: Option<LocalHost>,
@@ -53,7 +54,7 @@ pub(super) struct LocalHost {
 pub(super) struct HostLine {
     pub(super) name: String,
     pub(super) keys: Vec<(&'static str, String)>,
-    pub(super) unit: Option<String>,
+    pub(super) unit: Option<ServiceName>,
     /// What could not be found out.
     pub(super) unsure: Option<String>,
 }
@@ -96,7 +97,7 @@ impl ClusterDraft {
             line("ssh", map(ssh));
         }
         if let Some(unit) = &self.unit {
-            line("service", map([Some(("unit", unit.clone()))]));
+            line("service", service(unit));
         }
         let comments = self.comments.iter().flat_map(|comment| comment.lines());
         for comment in comments.flat_map(|comment| fill(&one_line(comment), COMMENT_WIDTH)) {
@@ -113,7 +114,7 @@ impl ClusterDraft {
             });
             let keys = host.keys.iter().filter(|(key, _)| local.is_none() || *key != "ssh");
             let keys = shell.into_iter().chain(keys.map(|(key, value)| format!("{key}: {}", scalar(value))));
-            let unit = host.unit.iter().map(|unit| format!("service: {{unit: {}}}", scalar(unit)));
+            let unit = host.unit.iter().map(|unit| format!("service: {}", service(unit)));
             let keys: Vec<String> = keys.chain(unit).collect();
             let unsure = host.unsure.as_ref();
             let unsure = unsure.map_or_else(String::new, |why| format!("      # {why}"));
@@ -136,7 +137,7 @@ impl ClusterDraft {
     }
 
     /// Adds the units that were found. One that all `members` have is a key of the cluster: later members have it, too.
-    pub(super) fn take_units(&mut self, units: BTreeMap<String, String>, members: usize) {
+    pub(super) fn take_units(&mut self, units: BTreeMap<String, ServiceName>, members: usize) {
         let mut values = units.values();
         let first = values.next().cloned();
         if self.unit.is_none() && units.len() >= members && values.all(|unit| Some(unit) == first.as_ref()) {
@@ -164,6 +165,11 @@ impl ClusterDraft {
         }
         Ok(entry.config)
     }
+}
+
+fn service(name: &ServiceName) -> String {
+    let (key, value) = name.key();
+    map([Some((key, value.to_owned()))])
 }
 
 fn list(items: &[String]) -> String {
@@ -203,12 +209,12 @@ mod tests {
             endpoints: vec!["https://etcd-1:2379".to_owned(), "https://[2001:db8::1]:2379".to_owned()],
             tls: TlsFiles { ca: Some("/etc/my certs/ca.crt".into()), ..TlsFiles::default() },
             ssh_user: Some("root".to_owned()),
-            unit: Some("etcd3".to_owned()),
+            unit: Some(ServiceName::Unit("etcd3".to_owned())),
             comments: vec!["cannot connect\napi: [\rbroken".to_owned()],
             hosts: vec![HostLine {
                 name: "etcd-9".to_owned(),
                 keys: vec![("peer_url", "https://etcd-9:2380".to_owned())],
-                unit: Some("etcd-events".to_owned()),
+                unit: Some(ServiceName::Unit("etcd-events".to_owned())),
                 unsure: Some("no answer".to_owned()),
             }],
             ..ClusterDraft::default()
@@ -243,7 +249,7 @@ mod tests {
     #[test]
     fn a_unit_that_all_members_have_is_written_once() {
         let units = |names: &[(&str, &str)]| {
-            names.iter().map(|(host, unit)| ((*host).to_owned(), (*unit).to_owned())).collect()
+            names.iter().map(|(host, unit)| ((*host).to_owned(), ServiceName::Unit((*unit).to_owned()))).collect()
         };
         let taken = |names: &[(&str, &str)], members| {
             let mut draft = ClusterDraft::default();
@@ -251,7 +257,7 @@ mod tests {
             (draft.unit, draft.units.len())
         };
         let two = [("a", "events"), ("b", "events")];
-        assert_eq!(taken(&two, 2), (Some("events".to_owned()), 0));
+        assert_eq!(taken(&two, 2), (Some(ServiceName::Unit("events".to_owned())), 0));
         assert_eq!(taken(&two, 3), (None, 2), "the third has the usual one");
         assert_eq!(taken(&[("a", "one"), ("b", "two")], 2), (None, 2));
     }

@@ -7,18 +7,19 @@ use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use super::draft::{ClusterDraft, HostLine};
+use super::service::{self, Choice};
 use super::{Secrets, refused};
-use crate::cluster::host::ClusterConfig;
+use crate::cluster::host::{ClusterConfig, Service};
 use crate::cluster::inventory::address::{host_name, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::host::misplaced::{ports_in, runs_another};
 use crate::host::service::ServiceSeen;
+use crate::host::service::identity::ServiceName;
 use crate::observe::see;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look};
-use crate::session::{Failure, find_unit};
+use crate::session::Failure;
 
 /// The host of a member, or one for a later member.
 pub(super) struct FoundHost {
@@ -32,6 +33,8 @@ pub(super) struct FoundHost {
     /// ssh reaches it, and sudo refuses.
     pub(super) no_sudo: Option<CallError>,
     pub(super) certificate: Option<Timestamp>,
+    /// Its member runs in no service that etcdops can manage.
+    pub(super) is_unmanaged: bool,
 }
 
 /// What runs etcd on a host, or why that is not known.
@@ -61,14 +64,6 @@ struct WantedHost {
     certificate: Option<Timestamp>,
 }
 
-impl WantedHost {
-    /// Empty for a later member.
-    fn ports(&self) -> BTreeSet<u16> {
-        let urls = self.member.iter().flat_map(|member| member.peer_urls.iter().chain(&member.client_urls));
-        ports_in(urls)
-    }
-}
-
 fn wanted(observed: &Observed, spares: &[String]) -> Vec<WantedHost> {
     let members = || observed.members.iter().filter_map(|seen| Some((seen.member.as_ref()?, seen)));
     let is_unique = |name: &str| members().filter(|(member, _)| member.name == name).count() == 1;
@@ -90,18 +85,9 @@ pub(super) async fn find(
 ) -> Result<Vec<FoundHost>, Failure> {
     let wanted = wanted(observed, spares);
     let names: Vec<String> = wanted.iter().flat_map(|one| one.names.clone()).collect();
-    let mut seen = services(draft, secrets, &names).await?;
-    let places: Vec<(&str, BTreeSet<u16>)> =
-        wanted.iter().flat_map(|one| one.names.iter().map(|name| (name.as_str(), one.ports()))).collect();
-    let units = other_units(draft, secrets, &places, &seen).await?;
-    if !units.is_empty() {
-        draft.take_units(
-            units,
-            places.iter().zip(&seen).filter(|((_, ports), seen)| !ports.is_empty() && seen.is_ok()).count(),
-        );
-        seen = services(draft, secrets, &names).await?;
-    }
-    let mut seen = names.into_iter().zip(seen);
+    let cluster = with_hosts(draft, &names)?;
+    let seen = inspect(&cluster, secrets, &names).await?;
+    let mut seen = names.iter().cloned().zip(seen);
     let mut found: Vec<FoundHost> = Vec::new();
     for one in wanted {
         let answers: Vec<_> = seen.by_ref().take(one.names.len()).collect();
@@ -109,7 +95,46 @@ pub(super) async fn find(
         let next = from_answers(one, answers, &is_free);
         found.push(next);
     }
+    if let Some(host) = names.first().and_then(|name| cluster.host(name)) {
+        choose_services(draft, secrets, &host.service, &mut found).await?;
+    }
     Ok(found)
+}
+
+/// Adds the services to the draft that differ from `listed`, and inspects those instead.
+async fn choose_services(
+    draft: &mut ClusterDraft,
+    secrets: &Secrets,
+    listed: &Service,
+    found: &mut [FoundHost],
+) -> Result<(), Failure> {
+    let mut others = Vec::new();
+    let choices = service::of_all(listed, found);
+    for (one, choice) in found.iter_mut().zip(choices) {
+        match choice {
+            Choice::Keep => {}
+            Choice::Unmanaged => (one.service, one.is_unmanaged) = (None, true),
+            Choice::Use(service) => {
+                let keys = one.ssh.iter().map(|ssh| ("ssh", ssh.clone())).collect();
+                others.push(HostLine { name: one.name.clone(), keys, unit: Some(service), unsure: None });
+            }
+        }
+    }
+    if others.is_empty() {
+        return Ok(());
+    }
+    let units = others.iter().filter_map(|host| Some((host.name.clone(), host.unit.clone()?))).collect();
+    // Spare hosts alone do not decide for the cluster.
+    let has_members = found.iter().any(|one| one.member.is_some());
+    draft.take_units(units, if has_members { found.len() } else { usize::MAX });
+    let is_changed = |one: &&mut FoundHost| one.service.is_some() && others.iter().any(|host| host.name == one.name);
+    let changed: Vec<&mut FoundHost> = found.iter_mut().filter(is_changed).collect();
+    let names: Vec<String> = changed.iter().map(|one| one.name.clone()).collect();
+    let cluster = ClusterDraft { hosts: others, ..draft.clone() }.cluster().map_err(refused)?;
+    for (one, answer) in changed.into_iter().zip(inspect(&cluster, secrets, &names).await?) {
+        one.service = answer.ok();
+    }
+    Ok(())
 }
 
 /// `is_free`: no other host of the inventory has this name.
@@ -130,6 +155,7 @@ fn from_answers(
         service: None,
         no_sudo: None,
         certificate,
+        is_unmanaged: false,
     };
     for (place, (ssh, answer)) in answers.into_iter().enumerate() {
         match answer {
@@ -160,53 +186,38 @@ pub(super) fn with_hosts(draft: &ClusterDraft, names: &[String]) -> Result<Clust
     draft.cluster().map_err(refused)
 }
 
-/// What runs etcd on these hosts.
+/// What runs etcd on these hosts, before the members are known. A running etcd leads to its unit or container.
 pub(super) async fn services(
     draft: &ClusterDraft,
     secrets: &Secrets,
     names: &[String],
 ) -> Result<Vec<ServiceAnswer>, Failure> {
     let cluster = with_hosts(draft, names)?;
-    let transport = secrets.connect(&cluster)?;
+    let answers = inspect(&cluster, secrets, names).await?;
+    let others = names.iter().zip(&answers).filter_map(|(name, answer)| {
+        match service::of_first(&cluster.host(name)?.service, answer.as_ref().ok()?, &draft.endpoints) {
+            Choice::Use(service) => Some((name.clone(), service)),
+            Choice::Keep | Choice::Unmanaged => None,
+        }
+    });
+    let units: BTreeMap<String, ServiceName> = others.collect();
+    if units.is_empty() {
+        return Ok(answers);
+    }
+    inspect(&with_hosts(&ClusterDraft { units, ..draft.clone() }, names)?, secrets, names).await
+}
+
+async fn inspect(cluster: &ClusterConfig, secrets: &Secrets, names: &[String]) -> Result<Vec<ServiceAnswer>, Failure> {
+    let transport = secrets.connect(cluster)?;
     let asked = names.iter().map(async |name| {
-        let seen = see(&Look::service(name), &cluster, &transport, HOST_LOOK_BOUND).await;
+        let seen = see(&Look::service(name), cluster, &transport, HOST_LOOK_BOUND).await;
         seen.read::<ServiceSeen>().cloned().map(Box::new).map_err(Clone::clone)
     });
     Ok(join_all(asked).await)
 }
 
-/// The units of hosts on which the one of the draft is missing, or is not that of the member. `places`: names of hosts, with the ports of their
-/// members.
-async fn other_units(
-    draft: &ClusterDraft,
-    secrets: &Secrets,
-    places: &[(&str, BTreeSet<u16>)],
-    seen: &[ServiceAnswer],
-) -> Result<BTreeMap<String, String>, Failure> {
-    let is_wrong = |ports: &BTreeSet<u16>, service: &ServiceSeen| {
-        // The unit of a later member is called like those of the others.
-        let is_missing = !service.exists && (draft.unit.is_none() || !ports.is_empty());
-        is_missing || !ports.is_empty() && !service.is_active() || runs_another(service, ports)
-    };
-    let wrong = places.iter().zip(seen).filter_map(|((name, ports), service)| {
-        let service = service.as_ref().ok().filter(|service| is_wrong(ports, service))?;
-        Some(find_unit::WantedEtcd { host: name, ports, stopped: !service.exists })
-    });
-    let wrong: Vec<find_unit::WantedEtcd<'_>> = wrong.collect();
-    if wrong.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let names: Vec<String> = wrong.iter().map(|one| one.host.to_owned()).collect();
-    let cluster = with_hosts(draft, &names)?;
-    let transport = secrets.connect(&cluster)?;
-    let asked =
-        wrong.iter().map(async |one| Some((one.host.to_owned(), find_unit::find(one, &cluster, &transport).await?)));
-    let units = join_all(asked).await.into_iter().flatten();
-    Ok(units.filter(|(host, unit)| cluster.host(host).is_none_or(|host| host.service.unit != *unit)).collect())
-}
-
 /// The inventory's lines for hosts that their endpoints do not describe completely.
-pub(super) fn lines(found: &[FoundHost], units: &BTreeMap<String, String>, policy: &UrlPolicy) -> Vec<HostLine> {
+pub(super) fn lines(found: &[FoundHost], units: &BTreeMap<String, ServiceName>, policy: &UrlPolicy) -> Vec<HostLine> {
     let peer = found.iter().find_map(|one| one.member.as_ref()?.peer_urls.first());
     found.iter().filter_map(|one| line(one, peer.map(String::as_str), units, policy)).collect()
 }
@@ -214,7 +225,7 @@ pub(super) fn lines(found: &[FoundHost], units: &BTreeMap<String, String>, polic
 fn line(
     found: &FoundHost,
     peer: Option<&str>,
-    units: &BTreeMap<String, String>,
+    units: &BTreeMap<String, ServiceName>,
     policy: &UrlPolicy,
 ) -> Option<HostLine> {
     let mut keys = Vec::new();
@@ -243,11 +254,12 @@ fn line(
         }
     }
     let unsure = match &found.service {
+        _ if found.is_unmanaged => Some("etcd runs in no unit or container of its own".to_owned()),
         Some(service) if !service.exists => Some("no etcd unit found".to_owned()),
         _ if lacks_tls => Some("advertises no https:// client URL; set client_url to allow http://".to_owned()),
         _ => None,
     };
-    let unit = found.ssh.as_ref().ok().and_then(|ssh| units.get(ssh)).cloned();
+    let unit = units.get(&found.name).cloned();
     (!keys.is_empty() || unit.is_some() || unsure.is_some()).then(|| HostLine {
         name: found.name.clone(),
         keys,
@@ -303,6 +315,7 @@ mod tests {
             service: None,
             no_sudo: None,
             certificate: None,
+            is_unmanaged: false,
         };
         all.push(spare);
         let lines = lines(&all, &BTreeMap::new(), &tls_policy());

@@ -1,11 +1,11 @@
 //! `etcdops debug-log status` as a table. It only reads, so it records no run.
 
 use crate::base::hint::{Hint, etcdops};
-use crate::commands::logs::{select_hosts, warn_if_misplaced};
+use crate::commands::logs::select_hosts;
 use crate::observe::{Depth, observe};
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::procedures::health::log_levels::{self, Until};
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, misplaced};
 use crate::ui::health_view;
 
 /// The runbook that provides the command's arguments and its JSON output.
@@ -21,12 +21,15 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
         hosts.retain(|host| has_member(&host.name));
     }
     let asked: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
-    let (found, ()) = tokio::join!(
+    let (mut found, unknown) = tokio::join!(
         log_levels::ask(&asked, &transport, settings.timeout.unwrap_or(HOST_LOOK_BOUND)),
-        warn_if_misplaced(context, &settings, &transport, &hosts)
+        misplaced::unknown_services(context, &settings, &transport, (&hosts, !named.is_empty()))
     );
+    found.retain(|(host, _)| unknown.iter().all(|one| one.host != *host));
     let ui = &context.ui;
-    ui.data(&health_view::log_levels::text(ui, &found, context.now()));
+    if !found.is_empty() {
+        ui.data(&health_view::log_levels::text(ui, &found, context.now()));
+    }
     let mut exit = Exit::Done;
     for (host, logging) in &found {
         match logging {
@@ -42,5 +45,6 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
             }
         }
     }
+    misplaced::require_known("read the log level", &unknown)?;
     Ok(exit)
 }

@@ -9,6 +9,7 @@ mod conditions;
 mod deletions;
 mod facts;
 mod findings;
+mod services;
 mod skipped;
 mod steps;
 mod summary;
@@ -21,7 +22,7 @@ use serde_json::Value;
 use super::phases::{Marker, phases};
 use super::request::{Refusal, Request};
 use super::summary::Summary;
-use crate::cluster::host::{ClusterConfig, Host};
+use crate::cluster::host::Host;
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
@@ -36,7 +37,6 @@ use super::scope::{ExpressionCache, NO_LIBRARY, ValueSources};
 use super::types::{CALL_BOUND, Checked, Plan, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
 use crate::engine::runbook::scope::plain;
-use crate::host::misplaced::Homes;
 use crate::host::service::ServiceSeen;
 use crate::op::{Answered, LibraryOp, Observations};
 
@@ -113,6 +113,8 @@ struct Builder<'a> {
     unsupported: BTreeMap<String, (usize, Vec<String>)>,
     /// By host that cannot be accessed: the index of its refusal.
     inaccessible: BTreeMap<String, usize>,
+    /// Hosts whose service a fact requires. They are checked like hosts that are changed.
+    required_services: BTreeSet<String>,
     /// The first host that caused a refusal because its peer URL is not known.
     without_peer_url: Option<String>,
     /// A step was refused, so the model no longer matches a real cluster, and refusals that follow from it are not reported.
@@ -156,6 +158,7 @@ impl<'a> Builder<'a> {
             refusals: Vec::new(),
             unsupported: BTreeMap::new(),
             inaccessible: BTreeMap::new(),
+            required_services: BTreeSet::new(),
             without_peer_url: None,
             impossible: false,
             moved_from: None,
@@ -262,28 +265,6 @@ impl<'a> Builder<'a> {
                 let _noted_if_missing = self.service(&host);
             }
         }
-    }
-
-    /// Refusals for hosts whose ssh or unit leads to another etcd. `written`: the inventory as it is, because URLs that a plan adds to it
-    /// come from what was found there.
-    fn misplaced(&self, written: &ClusterConfig) -> Vec<Refusal> {
-        if self.refusals.iter().any(|refusal| refusal.usage) {
-            return Vec::new();
-        }
-        let homes = Homes::new(written, self.observed, self.request.remembered);
-        // What was seen on such a host may be the cause of any other refusal.
-        let touched = self.hosts();
-        let counts = |host: &&Host| touched.contains(&host.name) || !self.refusals.is_empty();
-        let seen = written
-            .hosts
-            .iter()
-            .filter(counts)
-            .filter(|host| self.known.peek::<ServiceSeen>(&Look::service(&host.name)).is_some());
-        let units = |host: &str| self.service(host)?.ok();
-        let refusals = seen
-            .filter_map(|host| homes.misplaced(host, &units))
-            .map(|found| Refusal { hint: Some(found.remedy(&written.name, "; ")), ..Refusal::at("", found.refusal()) });
-        refusals.collect()
     }
 
     /// The changes that hosts will revert themselves.

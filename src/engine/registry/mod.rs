@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::base::size;
 use crate::findings::Override;
+use crate::host::misplaced::{SAME_SERVICE, SERVICE_MOVED};
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
 use crate::step::kind::ActionKind;
@@ -53,7 +54,8 @@ pub fn is_acceptable(name: &str) -> bool {
 pub fn acceptable() -> impl Iterator<Item = (&'static str, String)> {
     let conditions = CONDITIONS.iter().filter(|kind| kind.acceptable).map(|kind| (kind.name, kind.doc()));
     let findings = Override::ALL.into_iter().filter(|guard| !is_acceptable(guard.name()));
-    conditions.chain(findings.map(|guard| (guard.name(), guard.requirement().to_owned())))
+    let findings = findings.map(|guard| (guard.name(), guard.requirement().to_owned()));
+    conditions.chain(findings).chain([(SERVICE_MOVED, SAME_SERVICE.to_owned())])
 }
 
 pub fn condition_kind(name: &str) -> Option<&'static ConditionKind> {
@@ -155,7 +157,7 @@ mod tests {
         assert_eq!(
             names.join(" "),
             "backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key listens \
-             members_listen next_start peers quorum quota room service_address strangers terminating v2_data version"
+             members_listen next_start peers quorum quota room service_address service_moved strangers terminating v2_data version"
         );
     }
 

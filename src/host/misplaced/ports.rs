@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ADVERTISED, Homes, Misplaced};
+use super::{ADVERTISED, Homes, Misplaced, Wrong};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
@@ -12,7 +12,7 @@ use crate::host::settings::next_start::LISTENERS;
 use crate::host::settings::next_start::needs::OutsideProcess;
 
 /// The placeholder for a unit whose name is not known yet, in a line to correct.
-pub const NAME: &str = "NAME";
+const NAME: &str = "NAME";
 
 /// The ports in these URLs.
 pub fn ports_in<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> BTreeSet<u16> {
@@ -46,7 +46,8 @@ pub fn runs_another(service: &ServiceSeen, member: &BTreeSet<u16>) -> bool {
 }
 
 impl Homes<'_> {
-    /// The unit runs another etcd than the host's member, or does not run although that member answers.
+    /// The unit runs another etcd than the host's member, or does not run although that member answers. This needs no access to the
+    /// member's process, and so cannot name the right unit.
     pub(super) fn in_another_unit(&self, host: &Host, service: &ServiceSeen) -> Option<Misplaced> {
         let ports = self.ports(host);
         let answers = || self.observed.on_host(&host.name).is_some_and(|seen| seen.standing != Standing::Unreachable);
@@ -68,7 +69,7 @@ impl Homes<'_> {
                 listed(&ports)
             ),
             line: unit_line(name),
-            ports,
+            wrong: Wrong::Service,
             stop_outside: None,
         })
     }
@@ -95,7 +96,7 @@ pub(super) fn outside_unit(host: &Host, service: &ServiceSeen) -> Option<Misplac
         host: host.name.clone(),
         text: format!("etcd on {} (pid {pid}) runs as {user} outside the unit `{}`", host.name, host.service.unit),
         line: String::new(),
-        ports: BTreeSet::new(),
+        wrong: Wrong::Service,
         stop_outside: Some(commands),
     })
 }
@@ -144,10 +145,7 @@ mod tests {
             found.text,
             "the unit `etcd` on etcd-1 has port 2379, 2380, and the member there has port 2479, 2480: it runs in another unit"
         );
-        assert_eq!(
-            (found.line.as_str(), found.ports),
-            ("etcd-1: {service: {unit: NAME}}", BTreeSet::from([2479, 2480]))
-        );
+        assert_eq!(found.line, "etcd-1: {service: {unit: NAME}}");
         assert!(wrong_unit(&main, &events, Standing::Unreachable).is_some(), "the member is stopped");
         assert!(wrong_unit(&off, &events, Standing::Healthy).is_some(), "only the other one is stopped");
         let held = ServiceSeen { ports_open: vec![2379], ..off.clone() };

@@ -6,6 +6,7 @@ mod detected;
 mod directories;
 mod facts;
 mod files;
+pub mod identity;
 mod k3s;
 pub mod kubelet;
 pub mod log_level;

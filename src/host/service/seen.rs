@@ -109,6 +109,8 @@ pub struct ServiceSeen {
     pub previous_log: Vec<String>,
     /// The exit status of the last process, if none is running.
     pub exit_status: Option<i32>,
+    /// The etcd servers on the host, and the services that run them.
+    pub identity: super::identity::Identity,
     /// What installers have left on the host.
     pub traces: super::Traces,
     /// The last error of kubelet about etcd's static pod, if that pod has no process.

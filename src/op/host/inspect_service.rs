@@ -9,6 +9,7 @@ pub const FUNCTIONS: &str = concat!(
     include_str!("inspect_service.sh"),
     include_str!("inspect_start.sh"),
     include_str!("inspect_directories.sh"),
+    include_str!("identify.sh"),
     include_str!("inspect_traces.sh")
 );
 

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
+use crate::host::service::identity::ServiceName;
 use crate::host::service::{ServiceSeen, cold_copy, log_level};
 use crate::host::settings::manifest;
 use crate::op::host::LogSeen;
@@ -30,6 +31,10 @@ pub struct ServiceInspect {
     /// Fail unless the running etcd and its ports belong to the unit and the unit is not masked. Stopping and fencing
     /// depend on this.
     pub by_unit: bool,
+    /// Fail if the host does not have the service. In a fact, also refuse a host whose member belongs to another
+    /// service.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub required: bool,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceInspect>("service.inspect").gives(OUTPUT);
@@ -85,6 +90,10 @@ impl Action for ServiceInspect {
         let service = service?;
         if let Some(why) = service.process_unread.as_ref().filter(|_| self.process) {
             return unknown(why.clone());
+        }
+        if let Some(host) = site.host.filter(|_| self.required && !service.exists && service.masked.is_none()) {
+            let missing = ServiceName::of(&host.service, host.service.kind);
+            return conflict(format!("{missing} was not found on {}; run `etcdops config check`", host.name));
         }
         if self.by_unit {
             if let Some(why) = service.why_masked().filter(|_| !service.proved_stopped()) {

@@ -2,6 +2,7 @@
 
 mod directories;
 mod folders;
+mod identity;
 mod needs;
 mod process;
 mod v2_log;
@@ -32,6 +33,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
     folders::read(host, &mut service, frame);
     service.ground.needs = needs::read(&host.service.unit, &service, frame);
     service.ports_open = open_ports(host, &service, frame);
+    service.identity = identity::read(frame);
     let overrides = titled(frame, "override").into_iter().map(|(name, lines)| {
         let settings = lines.lines().filter_map(|line| line.split_once('='));
         let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));

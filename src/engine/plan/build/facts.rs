@@ -10,6 +10,7 @@ use crate::engine::registry;
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, Keyed, Unreachable};
 use crate::step::Undone;
+use crate::step::actions::service_inspect;
 
 use super::super::bind::{self, Scope};
 use super::Builder;
@@ -20,6 +21,7 @@ impl Builder<'_> {
         let mut found = Map::new();
         for (name, fact) in facts {
             let place = format!("facts.{name}");
+            self.required_services.extend(required_services(fact, scope));
             match self.fact(fact, scope) {
                 Ok(Some(value)) => {
                     found.insert(name.clone(), value);
@@ -146,4 +148,11 @@ impl Builder<'_> {
             Err(Undone::NotYet(why) | Undone::Conflict(why) | Undone::Unknown(why)) => Err(why),
         }
     }
+}
+
+/// The hosts of a `service.inspect` with `required`.
+fn required_services(fact: &Fact, scope: &Scope) -> Vec<String> {
+    let is_required = fact.action.get(service_inspect::KIND.name).is_some_and(|with| with["required"] == true);
+    let hosts = fact.hosts.as_ref().filter(|_| is_required);
+    hosts.and_then(|hosts| bind::names(scope.value(hosts).ok()?).ok()).unwrap_or_default()
 }

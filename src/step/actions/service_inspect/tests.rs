@@ -82,7 +82,7 @@ fn a_process_that_cannot_be_read_has_no_known_level_and_answers_no_question_abou
         ..ServiceSeen::default()
     };
     assert!(!debug_until_restart(&service));
-    let inspect = |process| ServiceInspect { log_level: true, process, by_unit: false };
+    let inspect = |process| ServiceInspect { log_level: true, process, ..ServiceInspect::default() };
     assert!(level(&service, None).starts_with("not known"));
     let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
     site_of(|site| {

@@ -1,0 +1,52 @@
+//! The guard of every runbook against hosts whose ssh or service leads to another etcd than their member.
+
+use serde_json::json;
+
+use super::Builder;
+use crate::cluster::host::{ClusterConfig, Host};
+use crate::engine::plan::request::Refusal;
+use crate::engine::plan::types::Checked;
+use crate::host::misplaced::{Homes, Misplaced, SAME_SERVICE, SERVICE_MOVED, Wrong};
+use crate::host::service::ServiceSeen;
+use crate::op::Look;
+use crate::step::Named;
+
+impl Builder<'_> {
+    /// The refusals for such hosts. `written`: the inventory as it is, because URLs that a plan adds to it come from what was found there.
+    pub(super) fn misplaced(&mut self, written: &ClusterConfig) -> Vec<Refusal> {
+        if self.refusals.iter().any(|refusal| refusal.usage) {
+            return Vec::new();
+        }
+        let mut refusals = Vec::new();
+        for found in self.find_misplaced(written) {
+            let accept = (found.wrong == Wrong::ServiceOfStopped).then(|| SERVICE_MOVED.to_owned());
+            if let Some(name) = accept.clone().filter(|name| self.request.accept.contains(name)) {
+                let condition = Named { name: name.clone(), with: json!({}) };
+                self.requires.push(Checked {
+                    condition,
+                    text: SAME_SERVICE.to_owned(),
+                    saw: found.text,
+                    accepted: true,
+                });
+                self.accepted.insert(name);
+            } else {
+                refusals.push(Refusal {
+                    hint: Some(found.advice(&written.name)),
+                    accept,
+                    ..Refusal::at("", found.refusal())
+                });
+            }
+        }
+        refusals
+    }
+
+    fn find_misplaced(&self, written: &ClusterConfig) -> Vec<Misplaced> {
+        let homes = Homes::new(written, self.observed, self.request.remembered);
+        let touched = &self.hosts() | &self.required_services;
+        // What was seen on such a host may be the cause of any other refusal.
+        let counts = |host: &&Host| touched.contains(&host.name) || !self.refusals.is_empty();
+        let is_seen = |host: &&Host| self.known.peek::<ServiceSeen>(&Look::service(&host.name)).is_some();
+        let units = |host: &str| self.service(host)?.ok();
+        written.hosts.iter().filter(counts).filter(is_seen).filter_map(|host| homes.misplaced(host, &units)).collect()
+    }
+}

@@ -1,0 +1,139 @@
+//! Compares a host's service in the inventory with the service that runs its member, or ran it last.
+
+use super::{Homes, Misplaced, Units, Wrong, runs_another};
+use crate::cluster::host::{Host, ServiceKind};
+use crate::cluster::member::Member;
+use crate::cluster::observed::Standing;
+use crate::host::service::ServiceSeen;
+use crate::host::service::identity::{MemberUrls, Server, ServiceName};
+
+/// The name after `--accept` for a stopped member that was moved to another service on purpose.
+pub const SERVICE_MOVED: &str = "service_moved";
+
+/// What must hold unless the operator overrides it.
+pub const SAME_SERVICE: &str = "A stopped member is managed through the service in which it last ran.";
+
+impl<'a> Homes<'a> {
+    /// The evidence that the member belongs to another service. A running member decides, then the local record, then the other hosts.
+    pub(super) fn in_another_service(
+        &self,
+        host: &Host,
+        seen: &ServiceSeen,
+        units: Units<'_, '_>,
+    ) -> Option<Misplaced> {
+        if let Some(server) = seen.server_at(&self.urls(host)) {
+            return running_elsewhere(host, seen, server);
+        }
+        let identity = &seen.identity;
+        let is_neighbor = runs_another(seen, &self.ports(host));
+        if identity.servers.iter().any(|server| server.is_own) && !is_neighbor {
+            return None;
+        }
+        let (text, right) = if let Some(last) = identity.last_seen.get(&host.name) {
+            from_record(host, seen, last)?
+        } else {
+            // A plan pays for each query, so the other hosts are queried only if this one gives a reason.
+            let is_disabled = identity.units.is_some() && seen.enabled == Some(false);
+            let is_doubtful = is_neighbor || is_disabled || !identity.candidates.is_empty();
+            let others = self.services_of_others(host, seen, is_doubtful.then_some(units));
+            if others.is_empty() { from_candidates(host, seen)? } else { from_other_hosts(host, seen, &others)? }
+        };
+        let line = service_line(host, &right);
+        Some(Misplaced { host: host.name.clone(), text, line, wrong: Wrong::ServiceOfStopped, stop_outside: None })
+    }
+
+    fn urls(&self, host: &Host) -> MemberUrls {
+        let here = self.members.iter().filter(|(_, home)| *home == Some(host.name.as_str()));
+        let members: Vec<&Member> = here.map(|(member, _)| *member).collect();
+        MemberUrls::of_host(self.cluster, host, &members)
+    }
+
+    /// The services in which the other members run, or ran last.
+    fn services_of_others(
+        &self,
+        host: &Host,
+        seen: &ServiceSeen,
+        units: Option<Units<'_, '_>>,
+    ) -> Vec<(&'a Host, ServiceName)> {
+        let may_run = |other: &Host| {
+            let row = self.observed.on_host(&other.name);
+            self.observed.members.is_empty() || row.is_some_and(|row| row.standing != Standing::Unreachable)
+        };
+        let service = |other: &'a Host| {
+            let there = units.filter(|_| may_run(other)).and_then(|units| units(&other.name));
+            let running = there.and_then(|there| there.service_at(&other.service, &self.urls(other)));
+            Some((other, running.or_else(|| seen.identity.last_seen.get(&other.name).cloned())?))
+        };
+        self.cluster.hosts.iter().filter(|other| other.name != host.name).filter_map(service).collect()
+    }
+}
+
+fn running_elsewhere(host: &Host, seen: &ServiceSeen, server: &Server) -> Option<Misplaced> {
+    if seen.runs(&host.service, server) {
+        return None;
+    }
+    let (name, listed) = (&host.name, ServiceName::of(&host.service, seen.kind));
+    let (text, line) = match &server.service {
+        Some(right) => (format!("etcd on {name} runs in {right}, not in {listed}"), service_line(host, right)),
+        // A service that does not exist is refused as such, and pods are not matched by their control group.
+        None if !seen.exists || matches!(listed, ServiceName::StaticPod | ServiceName::K3s) => return None,
+        None => (format!("etcd on {name} (pid {}) runs outside {listed}", server.pid), String::new()),
+    };
+    Some(Misplaced { host: name.clone(), text, line, wrong: Wrong::Service, stop_outside: None })
+}
+
+/// The record no longer counts once its unit is removed or masked.
+fn from_record(host: &Host, seen: &ServiceSeen, last: &ServiceName) -> Option<(String, ServiceName)> {
+    // A node that was reset has no manifest, which is reported as such.
+    let is_reset = !seen.exists && matches!(last, ServiceName::StaticPod | ServiceName::K3s);
+    if seen.is(&host.service, last) || seen.identity.lacks(last) || is_reset {
+        return None;
+    }
+    let listed = ServiceName::of(&host.service, seen.kind);
+    Some((format!("etcd on {} last ran in {last}, not in {listed}", host.name), last.clone()))
+}
+
+/// The same keys are wrong for another host, or this host has no keys and has the service that another one uses.
+fn from_other_hosts(host: &Host, seen: &ServiceSeen, others: &[(&Host, ServiceName)]) -> Option<(String, ServiceName)> {
+    let is_own = |service: &ServiceName| service.is_selected_by(&host.service) || seen.is(&host.service, service);
+    let is_confirmed = others.iter().any(|(_, service)| is_own(service));
+    others.iter().filter(|(_, service)| !is_own(service)).find_map(|(other, service)| {
+        let right = seen.identity.counterpart(service, &other.name, &host.name);
+        let is_here = seen.identity.candidates.iter().any(|candidate| candidate.service == right);
+        let is_wrong_there = other.service == host.service;
+        let is_wrong = if is_here { is_wrong_there || host.service.assumed } else { is_wrong_there && !is_confirmed };
+        let listed = ServiceName::of(&host.service, seen.kind);
+        let text = format!("etcd on {} is stopped, and {} uses {service}, not {listed}", host.name, other.name);
+        is_wrong.then_some((text, right))
+    })
+}
+
+/// No member was ever seen running. The host's service is missing, or is a disabled default next to one that starts at boot.
+fn from_candidates(host: &Host, seen: &ServiceSeen) -> Option<(String, ServiceName)> {
+    let candidate = seen.identity.best_candidate()?;
+    let state = if seen.exists {
+        (host.service.assumed && seen.enabled == Some(false) && candidate.enabled).then_some("is disabled")?
+    } else if seen.masked.is_some() {
+        candidate.enabled.then_some("is masked")?
+    } else {
+        (host.service.assumed || seen.kind != ServiceKind::StaticPod).then_some("was not found")?
+    };
+    let listed = ServiceName::of(&host.service, host.service.kind);
+    let text = format!("{listed} on {} {state}, and {} there starts etcd", host.name, candidate.service);
+    Some((text, candidate.service.clone()))
+}
+
+/// The line below `hosts:` that selects this service.
+fn service_line(host: &Host, service: &ServiceName) -> String {
+    let (key, value) = service.key();
+    // The host would still inherit a kind that has no unit.
+    let has_other_kind = matches!(host.service.kind, ServiceKind::StaticPod | ServiceKind::K3s);
+    let kind = if has_other_kind && key == "unit" { "kind: systemd, " } else { "" };
+    let is_text =
+        value.starts_with(char::is_alphabetic) && value.chars().all(|c| c.is_alphanumeric() || "-_.@".contains(c));
+    let quote = if is_text { "" } else { "\"" };
+    format!("{}: {{service: {{{kind}{key}: {quote}{value}{quote}}}}}", host.name)
+}
+
+#[cfg(test)]
+mod tests;

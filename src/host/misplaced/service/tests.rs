@@ -1,0 +1,160 @@
+use super::super::tests::{etcd, member, usual};
+use super::*;
+use crate::cluster::host::{ClusterConfig, Service};
+use crate::cluster::inventory::ClusterEntry;
+use crate::cluster::observed::{MemberSeen, Observed, Remembered};
+use crate::host::service::identity::Candidate;
+
+fn unit(name: &str) -> ServiceName {
+    ServiceName::Unit(name.to_owned())
+}
+
+fn named(unit: &str) -> Service {
+    Service { unit: unit.to_owned(), ..Service::default() }
+}
+
+fn default_service() -> Service {
+    Service { assumed: true, ..named("etcd") }
+}
+
+fn server(service: Option<ServiceName>, at: &[&str]) -> Server {
+    Server { pid: 9, listens: at.iter().map(|at| at.parse().unwrap()).collect(), service, ..Server::default() }
+}
+
+/// A package's stopped and disabled unit, next to an enabled unit with this name.
+fn leftover(next_to: &str) -> ServiceSeen {
+    let mut seen =
+        ServiceSeen { exists: true, active: "inactive".to_owned(), enabled: Some(false), ..ServiceSeen::default() };
+    seen.identity.units = Some(["etcd".to_owned(), next_to.to_owned()].into());
+    seen.identity.candidates = vec![Candidate { service: unit(next_to), enabled: true }];
+    seen
+}
+
+/// The package's unit while this server runs.
+fn beside(server: Server) -> ServiceSeen {
+    let mut seen = leftover("etcd-docker");
+    (seen.identity.servers, seen.identity.candidates) = (vec![server], Vec::new());
+    seen
+}
+
+fn running_in(service: ServiceName) -> ServiceSeen {
+    beside(server(Some(service), &["0.0.0.0:2379", "0.0.0.0:2380"]))
+}
+
+fn own(number: u64) -> ServiceSeen {
+    let mut seen = usual(number);
+    seen.identity.servers = vec![Server { is_own: true, ..server(None, &["0.0.0.0:2379", "0.0.0.0:2380"]) }];
+    seen
+}
+
+/// The finding for the first host. The hosts are etcd-1, etcd-2 and so on, and all members respond.
+fn first(hosts: &[(Service, ServiceSeen)]) -> Option<(Wrong, String)> {
+    let name = |number: u64| format!("etcd-{number}");
+    let listed = hosts
+        .iter()
+        .zip(1..)
+        .map(|((service, _), number)| Host { service: service.clone(), ..Host::named(&name(number)) });
+    let cluster = ClusterConfig { hosts: listed.collect(), ..ClusterEntry::empty("c").config };
+    let row = |(_, number)| MemberSeen {
+        member: Some(member(number, &usual(number))),
+        host: Some(name(number)),
+        standing: Standing::Healthy,
+        ..MemberSeen::without_answer("")
+    };
+    let observed = Observed { members: hosts.iter().zip(1_u64..).map(row).collect(), ..Observed::default() };
+    let before = Remembered::default();
+    let units = |host: &str| cluster.hosts.iter().position(|known| known.name == host).map(|at| &hosts[at].1);
+    let found = Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &units)?;
+    Some((found.wrong, found.line))
+}
+
+fn expected(wrong: Wrong, keys: &str) -> (Wrong, String) {
+    (wrong, format!("etcd-1: {{service: {{{keys}}}}}"))
+}
+
+#[test]
+fn the_running_member_names_its_service() {
+    for (service, keys) in [
+        (unit("etcd-docker"), "unit: etcd-docker"),
+        (unit("etcd@main"), "unit: etcd@main"),
+        (ServiceName::Container("etcd".to_owned()), "container: etcd"),
+        (ServiceName::Container("123".to_owned()), "container: \"123\""),
+        (ServiceName::StaticPod, "kind: static-pod"),
+    ] {
+        let missing = ServiceSeen { exists: false, ..running_in(service.clone()) };
+        for seen in [running_in(service), missing] {
+            assert_eq!(first(&[(default_service(), seen)]), Some(expected(Wrong::Service, keys)));
+        }
+    }
+    let published = Server { published: vec!["0.0.0.0:2380".parse().unwrap()], ..server(Some(unit("kv")), &[]) };
+    assert_eq!(first(&[(named("etcd"), beside(published))]), Some(expected(Wrong::Service, "unit: kv")));
+    let unmanaged = beside(server(None, &["0.0.0.0:2380"]));
+    assert_eq!(first(&[(named("etcd"), unmanaged)]), Some((Wrong::Service, String::new())));
+}
+
+#[test]
+fn a_container_that_a_unit_starts_is_not_managed_through_the_engine() {
+    let mut seen = ServiceSeen { kind: ServiceKind::StandaloneContainer, ..own(1) };
+    let container = Service::of_container("etcd", None);
+    assert_eq!(first(&[(container.clone(), seen.clone())]), None);
+    seen.identity.servers[0].service = Some(unit("etcd"));
+    assert_eq!(first(&[(container, seen)]), Some(expected(Wrong::Service, "unit: etcd")));
+}
+
+#[test]
+fn other_servers_on_the_host_contradict_nothing() {
+    for at in ["0.0.0.0:2480", "127.0.0.1:2380"] {
+        assert_eq!(first(&[(named("etcd"), beside(server(Some(unit("other")), &[at])))]), None, "{at}");
+    }
+    let neighbor = server(Some(unit("other")), &["10.0.0.9:2379", "10.0.0.9:2380"]);
+    let mut running = own(1);
+    running.identity.servers.insert(0, neighbor.clone());
+    assert_eq!(first(&[(named("etcd"), running)]), None);
+    let stopped = ServiceSeen { settings: usual(1).settings, ..beside(neighbor) };
+    assert_eq!(first(&[(named("etcd"), stopped)]), None, "the same ports at another address");
+    let mut alias = running_in(unit("etcd"));
+    alias.identity.aliases = vec!["etcd".to_owned(), "etcd2".to_owned()];
+    assert_eq!(first(&[(named("etcd2"), alias)]), None);
+}
+
+#[test]
+fn the_record_counts_until_the_member_runs_elsewhere_or_its_unit_is_gone() {
+    let remembering = |mut seen: ServiceSeen| {
+        seen.identity.last_seen = [("etcd-1".to_owned(), unit("etcd-docker"))].into();
+        seen
+    };
+    let stopped = remembering(leftover("etcd-docker"));
+    let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
+    assert_eq!(first(&[(named("etcd"), stopped.clone()), (named("etcd"), own(2))]), refused);
+    assert_eq!(first(&[(named("etcd-docker"), stopped)]), None);
+    assert_eq!(first(&[(named("etcd"), remembering(own(1)))]), None);
+    assert_eq!(first(&[(named("etcd"), remembering(leftover("something-else")))]), None);
+    let mut events = remembering(etcd("events", "http://etcd-1:2480", "http://etcd-1:2479"));
+    for key in ["listen-peer-urls", "listen-client-urls"] {
+        events.settings.insert(key.to_owned(), events.settings["advertise-client-urls"].clone());
+    }
+    (events.main_pid, events.ports_open) = (Some(9), vec![2479]);
+    events.identity.servers = vec![Server { is_own: true, ..server(None, &["0.0.0.0:2479"]) }];
+    assert_eq!(first(&[(named("etcd"), events)]), refused, "the unit runs another cluster");
+}
+
+#[test]
+fn a_unit_that_is_wrong_on_a_running_host_is_wrong_on_the_stopped_one() {
+    let living = || running_in(unit("etcd-docker"));
+    let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
+    assert_eq!(first(&[(named("etcd"), leftover("etcd-docker")), (named("etcd"), living())]), refused);
+    let corrected = (named("etcd-docker"), living());
+    assert_eq!(first(&[(default_service(), leftover("etcd-docker")), corrected.clone()]), refused);
+    assert_eq!(first(&[(named("etcd"), leftover("etcd-docker")), corrected]), None, "the hosts differ on purpose");
+    assert_eq!(first(&[(default_service(), leftover("etcd-events")), (default_service(), own(2))]), None);
+    let numbered = [(named("etcd"), leftover("kv1")), (named("etcd"), running_in(unit("kv2")))];
+    assert_eq!(first(&numbered), Some(expected(Wrong::ServiceOfStopped, "unit: kv1")));
+}
+
+#[test]
+fn without_any_running_member_a_disabled_default_is_not_used() {
+    let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
+    assert_eq!(first(&[(default_service(), leftover("etcd-docker"))]), refused);
+    assert_eq!(first(&[(named("etcd"), leftover("etcd-docker"))]), None);
+    assert_eq!(first(&[(default_service(), ServiceSeen { enabled: Some(true), ..leftover("etcd-docker") })]), None);
+}
