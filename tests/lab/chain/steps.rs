@@ -111,8 +111,10 @@ fn debug_log(site: &mut Site) -> Checked<Outcome> {
     let is_on = || eventually(|| require(logs_request(site, &member, "while-on")?, || "no debug lines".to_owned()));
     let on = ["debug-log", "on", &member.name, "--yes"];
     if !site.layout.has_unit {
-        edit_compose_file(site, &member, &site.refuses(&on)?)?;
-        site.on(&member, &site.layout.start)?;
+        let refusal = site.refuses(&on)?;
+        site.exits(0, &["stop", &member.name, "--yes"])?;
+        edit_compose_file(site, &member, &refusal)?;
+        site.exits(0, &["start", &member.name, "--yes"])?;
         is_on()?;
         return Ok(Outcome::Advised);
     }
@@ -201,5 +203,12 @@ fn restart(site: &mut Site) -> Checked<Outcome> {
     site.on_all(&site.layout.start)?;
     site.verify()?;
     eventually(|| site.exits(0, &["health"]).map(drop))?;
+    if !site.layout.has_unit {
+        // Elsewhere, `debug-log` or a recovery has already made etcdops restart a member.
+        let member = last_member(site);
+        let before = site.on(&member, "pgrep -x etcd")?;
+        site.exits(0, &["restart", &member.name, "--yes"])?;
+        require(site.on(&member, "pgrep -x etcd")? != before, || "etcd was not restarted".to_owned())?;
+    }
     Ok(Outcome::Worked)
 }
