@@ -40,6 +40,7 @@ mod runs;
 mod smoke;
 mod ssh_limits;
 mod survivor;
+mod units;
 mod upgrade;
 mod v2;
 mod ways;

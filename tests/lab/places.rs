@@ -73,7 +73,8 @@ fn in_a_folder_of_root_s(lab: &Lab) {
         assert_eq!(count(), 3);
     };
     lab.exec("etcd-4", "sed -i 's|^data-dir:.*|data-dir: \"/srv/etcd-data\"|' /etc/etcd/etcd.yml");
-    refused("etcd-4: /srv/etcd-data does not exist, and etcd runs as etcd, who may not create it");
+    lab.exec("etcd-4", "mkdir /srv/etcd-data");
+    refused("install -d -m 700 -o etcd /srv/etcd-data");
     lab.exec(
         "etcd-4",
         "install -d -o etcd -g adm -m 750 /srv/etcd-data; install -d -o etcd /srv/etcd-wal; echo 'wal-dir: /srv/etcd-wal' >>/etc/etcd/etcd.yml",

@@ -11,7 +11,7 @@ const ENV_FILE: &str = "/etc/default/etcd";
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
 /// The folder with etcd's programs on this machine, one folder for each version.
-fn programs() -> String {
+pub(super) fn programs() -> String {
     let cache = std::env::var("ETCDOPS_CACHE").unwrap_or_else(|_| "/var/cache/etcdops".to_owned());
     format!("{cache}/etcd")
 }
