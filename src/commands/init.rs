@@ -1,5 +1,6 @@
 //! `etcdops init`: from one address to an inventory that works.
 
+mod access;
 mod ask;
 mod borrow;
 mod control_plane;
@@ -7,19 +8,25 @@ mod draft;
 mod hosts;
 mod problems;
 mod reach;
+mod routes;
 mod service;
 mod start;
+mod tls_search;
 mod write;
 
 use self::ask::Questions;
+use self::borrow::Borrowed;
 use self::draft::{ClusterDraft, HostLine, common_name};
 use self::hosts::FoundHost;
+use self::reach::Reach;
+use self::routes::{Routes, Survey};
 use super::health;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::inventory::address::{self, host_name};
 use crate::cluster::observed::{Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::connect::RealTransport;
+use crate::op::ALLOW_FORWARDING;
 use crate::session::confirm::confirm_yes_no;
 use crate::session::connect::Secrets;
 use crate::session::settings::GlobalOptions;
@@ -63,11 +70,16 @@ fn refused(why: String) -> Failure {
 pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
     let place = write::InventoryFile::of(context, args.yes)?;
     let questions = Questions::new(context, args);
+    let (mut borrowed, mut seed) = (Borrowed::default(), None);
     let (mut draft, secrets, observed) = if let Some(node) = Box::pin(control_plane::begin(context, args)).await? {
         node
     } else {
-        let (mut draft, secrets, host) = start::begin(context, args).await?;
-        let observed = reach::members(context, args, &mut draft, &secrets, host).await?;
+        let (mut draft, secrets, named) = Box::pin(start::begin(context, args)).await?;
+        seed = named;
+        let has_inventory = place.has_others();
+        let mut reach =
+            Reach { context, args, secrets: &secrets, has_inventory, seed: &mut seed, borrowed: &mut borrowed };
+        let observed = Box::pin(reach.members(&mut draft)).await?;
         (draft, secrets, observed)
     };
     let policy = UrlPolicy::of(&draft.cluster().map_err(refused)?);
@@ -80,11 +92,26 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
         draft.name = name;
     }
     context.ui.status(Some("Checking hosts"));
+    if let Some(seed) = &seed {
+        routes::name_seed(&mut draft, &observed, seed);
+    }
     let mut found = hosts::find(&mut draft, &secrets, &observed, &args.spare).await?;
+    if let Some(seed) = &seed
+        && routes::resolve_on_seed(&mut draft, &secrets, &found, seed).await?
+    {
+        found = hosts::find(&mut draft, &secrets, &observed, &args.spare).await?;
+    }
     if let Some(user) = ask_for_user(&questions, args, &found).await? {
         draft.ssh_user = Some(user);
         found = hosts::find(&mut draft, &secrets, &observed, &args.spare).await?;
     }
+    // A control-plane node's files and DNS records name the endpoints themselves.
+    let routes = if draft.local.is_none() && draft.discovery.is_none() {
+        let survey = Survey { secrets: &secrets, observed: &observed, found: &found };
+        Box::pin(survey.routes(&mut draft, &mut borrowed)).await?
+    } else {
+        Routes::default()
+    };
     context.ui.status(None);
     if args.spare.is_empty()
         && let Some(spares) = ask_for_spares(&questions).await?
@@ -92,16 +119,30 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
         found.extend(hosts::find(&mut draft, &secrets, &Observed::default(), &spares).await?);
     }
     draft.hosts = hosts::lines(&found, &draft.units, &policy);
+    routes.apply(&mut draft, &found, &policy);
+    place.refuse_known(&draft)?;
     let local = draft.local.as_ref().map(|local| local.name.clone());
     if let Some(name) = local.clone().filter(|name| draft.hosts.iter().all(|host| host.name != *name)) {
         draft.hosts.insert(0, HostLine { name, ..HostLine::default() });
     }
     draft.comments = problems::of_ssh(&found).iter().map(problems::SharedFailure::text).collect();
+    borrowed.settle(&mut draft);
     draft.cluster().map_err(refused)?;
     show(context, &found, local.as_deref());
+    if !routes.blocked.is_empty() {
+        let hosts = routes.blocked.join(", ");
+        context
+            .ui
+            .warn(&format!("cannot reach etcd on {hosts}: the port is closed and sshd does not allow forwarding"));
+        context.ui.hint(ALLOW_FORWARDING);
+    }
     let text = place.text(&draft)?;
     context.ui.data(&format!("\n{text}"));
+    if let Some(files) = borrowed.summary() {
+        context.ui.say(&files);
+    }
     confirm_yes_no(context, place.question(&draft), Vec::new(), args.yes, "nothing was written").await?;
+    borrowed.write()?;
     place.write(&draft)?;
     context.ui.say(&format!("Wrote {}\n", place.file.display()));
     show_health(context, &place, &draft).await

@@ -89,11 +89,7 @@ struct Bench {
 }
 
 impl Bench {
-    fn new(flags: &[&str]) -> Self {
-        let cli = Cli::new();
-        let script = cli.write("make.sh", include_str!("tls_forms.sh"));
-        let made = cli.program_at(Path::new("/bin/sh")).arg(script).output().unwrap();
-        assert!(made.status.success(), "{made:?}");
+    fn new(cli: Cli, flags: &[&str]) -> Self {
         let file = |name: &str| cli.work().join(name).display().to_string();
         let own = [
             format!("--cert-file={}", file("served.crt")),
@@ -153,7 +149,11 @@ fn serve(cli: &Cli, name: &str) {
 
 #[test]
 fn etcdops_accepts_and_rejects_what_etcdctl_does() {
-    let bench = Bench::new(&[]);
+    let cli = Cli::new();
+    let script = cli.write("make.sh", include_str!("tls_forms.sh"));
+    let made = cli.program_at(Path::new("/bin/sh")).arg(script).output().unwrap();
+    assert!(made.status.success(), "{made:?}");
+    let bench = Bench::new(cli, &[]);
     let mut wrong = bench.compare_servers(&SERVERS);
     for (cert, key, expected) in CLIENTS {
         wrong.extend(bench.compare("plain", &bench.flags("127.0.0.1:PORT", "ca", (cert, key)), expected));
@@ -161,9 +161,9 @@ fn etcdops_accepts_and_rejects_what_etcdctl_does() {
     for (server, endpoint, expected) in ADDRESSES {
         wrong.extend(bench.compare(server, &bench.flags(endpoint, "ca", ("plain", "plain")), expected));
     }
-    drop(bench);
+    drop(bench.etcds);
     // TLS 1.2 signs the handshake in another way.
-    let old = Bench::new(&["--tls-max-version=TLS1.2"]);
+    let old = Bench::new(bench.cli, &["--tls-max-version=TLS1.2"]);
     wrong.extend(old.compare_servers(&SERVERS[..11]));
     assert!(wrong.is_empty(), "{wrong:#?}");
 }

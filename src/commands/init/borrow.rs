@@ -1,121 +1,199 @@
-//! Certificates for this machine, from a host of the cluster that has some for clients, as kubeadm makes them.
+//! TLS files that are copied from a host. They stay in memory until the inventory is written.
 
-use std::collections::BTreeMap;
+use std::cell::OnceCell;
+use std::fs::File;
+use std::io::Write as _;
+use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 
-use super::draft::ClusterDraft;
-use super::{InitArgs, Secrets, hosts};
-use crate::base::files::{create_private_dir, safe_name, write_private};
-use crate::cluster::certificate::{all, chains_to};
-use crate::cluster::host::TlsFiles;
-use crate::host::settings::Setting;
-use crate::host::settings::tls::tls_file;
-use crate::observe::see;
-use crate::op::host::FilePart;
-use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{self, Look};
-use crate::session::confirm::confirm_yes_no;
-use crate::session::{Context, Exit, Failure, folders};
+use rustix::fs::{MemfdFlags, memfd_create};
+use rustls::pki_types::CertificateDer;
 
-/// The most that is read of a file; a certificate is smaller.
-const LARGEST: u64 = 256 * 1024;
+use super::draft::ClusterDraft;
+use super::tls_search::{CertificateFile, Trust};
+use super::{Secrets, hosts};
+use crate::base::files::{create_private_dir, safe_name, write_private};
+use crate::cluster::certificate::pem;
+use crate::cluster::host::TlsFiles;
+use crate::connect::RealTransport;
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::{self, CallError, Fault};
+use crate::session::{Exit, Failure, folders};
+use crate::transport::ask_host;
+use crate::transport::tls::Tls;
 
 const CA: &str = "ca.crt";
 const CERTIFICATE: &str = "client.crt";
 const KEY: &str = "client.key";
 
-/// Client certificates, without the extension and relative to the CA's directory: two of kubeadm, then that of k3s and rke2.
-const CLIENT_CERTIFICATES: [&str; 3] = ["healthcheck-client", "/etc/kubernetes/pki/apiserver-etcd-client", "client"];
-
-/// Copies an authority, and if etcd wants one a client certificate with its key, after a question. `false`: the host has none.
-pub(super) async fn certificates(
-    context: &Context,
-    args: &InitArgs,
-    draft: &mut ClusterDraft,
-    secrets: &Secrets,
-    host: &str,
-) -> Result<bool, Failure> {
-    let names = [host.to_owned()];
-    let Some(Ok(service)) = hosts::services(draft, secrets, &names).await?.pop() else {
-        return Ok(false);
-    };
-    let cluster = hosts::with_hosts(draft, &names)?;
-    let transport = secrets.connect(&cluster)?;
-    let read = async |path: &str| {
-        let op = op::ReadPart { path: path.to_owned(), offset: 0, length: LARGEST };
-        let seen = see(&Look::on_host(host, op), &cluster, &transport, HOST_LOOK_BOUND).await;
-        seen.read::<FilePart>().ok().map(|part| part.bytes.clone()).filter(|bytes| !bytes.is_empty())
-    };
-    let Some(files) = client_files(&service.settings, &service.config.variables, read).await else {
-        return Ok(false);
-    };
-    let folder = free_directory(&folders::config().join("pki"), &safe_name(&draft.name), &files);
-    let what: Vec<String> = files.iter().map(|file| format!("{host}:{}", file.source)).collect();
-    context.ui.status(None);
-    context.ui.talk(&format!("Found TLS files for etcd clients:\n  {}", what.join("\n  ")));
-    let question = format!("Copy them to {}?", folder.display());
-    confirm_yes_no(context, question, Vec::new(), args.yes, "nothing was written").await?;
-    let failed = |error| Failure::of(Exit::Refused, &error);
-    create_private_dir(&folder).map_err(failed)?;
-    for file in &files {
-        write_private(&folder.join(file.name), &file.content).map_err(failed)?;
-    }
-    let copied = |name: &str| files.iter().any(|file| file.name == name).then(|| folder.join(name));
-    draft.tls = TlsFiles { ca: copied(CA), cert: copied(CERTIFICATE), key: copied(KEY) };
-    Ok(true)
+/// Reads the files of one host.
+pub(super) struct HostFiles {
+    host: String,
+    transport: RealTransport,
+    /// The first failure of the connection. Files may exist although they were not found.
+    failure: OnceCell<CallError>,
 }
 
-/// A file of the host that this machine needs.
-struct ClientFile {
-    /// The name of the copy.
-    name: &'static str,
-    /// The path on the host.
-    source: String,
-    content: Vec<u8>,
-}
-
-/// Reads the CA, and a client certificate with its key. `None` if a file that etcd requires is not found.
-///
-/// `variables` is the environment of etcd's unit, in which kubespray also configures etcdctl.
-async fn client_files(
-    settings: &BTreeMap<String, Setting>,
-    variables: &BTreeMap<String, String>,
-    read: impl AsyncFn(&str) -> Option<Vec<u8>>,
-) -> Option<Vec<ClientFile>> {
-    let file = async |name, source: String| Some(ClientFile { name, content: read(&source).await?, source });
-    let variable = |names: [&str; 2]| {
-        names.iter().filter_map(|name| variables.get(*name)).find(|path| path.starts_with('/')).cloned()
-    };
-    let of_clients = tls_file(settings, "", "trusted-ca-file").or_else(|| tls_file(settings, "", "ca-file"));
-    let mut authorities = Vec::new();
-    for path in variable(["ETCDCTL_CACERT", "ETCDCTL_CA_FILE"]).into_iter().chain(of_clients.map(str::to_owned)) {
-        authorities.extend(file(CA, path).await);
+impl HostFiles {
+    pub(super) fn of(draft: &ClusterDraft, secrets: &Secrets, host: &str) -> Result<Self, Failure> {
+        let transport = secrets.connect(&hosts::with_hosts(draft, &[host.to_owned()])?)?;
+        Ok(Self { host: host.to_owned(), transport, failure: OnceCell::new() })
     }
-    // etcdctl's CA verifies the server, and etcd's own CA verifies the clients.
-    let trusted = all(&String::from_utf8_lossy(&authorities.last()?.content));
-    let directory = Path::new(&authorities.last()?.source).parent()?.to_owned();
-    let ca = authorities.into_iter().next()?;
-    let is_trusted = |certificate: &ClientFile| {
-        let chain = String::from_utf8_lossy(&certificate.content);
-        trusted.iter().any(|authority| chains_to(&chain, authority, &[]))
-    };
-    // etcd asks for a client certificate as soon as it has a trusted CA, even without `client-cert-auth`.
-    let of_etcdctl = variable(["ETCDCTL_CERT", "ETCDCTL_CERT_FILE"]).zip(variable(["ETCDCTL_KEY", "ETCDCTL_KEY_FILE"]));
-    let stems = CLIENT_CERTIFICATES.map(|stem| directory.join(stem).display().to_string());
-    let usual = stems.map(|stem| (format!("{stem}.crt"), format!("{stem}.key")));
-    for (certificate, key) in of_etcdctl.into_iter().chain(usual) {
-        if let Some(certificate) = file(CERTIFICATE, certificate).await.filter(is_trusted)
-            && let Some(key) = file(KEY, key).await
-        {
-            return Some(vec![ca, certificate, key]);
+
+    /// `None` if the file is missing or empty, or if the host does not respond.
+    pub(super) async fn read(&self, path: &str, length: u64) -> Option<Vec<u8>> {
+        if self.failure.get().is_some() {
+            return None;
+        }
+        let part = op::ReadPart { path: path.to_owned(), offset: 0, length };
+        match ask_host(&self.host, part, &self.transport, HOST_LOOK_BOUND).await {
+            Ok(part) => Some(part.bytes).filter(|bytes| !bytes.is_empty()),
+            Err(error) => {
+                if matches!(error.fault, Fault::Connect | Fault::Timeout | Fault::Silent | Fault::Lost) {
+                    self.failure.get_or_init(|| error);
+                }
+                None
+            }
         }
     }
-    (tls_file(settings, "", "client-cert-auth") != Some("true")).then(|| vec![ca])
+
+    /// Fails if a read has failed because of the connection.
+    pub(super) fn finish(self) -> Result<(), Failure> {
+        self.failure.into_inner().map_or(Ok(()), |error| Err(error.into()))
+    }
+}
+
+/// A file that exists only in this process, and has a path for as long as it is open.
+struct MemoryFile {
+    /// The name of the copy on disk.
+    name: &'static str,
+    /// `HOST:PATH` of each file that it comes from.
+    sources: Vec<String>,
+    content: Vec<u8>,
+    file: File,
+}
+
+impl MemoryFile {
+    fn new(name: &'static str, sources: Vec<String>, content: Vec<u8>) -> Result<Self, Failure> {
+        let create = || -> std::io::Result<File> {
+            let mut file = File::from(memfd_create(name, MemfdFlags::CLOEXEC)?);
+            file.write_all(&content)?;
+            Ok(file)
+        };
+        let file =
+            create().map_err(|error| Failure::refused(format!("failed to buffer {name}")).cause(error.to_string()))?;
+        Ok(Self { name, sources, content, file })
+    }
+
+    fn path(&self) -> PathBuf {
+        PathBuf::from(format!("/proc/self/fd/{}", self.file.as_raw_fd()))
+    }
+}
+
+/// The files that were copied so far.
+#[derive(Default)]
+pub(super) struct Borrowed {
+    /// The first host that provided a file. The directory is named after it.
+    host: String,
+    authorities: Vec<CertificateDer<'static>>,
+    /// A server certificate stands in for a CA that was not found.
+    pins_server: bool,
+    files: Vec<MemoryFile>,
+    /// Where the files will be written.
+    directory: PathBuf,
+}
+
+impl Borrowed {
+    /// Keeps the file in place of an earlier one with its name, and returns its path.
+    fn keep(&mut self, host: &str, file: MemoryFile) -> PathBuf {
+        if self.host.is_empty() {
+            host.clone_into(&mut self.host);
+        }
+        let path = file.path();
+        self.files.retain(|known| known.name != file.name);
+        self.files.push(file);
+        path
+    }
+
+    /// Whether the draft's CA bundle comes from a host.
+    pub(super) fn has_ca(&self, draft: &ClusterDraft) -> bool {
+        self.files.iter().any(|file| Some(file.path()) == draft.tls.ca)
+    }
+
+    /// Adds a host's CA to the draft's bundle. Members with self-signed certificates each add their own.
+    pub(super) fn add_ca(&mut self, draft: &mut ClusterDraft, host: &str, trust: Trust) -> Result<(), Failure> {
+        let new: Vec<_> = trust.file.certificates.into_iter().filter(|one| !self.authorities.contains(one)).collect();
+        if new.is_empty() {
+            return Ok(());
+        }
+        self.authorities.extend(new);
+        self.pins_server |= trust.is_server;
+        let earlier = self.files.iter().filter(|file| file.name == CA).flat_map(|file| file.sources.clone());
+        let sources = earlier.chain([format!("{host}:{}", trust.file.path)]).collect();
+        let bundle = MemoryFile::new(CA, sources, pem(&self.authorities).into_bytes())?;
+        draft.tls.ca = Some(self.keep(host, bundle));
+        Ok(())
+    }
+
+    /// Gives the draft this client certificate. `false`: the key is encrypted, unsupported or of another certificate.
+    pub(super) fn set_client(
+        &mut self,
+        draft: &mut ClusterDraft,
+        host: &str,
+        certificate: &CertificateFile,
+        (key_path, key): (&str, Vec<u8>),
+    ) -> Result<bool, Failure> {
+        let chain = pem(&certificate.certificates).into_bytes();
+        let certificate = MemoryFile::new(CERTIFICATE, vec![format!("{host}:{}", certificate.path)], chain)?;
+        let key = MemoryFile::new(KEY, vec![format!("{host}:{key_path}")], key)?;
+        if Tls::load(&TlsFiles { ca: None, cert: Some(certificate.path()), key: Some(key.path()) }).is_err() {
+            return Ok(false);
+        }
+        draft.tls.cert = Some(self.keep(host, certificate));
+        draft.tls.key = Some(self.keep(host, key));
+        Ok(true)
+    }
+
+    /// Puts the future paths on disk into the draft, which cannot connect any more until `write` is called.
+    pub(super) fn settle(&mut self, draft: &mut ClusterDraft) {
+        if self.pins_server && self.has_ca(draft) {
+            let comment = "No CA was found, so tls.ca lists the server certificates. Update it when they change.";
+            draft.comments.push(comment.to_owned());
+        }
+        let TlsFiles { ca, cert, key } = &mut draft.tls;
+        let paths: Vec<&mut PathBuf> = [ca, cert, key].into_iter().flatten().collect();
+        // The operator may have entered other files.
+        self.files.retain(|file| paths.iter().any(|path| **path == file.path()));
+        self.directory = free_directory(&folders::config().join("pki"), &safe_name(&self.host), &self.files);
+        for path in paths {
+            if let Some(file) = self.files.iter().find(|file| file.path() == *path) {
+                *path = self.directory.join(file.name);
+            }
+        }
+    }
+
+    /// The origin of each file that will be written.
+    pub(super) fn summary(&self) -> Option<String> {
+        let line = |file: &MemoryFile| -> String {
+            file.sources.iter().map(|source| format!("\n  {:<10}  from {source}", file.name)).collect()
+        };
+        let lines: String = self.files.iter().map(line).collect();
+        (!lines.is_empty()).then(|| format!("Files to copy to {}:{lines}", self.directory.display()))
+    }
+
+    pub(super) fn write(&self) -> Result<(), Failure> {
+        let failed = |error| Failure::of(Exit::Refused, &error);
+        for file in &self.files {
+            create_private_dir(&self.directory).map_err(failed)?;
+            write_private(&self.directory.join(file.name), &file.content).map_err(failed)?;
+        }
+        Ok(())
+    }
 }
 
 /// `NAME`, `NAME-2`, and so on: the first directory in which no file would be replaced with different content.
-fn free_directory(parent: &Path, name: &str, files: &[ClientFile]) -> PathBuf {
-    let differs = |directory: &Path, file: &ClientFile| {
+fn free_directory(parent: &Path, name: &str, files: &[MemoryFile]) -> PathBuf {
+    let differs = |directory: &Path, file: &MemoryFile| {
         let path = directory.join(file.name);
         path.symlink_metadata().is_ok() && !std::fs::read(&path).is_ok_and(|content| content == file.content)
     };
@@ -131,81 +209,39 @@ fn free_directory(parent: &Path, name: &str, files: &[ClientFile]) -> PathBuf {
 mod tests {
     use super::*;
     use crate::base::clock::now;
-    use crate::base::duration::Span;
-    use crate::cluster::certificate::{Authority, Terms, new_authority};
-    use crate::host::settings::SettingFrom;
-
-    /// A CA certificate, and a client certificate that it issued.
-    fn ca_and_client() -> (String, String) {
-        let ca = new_authority("ca", now()).unwrap();
-        let signer = Authority::of(ca.key.as_bytes(), &all(&ca.certificate)).unwrap();
-        let client = signer.issue("client", Terms { names: &[], now: now(), valid_for: Span::seconds(3600) });
-        (ca.certificate, client.unwrap().certificate)
-    }
-
-    /// The paths that are copied from a host with these settings or variables, and these files.
-    async fn copied(settings: &[(&str, &str)], files: &[(&str, &str)]) -> Option<Vec<String>> {
-        let setting = |(key, value): &(&str, &str)| {
-            ((*key).to_owned(), Setting { value: (*value).to_owned(), from: SettingFrom::Flag })
-        };
-        let read = async |path: &str| {
-            files.iter().find(|(known, _)| *known == path).map(|(_, content)| content.as_bytes().to_vec())
-        };
-        let variables = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let found = client_files(&settings.iter().map(setting).collect(), &variables, read).await?;
-        Some(found.into_iter().map(|file| file.source).collect())
-    }
-
-    #[tokio::test]
-    async fn certificates_are_found_through_a_yaml_configuration_as_k3s_writes_it() {
-        let (ca, client) = ca_and_client();
-        let settings = [
-            ("client-transport-security.trusted-ca-file", "/tls/server-ca.crt"),
-            ("client-transport-security.client-cert-auth", "true"),
-        ];
-        let files =
-            [("/tls/server-ca.crt", ca.as_str()), ("/tls/client.crt", client.as_str()), ("/tls/client.key", "key")];
-        assert_eq!(copied(&settings, &files).await.unwrap(), files.map(|(path, _)| path));
-        assert_eq!(copied(&settings, &files[..2]).await, None);
-    }
-
-    #[tokio::test]
-    async fn the_files_of_etcdctl_are_found_in_the_environment_as_kubespray_writes_it() {
-        let (ca, client) = ca_and_client();
-        let settings = [
-            ("trusted-ca-file", "/ssl/ca.pem"),
-            ("client-cert-auth", "true"),
-            ("ETCDCTL_CACERT", "/ssl/ca.pem"),
-            ("ETCDCTL_CERT", "/ssl/admin-etcd1.pem"),
-            ("ETCDCTL_KEY", "/ssl/admin-etcd1-key.pem"),
-        ];
-        let files = [
-            ("/ssl/ca.pem", ca.as_str()),
-            ("/ssl/admin-etcd1.pem", client.as_str()),
-            ("/ssl/admin-etcd1-key.pem", "key"),
-        ];
-        assert_eq!(copied(&settings, &files).await.unwrap(), files.map(|(path, _)| path));
-        assert_eq!(copied(&settings[2..], &files).await.unwrap(), files.map(|(path, _)| path));
-        assert_eq!(copied(&settings[..2], &files).await, None);
-    }
-
-    #[tokio::test]
-    async fn a_client_certificate_of_another_ca_is_not_copied() {
-        let ((ca, _), (_, foreign)) = (ca_and_client(), ca_and_client());
-        let files = [("/tls/ca.crt", ca.as_str()), ("/tls/client.crt", foreign.as_str()), ("/tls/client.key", "key")];
-        assert_eq!(copied(&[("trusted-ca-file", "/tls/ca.crt")], &files).await.unwrap(), ["/tls/ca.crt"]);
-    }
+    use crate::cluster::certificate::{all, new_authority};
 
     #[test]
     fn the_certificates_of_another_cluster_are_not_overwritten() {
         let pki = tempfile::tempdir().unwrap();
         let directory_for = |content: &str| {
-            let file = ClientFile { name: CA, source: String::new(), content: content.into() };
+            let file = MemoryFile::new(CA, Vec::new(), content.into()).unwrap();
             let directory = free_directory(pki.path(), "host", &[file]);
             create_private_dir(&directory).unwrap();
             write_private(&directory.join(CA), content.as_bytes()).unwrap();
             directory.strip_prefix(pki.path()).unwrap().display().to_string()
         };
         assert_eq!(["one", "two", "one", "three"].map(directory_for), ["host", "host-2", "host", "host-3"]);
+    }
+
+    #[test]
+    fn only_the_files_that_the_inventory_uses_are_kept() {
+        let [one, two] = ["one", "two"].map(|name| new_authority(name, now()).unwrap());
+        let file = |text: &str| CertificateFile { path: "/tls/server.crt".to_owned(), certificates: all(text) };
+        let (mut borrowed, mut draft) = (Borrowed::default(), ClusterDraft::default());
+        for (host, own) in [("a", &one), ("b", &two), ("c", &two)] {
+            borrowed.add_ca(&mut draft, host, Trust { file: file(&own.certificate), is_server: true }).unwrap();
+        }
+        let certificate = file(&one.certificate);
+        assert!(!borrowed.set_client(&mut draft, "a", &certificate, ("/key", two.key.as_bytes().to_vec())).unwrap());
+        assert!(borrowed.set_client(&mut draft, "a", &certificate, ("/key", one.key.as_bytes().to_vec())).unwrap());
+        assert_eq!(crate::cluster::tls::read(&draft.tls).unwrap().authorities.len(), 2);
+
+        (draft.tls.cert, draft.tls.key) = (Some("/own.crt".into()), Some("/own.key".into()));
+        borrowed.settle(&mut draft);
+        assert_eq!(draft.tls.ca, Some(borrowed.directory.join(CA)));
+        let summary = borrowed.summary().unwrap();
+        assert!(summary.contains("b:/tls/server.crt") && !summary.contains(KEY), "{summary}");
+        assert_eq!(draft.comments.len(), 1);
     }
 }

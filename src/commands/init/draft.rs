@@ -8,6 +8,7 @@ use crate::base::yaml::SourceFile;
 use crate::cluster::host::{AuthUser, Become, ClusterConfig, Discovery, TlsFiles};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::inventory::{Inventory, Origin};
+use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::identity::ServiceName;
@@ -35,6 +36,8 @@ pub(super) struct ClusterDraft {
     pub(super) unit: Option<ServiceName>,
     /// Those of hosts with another one, by their names in the inventory.
     pub(super) units: BTreeMap<String, ServiceName>,
+    /// For some members, one more name under which SSH may reach the host.
+    pub(super) other_names: BTreeMap<Id, String>,
     pub(super) hosts: Vec<HostLine>,
     /// The host that is this machine.
     pub(super) local: Option<LocalHost>,
@@ -128,7 +131,7 @@ impl ClusterDraft {
         let members = observed.members.iter().filter_map(|seen| seen.member.as_ref());
         let urls: Vec<String> = members
             .filter_map(|member| policy.pick(&member.client_urls))
-            .filter(|url| parse_url(url).is_some_and(|address| !address.is_loopback()))
+            .filter(|url| parse_url(url).is_some_and(|address| !address.is_local()))
             .map(|url| url.trim_end_matches('/').to_owned())
             .collect();
         if self.discovery.is_none() && urls.len() >= self.endpoints.len() {
@@ -199,7 +202,7 @@ pub(super) fn common_name(members: &[String]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::member::{Id, Member};
+    use crate::cluster::member::Member;
     use crate::cluster::observed::MemberSeen;
 
     #[test]

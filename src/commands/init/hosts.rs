@@ -43,7 +43,7 @@ type ServiceAnswer = Result<Box<ServiceSeen>, CallError>;
 /// Names under which ssh may know a member's host, the best first. `is_unique`: no other member has this name.
 fn names_of(member: &Member, is_unique: bool) -> Vec<String> {
     let urls = member.client_urls.iter().chain(&member.peer_urls);
-    let machines = urls.filter_map(|url| parse_url(url)).filter(|at| !at.is_loopback());
+    let machines = urls.filter_map(|url| parse_url(url)).filter(|at| !at.is_local());
     let mut names: Vec<String> = machines.map(|at| at.host).collect();
     let place = if names.first().is_some_and(|host| host.parse::<IpAddr>().is_ok()) { 0 } else { names.len() };
     if is_unique {
@@ -62,6 +62,16 @@ struct WantedHost {
     /// Names under which ssh may know it.
     names: Vec<String>,
     certificate: Option<Timestamp>,
+}
+
+impl WantedHost {
+    /// The member's URLs are better evidence than the other name, and the member's own name is worse.
+    fn add_other_name(&mut self, draft: &ClusterDraft) {
+        let Some(member) = &self.member else { return };
+        let Some(name) = draft.other_names.get(&member.id).filter(|name| !self.names.contains(*name)) else { return };
+        let place = if names_of(member, false).is_empty() { 0 } else { self.names.len() };
+        self.names.insert(place, name.clone());
+    }
 }
 
 fn wanted(observed: &Observed, spares: &[String]) -> Vec<WantedHost> {
@@ -83,7 +93,10 @@ pub(super) async fn find(
     observed: &Observed,
     spares: &[String],
 ) -> Result<Vec<FoundHost>, Failure> {
-    let wanted = wanted(observed, spares);
+    let mut wanted = wanted(observed, spares);
+    for one in &mut wanted {
+        one.add_other_name(draft);
+    }
     let names: Vec<String> = wanted.iter().flat_map(|one| one.names.clone()).collect();
     let cluster = with_hosts(draft, &names)?;
     let seen = inspect(&cluster, secrets, &names).await?;

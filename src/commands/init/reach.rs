@@ -1,60 +1,310 @@
 //! Gets the member list, and adds to the draft whatever the connection requires: TLS, certificates or an SSH tunnel.
 
+use super::access::{Addresses, Prober, urls_in, with_only};
 use super::ask::Questions;
+use super::borrow::{Borrowed, HostFiles};
 use super::draft::ClusterDraft;
-use super::{InitArgs, Secrets, borrow, refused};
+use super::routes::works_as_advertised;
+use super::start::{Seed, repeat};
+use super::tls_search::{CertificateFile, LARGEST, Owner, Search};
+use super::{InitArgs, Secrets, hosts, refused};
+use crate::base::clock;
 use crate::base::duration::Span;
-use crate::base::quote::quote;
-use crate::cluster::inventory::address::parse_url;
+use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::observed::{Cause, CauseKind, Observed, Symptom};
+use crate::cluster::url_policy::UrlPolicy;
 use crate::observe::{Depth, observe};
-use crate::session::{Context, Failure};
+use crate::op::ALLOW_FORWARDING;
+use crate::session::confirm::confirm_yes_no;
+use crate::session::{Context, Exit, Failure};
 
 /// The time limit for the members to answer.
 const BOUND: Span = Span::seconds(10);
 
-/// The members. `host`: the host that was named instead of a URL.
-pub(super) async fn members(
-    context: &Context,
-    args: &InitArgs,
-    draft: &mut ClusterDraft,
-    secrets: &Secrets,
-    host: Option<String>,
-) -> Result<Observed, Failure> {
-    let mut observed = look(context, draft, secrets).await?;
-    if observed.hidden_by_proxy().is_some() {
-        return Err(failure(draft, &observed));
-    }
-    if shows(&observed, Symptom::TlsRequired) && draft.discovery.is_none() {
-        for url in &mut draft.endpoints {
-            *url = url.replacen("http://", "https://", 1);
+/// The attempts to get the member list.
+pub(super) struct Reach<'a> {
+    pub(super) context: &'a Context,
+    pub(super) args: &'a InitArgs,
+    pub(super) secrets: &'a Secrets,
+    /// The inventory file exists, so `--yes` is refused.
+    pub(super) has_inventory: bool,
+    /// The host that was named instead of a URL, or later the host in the URL.
+    pub(super) seed: &'a mut Option<Seed>,
+    pub(super) borrowed: &'a mut Borrowed,
+}
+
+/// What was tried besides the direct connection, and failed.
+#[derive(Default)]
+struct Tried {
+    tunnel: Option<Cause>,
+    /// Why the host provided no TLS files.
+    files: Option<String>,
+}
+
+impl Reach<'_> {
+    pub(super) async fn members(&mut self, draft: &mut ClusterDraft) -> Result<Observed, Failure> {
+        let is_host_given = self.seed.is_some();
+        let mut tried = Tried::default();
+        let mut observed = look(self.context, draft, self.secrets).await?;
+        if observed.hidden_by_proxy().is_some() {
+            return Err(self.failure(draft, &observed, &tried));
         }
-        context.ui.say(&format!("The port requires TLS. Using {}.", draft.endpoints.join(", ")));
-        observed = look(context, draft, secrets).await?;
+        self.use_tls(draft, &mut observed, &mut tried).await?;
+        // A route may seem to work until the CA is known and reveals a certificate for another name.
+        let given = draft.clone();
+        for _ in 0..2 {
+            if observed.member_list_known || !causes(&observed).all(is_wrong_address) {
+                break;
+            }
+            let base = ClusterDraft { tls: draft.tls.clone(), ..given.clone() };
+            let other = match self.seed.as_ref().filter(|_| is_host_given) {
+                Some(seed) => self.other_address(&base, seed).await?,
+                None if shows(&observed, Symptom::NameMismatch) => break,
+                None => self.through_ssh(&base).await?,
+            };
+            match other {
+                Ok((other, again)) => (*draft, observed) = (other, again),
+                Err(cause) => {
+                    tried.tunnel = cause;
+                    break;
+                }
+            }
+            self.use_tls(draft, &mut observed, &mut tried).await?;
+        }
+        self.borrow_certificate(draft, &mut observed, &mut tried).await?;
+        let questions = Questions::new(self.context, self.args);
+        while ask_for_files(&questions, draft, &observed).await? {
+            observed = look(self.context, draft, self.secrets).await?;
+        }
+        if !observed.member_list_known {
+            return Err(self.failure(draft, &observed, &tried));
+        }
+        let policy = UrlPolicy::of(&draft.cluster().map_err(refused)?);
+        if !observed.members.iter().all(|seen| works_as_advertised(draft, &observed, seen, &policy)) {
+            self.find_seed(draft, &mut tried).await?;
+        }
+        Ok(observed)
     }
-    let is_https = draft.endpoints.iter().any(|url| url.starts_with("https:"));
-    let of_url = || Some(parse_url(draft.endpoints.first()?)?.host);
-    if !observed.member_list_known
-        && is_https
-        && draft.tls.cert.is_none()
-        && let Some(host) = host.or_else(of_url)
-        && borrow::certificates(context, args, draft, secrets, &host).await?
-    {
-        observed = look(context, draft, secrets).await?;
+
+    /// Inspects the host in the first URL, unless a host is known or has already failed.
+    async fn find_seed(&mut self, draft: &ClusterDraft, tried: &mut Tried) -> Result<(), Failure> {
+        let host = draft.endpoints.first().and_then(|url| parse_url(url)).map(|at| at.host);
+        let Some(host) = host.filter(|_| self.seed.is_none() && tried.files.is_none()) else { return Ok(()) };
+        match hosts::services(draft, self.secrets, std::slice::from_ref(&host)).await?.pop() {
+            Some(Ok(service)) if service.exists => *self.seed = Some(Seed { host, service }),
+            Some(Err(error)) => tried.files = Some(format!("Cannot read TLS files on {host}: {}", error.message)),
+            _ => tried.files = Some(format!("Cannot read TLS files on {host}: no etcd service found")),
+        }
+        Ok(())
     }
-    let is_closed = |cause: &Cause| matches!(cause.kind, CauseKind::Connect | CauseKind::Timeout);
-    if !observed.member_list_known && causes(&observed).all(is_closed) {
+
+    /// Switches to HTTPS if the port requires it, and takes the CA from the host unless one was given.
+    async fn use_tls(
+        &mut self,
+        draft: &mut ClusterDraft,
+        observed: &mut Observed,
+        tried: &mut Tried,
+    ) -> Result<(), Failure> {
+        if shows(observed, Symptom::TlsRequired) && draft.discovery.is_none() {
+            let of_hosts = draft.hosts.iter_mut().flat_map(|host| host.keys.iter_mut().map(|(_, url)| url));
+            for url in draft.endpoints.iter_mut().chain(of_hosts) {
+                *url = url.replacen("http://", "https://", 1);
+            }
+            self.context.ui.say(&format!("The port requires TLS. Using {}.", draft.endpoints.join(", ")));
+            *observed = look(self.context, draft, self.secrets).await?;
+        }
+        if !shows(observed, Symptom::UnknownCa) || draft.tls.ca.is_some() {
+            return Ok(());
+        }
+        self.find_seed(draft, tried).await?;
+        let Some(seed) = self.seed.as_ref() else { return Ok(()) };
+        let files = HostFiles::of(draft, self.secrets, &seed.host)?;
+        let read = async |path: &str, length: u64| files.read(path, length).await;
+        let trust = (Search { service: &seed.service, read }).trust().await;
+        files.finish()?;
+        match trust {
+            Some(trust) => {
+                self.borrowed.add_ca(draft, &seed.host, trust)?;
+                *observed = look(self.context, draft, self.secrets).await?;
+            }
+            None => tried.files = Some(format!("No CA was found in etcd's configuration on {}.", seed.host)),
+        }
+        Ok(())
+    }
+
+    /// The same endpoints through SSH.
+    async fn through_ssh(&self, draft: &ClusterDraft) -> Result<OtherRoute, Failure> {
         let through = ClusterDraft { through_ssh: true, ..draft.clone() };
-        let again = look(context, &through, secrets).await?;
-        if again.member_list_known || causes(&again).any(needs_files) {
-            (*draft, observed) = (through, again);
+        let again = look(self.context, &through, self.secrets).await?;
+        let is_etcd = |cause: &Cause| needs_files(cause) || cause.symptom == Some(Symptom::TlsRequired);
+        if again.member_list_known || causes(&again).any(is_etcd) {
+            return Ok(Ok((through, again)));
         }
+        Ok(Err(causes(&again).next().cloned()))
     }
-    let questions = Questions::new(context, args);
-    while ask_for_files(&questions, draft, &observed).await? {
-        observed = look(context, draft, secrets).await?;
+
+    /// Another address of the host, or a tunnel to it.
+    async fn other_address(&self, draft: &ClusterDraft, seed: &Seed) -> Result<OtherRoute, Failure> {
+        let Some(first) = draft.endpoints.first().and_then(|url| parse_url(url)) else { return Ok(Err(None)) };
+        let mut advertised = urls_in(&seed.service, "advertise-client-urls");
+        advertised.retain(|at| at.is_https == first.is_https);
+        if advertised.is_empty() {
+            advertised.push(Address { host: "localhost".to_owned(), ..first });
+        }
+        let ssh = Some(seed.host.as_str());
+        let peers = urls_in(&seed.service, "initial-advertise-peer-urls");
+        let known =
+            Addresses { name: &seed.host, ssh, advertised, peers, service: Some(&seed.service), has_others: false };
+        let mut direct = known.direct();
+        direct.retain(|access| !draft.endpoints.contains(&access.url));
+        self.context.ui.status(Some(&format!("Trying other routes to {}", seed.host)));
+        let prober = Prober { draft, secrets: self.secrets, ssh, member: None };
+        let access = match prober.first_direct(direct).await {
+            Some(access) => access,
+            None => match prober.first_tunnel(known.tunneled()).await? {
+                Ok(access) => access,
+                Err(error) => return Ok(Err(error.map(|error| error.cause()))),
+            },
+        };
+        let other = with_only(draft, ssh, &access);
+        let again = look(self.context, &other, self.secrets).await?;
+        Ok(Ok((other, again)))
     }
-    if observed.member_list_known { Ok(observed) } else { Err(failure(draft, &observed)) }
+
+    /// Tries the host's client certificates until etcd accepts one.
+    async fn borrow_certificate(
+        &mut self,
+        draft: &mut ClusterDraft,
+        observed: &mut Observed,
+        tried: &mut Tried,
+    ) -> Result<(), Failure> {
+        let is_https = draft.endpoints.iter().any(|url| url.starts_with("https:"));
+        // With TLS 1.3, a rejection can look like a lost connection.
+        let is_cut_off = !observed.member_list_known
+            && self.borrowed.has_ca(draft)
+            && causes(observed).all(|cause| cause.kind == CauseKind::Connect);
+        if !is_https || draft.tls.cert.is_some() || !is_cut_off && !may_lack_certificate(observed) {
+            return Ok(());
+        }
+        self.find_seed(draft, tried).await?;
+        let Some(seed) = self.seed.as_ref() else { return Ok(()) };
+        let files = HostFiles::of(draft, self.secrets, &seed.host)?;
+        let read = async |path: &str, length: u64| files.read(path, length).await;
+        let search = Search { service: &seed.service, read };
+        if !search.requires_certificate() && !shows(observed, Symptom::ClientCertificateRejected) {
+            return Ok(());
+        }
+        let (pairs, trusted) = search.candidates().await;
+        for pair in &pairs {
+            let Some((certificate, path)) = search.usable(pair, trusted.as_ref(), clock::now()).await else { continue };
+            self.ask_for_key(&seed.host, pair.owner, &certificate, &path).await?;
+            let key = files.read(&path, LARGEST).await.unwrap_or_default();
+            if self.borrowed.set_client(draft, &seed.host, &certificate, (&path, key))? {
+                *observed = look(self.context, draft, self.secrets).await?;
+                if !may_lack_certificate(observed) {
+                    return Ok(());
+                }
+            }
+            self.context.ui.status(None);
+            self.context.ui.talk("That certificate does not work.");
+        }
+        tried.files = Some(format!("No certificate that etcd accepts from a client was found on {}.", seed.host));
+        files.finish()
+    }
+
+    async fn ask_for_key(
+        &self,
+        host: &str,
+        owner: Owner,
+        certificate: &CertificateFile,
+        key: &str,
+    ) -> Result<(), Failure> {
+        let Self { context, args, .. } = *self;
+        let risk = match owner {
+            Owner::Client => "",
+            Owner::Server => "\nThis is the member's server key. Anyone who has it can impersonate the member.",
+            Owner::Peer => "\nThis is the member's peer key. Anyone who has it can impersonate the member.",
+        };
+        context.ui.status(None);
+        let found = format!("{host}:{}\n  {host}:{key}", certificate.path);
+        context.ui.talk(&format!("etcd requires a client certificate. Found:\n  {found}{risk}"));
+        let question = "Copy this certificate and its private key to this machine?".to_owned();
+        confirm_yes_no(context, question, Vec::new(), args.yes, "nothing was written").await.map_err(|failure| {
+            let again = repeat(context, args, args.from.as_deref(), &[]);
+            let own = format!("to use your own certificate: {again} --cert FILE --key FILE");
+            let hint = match (failure.exit, self.has_inventory) {
+                (Exit::Declined, _) => own,
+                (_, true) => format!("to copy the key, run this in a terminal: {again}"),
+                (_, false) => format!("to copy the key: {again} --yes\n{own} --yes"),
+            };
+            failure.hint(hint)
+        })
+    }
+
+    fn failure(&self, draft: &ClusterDraft, observed: &Observed, tried: &Tried) -> Failure {
+        if let Some(proxy) = observed.hidden_by_proxy() {
+            return Failure::refused(proxy).hint("use a URL from the --endpoints flag of the proxy: etcdops init URL");
+        }
+        let cause = causes(observed).find(|cause| needs_files(cause)).or_else(|| causes(observed).next());
+        let mut failure = Failure::refused(format!("failed to connect to {}", draft.endpoints.join(", ")))
+            .cause(cause.map_or("no response", |cause| cause.message.as_str()));
+        if let Some(files) = tried.files.as_ref().filter(|_| cause.is_some_and(needs_files)) {
+            failure = failure.cause(files.as_str());
+        }
+        if let Some(seed) = self.seed.as_ref().filter(|seed| !seed.service.is_active()) {
+            let hint = format!("start etcd on {}, or name another member: etcdops init HOST", seed.host);
+            return failure.cause(format!("etcd is not running on {}.", seed.host)).hint(hint);
+        }
+        if let Some(tunnel) = &tried.tunnel {
+            failure = failure.cause(format!("An SSH tunnel also failed: {}", tunnel.message));
+            if tunnel.symptom == Some(Symptom::ForwardingDisabled) {
+                return failure.hint(ALLOW_FORWARDING);
+            }
+        }
+        let is_host_given =
+            self.args.from.as_ref().is_some_and(|from| self.seed.as_ref().is_some_and(|seed| seed.host == *from));
+        let target = if is_host_given {
+            self.args.from.as_ref()
+        } else {
+            draft.endpoints.first().filter(|_| draft.discovery.is_none())
+        };
+        let with = |flags: &[&str]| {
+            let start = repeat(self.context, self.args, target.map(String::as_str), flags);
+            flags
+                .iter()
+                .fold(start, |command, flag| {
+                    command.arg(flag).placeholder(if *flag == "--user" { "NAME" } else { "FILE" })
+                })
+                .to_string()
+        };
+        failure.hint(match cause.map(|cause| (cause.kind, cause.symptom)) {
+            Some((_, Some(Symptom::UnknownCa))) if draft.tls.cert.is_some() => with(&["--cacert"]),
+            Some((_, Some(Symptom::UnknownCa))) => with(&["--cacert", "--cert", "--key"]),
+            Some((_, Some(Symptom::ClientCertificateRejected | Symptom::ClientCertificateExpired))) => {
+                with(&["--cert", "--key"])
+            }
+            Some((CauseKind::Auth, _)) => with(&["--user", "--password-file"]),
+            _ if is_host_given => "try a client URL that works with etcdctl: etcdops init URL".to_owned(),
+            _ => "try another client URL: etcdops init URL\nor a host that you can reach over SSH: etcdops init HOST"
+                .to_owned(),
+        })
+    }
+}
+
+/// A draft that reaches etcd and what it shows, or why the tunnel failed.
+type OtherRoute = Result<(ClusterDraft, Observed), Option<Cause>>;
+
+/// Whether another address or a tunnel may help.
+fn is_wrong_address(cause: &Cause) -> bool {
+    matches!(cause.kind, CauseKind::Dns | CauseKind::Connect | CauseKind::Timeout)
+        || cause.symptom == Some(Symptom::NameMismatch)
+}
+
+/// Whether etcd was reached and verified, but does not serve this client.
+fn may_lack_certificate(observed: &Observed) -> bool {
+    let is_denied = |cause: &Cause| cause.kind == CauseKind::Auth && cause.symptom.is_none();
+    shows(observed, Symptom::ClientCertificateRejected)
+        || !observed.member_list_known && causes(observed).any(is_denied)
 }
 
 async fn look(context: &Context, draft: &ClusterDraft, secrets: &Secrets) -> Result<Observed, Failure> {
@@ -102,27 +352,4 @@ async fn ask_for_files(
         return Ok(true);
     }
     Ok(false)
-}
-
-fn failure(draft: &ClusterDraft, observed: &Observed) -> Failure {
-    if let Some(proxy) = observed.hidden_by_proxy() {
-        return Failure::refused(proxy).hint("use a URL from the --endpoints flag of the proxy: etcdops init URL");
-    }
-    let cause = causes(observed).find(|cause| needs_files(cause)).or_else(|| causes(observed).next());
-    let failure = Failure::refused(format!("failed to connect to {}", draft.endpoints.join(", ")))
-        .cause(cause.map_or("no response", |cause| cause.message.as_str()));
-    let start = match (&draft.discovery, draft.endpoints.first()) {
-        (None, Some(url)) => format!("etcdops init {}", quote(url)),
-        _ => "etcdops init".to_owned(),
-    };
-    failure.hint(match cause.map(|cause| (cause.kind, cause.symptom)) {
-        Some((_, Some(Symptom::UnknownCa))) if draft.tls.cert.is_some() => format!("{start} --cacert FILE"),
-        Some((_, Some(Symptom::UnknownCa))) => format!("{start} --cacert FILE --cert FILE --key FILE"),
-        Some((_, Some(Symptom::ClientCertificateRejected | Symptom::ClientCertificateExpired))) => {
-            format!("{start} --cert FILE --key FILE")
-        }
-        Some((CauseKind::Auth, _)) => format!("{start} --user NAME --password-file FILE"),
-        _ => "try another client URL: etcdops init URL\nor a host that you can reach over SSH: etcdops init HOST"
-            .to_owned(),
-    })
 }

@@ -1,11 +1,16 @@
 //! Where `init` begins: a URL, a host, a domain, or what etcdctl uses.
 
+use std::net::Ipv6Addr;
+use std::path::PathBuf;
+
 use super::ask::Questions;
 use super::draft::ClusterDraft;
 use super::{InitArgs, Secrets, hosts};
+use crate::base::hint::{Command, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::inventory::address::parse_url;
+use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::url_policy::UrlPolicy;
+use crate::host::service::ServiceSeen;
 use crate::session::settings::{GlobalOptions, Loaded, resolve_in};
 use crate::session::{Context, Failure};
 
@@ -13,11 +18,18 @@ use crate::session::{Context, Failure};
 const VARIABLES: [&str; 4] =
     ["ETCDOPS_ENDPOINTS", "ETCDCTL_ENDPOINTS", "ETCDOPS_DISCOVERY_SRV", "ETCDCTL_DISCOVERY_SRV"];
 
+/// The host from which `init` starts, and what runs etcd there.
+pub(super) struct Seed {
+    /// The name under which SSH reaches it.
+    pub(super) host: String,
+    pub(super) service: Box<ServiceSeen>,
+}
+
 /// The first draft, the secrets, and the host that was named.
 pub(super) async fn begin(
     context: &Context,
     args: &InitArgs,
-) -> Result<(ClusterDraft, Secrets, Option<String>), Failure> {
+) -> Result<(ClusterDraft, Secrets, Option<Seed>), Failure> {
     let global = &context.global;
     let surroundings = context.surroundings();
     let is_given = !global.endpoints.is_empty()
@@ -28,8 +40,7 @@ pub(super) async fn begin(
         None if is_given => None,
         None => Some(ask_for_address(context, args).await?),
     };
-    let has_port = |from: &str| from.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    let host = from.clone().filter(|from| !from.contains("://") && !has_port(from));
+    let host = from.as_deref().and_then(as_host).map(str::to_owned);
     let resolve = async |endpoints: Vec<String>| {
         let global = GlobalOptions { endpoints, ..global.clone() };
         resolve_in(&global, &surroundings, &Loaded::default()).await
@@ -40,18 +51,57 @@ pub(super) async fn begin(
         (None, None) => resolve(global.endpoints.clone()).await?,
     };
     let secrets = context.secrets(&settings).await?;
-    if let Some(host) = &host {
-        settings = resolve(endpoints_of(context, args, host, &secrets, &settings.cluster).await?).await?;
+    let mut seed = None;
+    if let Some(host) = host {
+        let service = service_of(context, args, &host, &secrets).await?;
+        let advertised = service.setting("advertise-client-urls").unwrap_or_default();
+        settings = resolve(endpoints_from_setting(&host, advertised, &settings.cluster)?).await?;
+        seed = Some(Seed { host, service });
     }
     for note in &settings.notes {
         context.ui.say(note);
     }
-    Ok((draft_of(settings.cluster, args), secrets, host))
+    Ok((draft_of(settings.cluster, args), secrets, seed))
+}
+
+/// The host, unless the argument is a URL or has a port.
+fn as_host(from: &str) -> Option<&str> {
+    let bare = from.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(from);
+    let has_port = from.rsplit_once(':').is_some_and(|(_, port)| port.trim_end_matches('/').parse::<u16>().is_ok());
+    (bare.parse::<Ipv6Addr>().is_ok() || !from.contains("://") && !has_port).then_some(bare)
+}
+
+/// This command again, for another `target`. It has neither `--yes` nor the flags in `without`.
+pub(super) fn repeat(context: &Context, args: &InitArgs, target: Option<&str>, without: &[&str]) -> Command {
+    let global = &context.global;
+    let path = |path: Option<&PathBuf>| path.map(|path| path.display().to_string());
+    let list = |words: &[String]| (!words.is_empty()).then(|| words.join(","));
+    let flags = [
+        ("--config", path(global.config.as_ref())),
+        ("--cluster", global.cluster.clone()),
+        ("--endpoints", list(&global.endpoints).filter(|_| target.is_none())),
+        ("--discovery-srv", global.discovery_srv.clone()),
+        ("--discovery-srv-name", global.discovery_srv_name.clone()),
+        ("--ssh-config", args.ssh_config.clone()),
+        ("--ssh-user", args.ssh_user.clone()),
+        ("--spare", list(&args.spare)),
+        ("--cacert", path(global.cacert.as_ref())),
+        ("--cert", path(global.cert.as_ref())),
+        ("--key", path(global.key.as_ref())),
+        ("--user", global.user.clone()),
+        ("--password-file", path(global.password_file.as_ref())),
+    ];
+    // `--user` may include a password.
+    let is_safe = |flag: &str, value: &str| flag != "--user" || !value.contains(':');
+    let given = flags.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
+    let kept = given.filter(|(flag, value)| !without.contains(flag) && is_safe(flag, value));
+    let command = kept.fold(etcdops("init").args(target), |command, (flag, value)| command.arg(flag).arg(value));
+    command.args(global.ask_sudo_password.then_some("-K"))
 }
 
 /// The draft of a cluster as flags and variables describe it.
 pub(super) fn draft_of(cluster: ClusterConfig, args: &InitArgs) -> ClusterDraft {
-    let absolute = |path: Option<std::path::PathBuf>| path.map(|path| std::path::absolute(&path).unwrap_or(path));
+    let absolute = |path: Option<PathBuf>| path.map(|path| std::path::absolute(&path).unwrap_or(path));
     let mut tls = cluster.tls;
     (tls.ca, tls.cert, tls.key) = (absolute(tls.ca), absolute(tls.cert), absolute(tls.key));
     let mut auth = cluster.auth;
@@ -79,47 +129,40 @@ async fn ask_for_address(context: &Context, args: &InitArgs) -> Result<String, F
 }
 
 fn usual_url(host: &str) -> String {
-    format!("https://{host}:2379")
+    Address { is_https: true, host: host.to_owned(), port: 2379 }.url()
 }
 
-/// The client URLs that etcd on this host advertises.
-async fn endpoints_of(
+/// What runs etcd on this host.
+async fn service_of(
     context: &Context,
     args: &InitArgs,
     host: &str,
     secrets: &Secrets,
-    assumed: &ClusterConfig,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Box<ServiceSeen>, Failure> {
     context.ui.status(Some(&format!("Checking {host}")));
-    let mut draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
-    let observed = crate::cluster::observed::Observed::default();
-    let found = hosts::find(&mut draft, secrets, &observed, &[host.to_owned()]).await?;
+    let draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
+    let answer = hosts::services(&draft, secrets, &[host.to_owned()]).await?.pop();
     context.ui.status(None);
-    let one = found.into_iter().next();
-    let one = one.ok_or_else(|| Failure::bug("the host was not looked at"))?;
-    one.ssh.map_err(Failure::from)?;
-    one.no_sudo.map_or(Ok(()), |error| Err(Failure::from(error)))?;
-    let service = one.service.filter(|service| service.exists);
+    let service = answer.ok_or_else(|| Failure::bug("the host was not inspected"))?.map_err(Failure::from)?;
     let missing = || {
-        Failure::refused(format!("cannot find etcd on {host}: no systemd unit or static pod manifest"))
+        Failure::refused(format!("cannot find etcd on {host}: no systemd unit, container or static pod"))
             .hint("try another host, or a client URL: etcdops init https://HOST:2379")
     };
-    let service = service.ok_or_else(missing)?;
-    endpoints_from_setting(host, service.setting("advertise-client-urls").unwrap_or_default(), assumed)
+    if service.exists { Ok(service) } else { Err(missing()) }
 }
 
 /// The endpoints in a host's `advertise-client-urls`. `assumed` is the cluster at the host's usual `https://` URL.
 fn endpoints_from_setting(host: &str, advertised: &str, assumed: &ClusterConfig) -> Result<Vec<String>, Failure> {
     let from_here = |url: &str| {
         let mut at = parse_url(url)?;
-        if at.is_loopback() {
+        if at.is_local() {
             at.host = host.to_owned();
         }
         Some(at.url())
     };
     let mut urls: Vec<String> = advertised.split(',').filter_map(from_here).collect();
     if urls.is_empty() {
-        urls.push(format!("http://{host}:2379"));
+        urls.push(usual_url(host).replacen("https:", "http:", 1));
     }
     let policy = UrlPolicy::of(assumed);
     if assumed.tls.is_used() && policy.pick(&urls).is_none() {
@@ -133,6 +176,13 @@ fn endpoints_from_setting(host: &str, advertised: &str, assumed: &ClusterConfig)
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_ipv6_address_is_a_host() {
+        let hosts = ["etcd-1", "2001:db8::1", "[::1]", "[::1]:2379", "a:2379/", "http://a"].map(as_host);
+        assert_eq!(hosts, [Some("etcd-1"), Some("2001:db8::1"), Some("::1"), None, None, None]);
+        assert_eq!(usual_url("::1"), "https://[::1]:2379");
+    }
 
     #[test]
     fn a_host_is_contacted_with_tls_if_it_offers_tls() {

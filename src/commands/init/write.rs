@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use super::draft::ClusterDraft;
 use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::yaml::SourceFile;
+use crate::cluster::host::{ClusterConfig, Route, Shell};
 use crate::cluster::inventory::Inventory;
+use crate::cluster::inventory::address::parse_url;
 use crate::session::settings::load;
 use crate::session::{Context, Exit, Failure, folders};
 
@@ -71,7 +73,8 @@ impl InventoryFile {
         };
         let known = inventory.clusters.iter().find(|entry| {
             let own = &entry.config.endpoints;
-            own.iter().any(|url| draft.endpoints.contains(url)) || entry.config.name == draft.name
+            own.iter().any(|url| draft.endpoints.contains(url) && is_same_place(&entry.config, draft, url))
+                || entry.config.name == draft.name
         });
         let Some(known) = known else { return Ok(()) };
         let name = &known.config.name;
@@ -131,4 +134,16 @@ impl InventoryFile {
             .exhibit(draft.text())
             .hint("copy the lines above into the `clusters:` section"))
     }
+}
+
+/// Whether a URL of both clusters leads to the same machine. Through SSH, every host has its own 127.0.0.1.
+fn is_same_place(known: &ClusterConfig, draft: &ClusterDraft, url: &str) -> bool {
+    let tunnel = |cluster: &ClusterConfig| {
+        let host = cluster.host_of_url(url).filter(|host| cluster.route_to(host) == Route::Ssh)?;
+        match &host.shell {
+            Shell::Ssh { destination, .. } => Some(destination.clone()),
+            Shell::Local => None,
+        }
+    };
+    parse_url(url).is_none_or(|at| !at.is_local()) || draft.cluster().is_ok_and(|new| tunnel(&new) == tunnel(known))
 }

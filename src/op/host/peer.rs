@@ -4,6 +4,7 @@ use super::peer_probe::Probe;
 use super::script::Values;
 use crate::base::frame::Frame;
 use crate::host::service::{LinkFault, PeerReply, ServiceSeen};
+use crate::host::settings::tls::tls_switch;
 
 /// How far a connection between two peers was proved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,8 +56,8 @@ pub(super) fn values(seen: &ServiceSeen, tls: bool) -> Values {
         named.map(|setting| setting.value.clone()).unwrap_or_default()
     };
     let mut variables = vec![("user", seen.user.clone().unwrap_or_default())];
-    let (cert, auto) = (set("peer-cert-file", "cert-file"), set("peer-auto-tls", "auto-tls"));
-    let way = match (tls, cert.is_empty(), auto == "true") {
+    let cert = set("peer-cert-file", "cert-file");
+    let way = match (tls, cert.is_empty(), tls_switch(settings, "peer-", "auto-tls")) {
         (false, ..) | (true, true, true) => "plain",
         (true, false, _) => "tls",
         (true, true, false) => "none",
@@ -67,7 +68,7 @@ pub(super) fn values(seen: &ServiceSeen, tls: bool) -> Values {
     variables.push(("key", file(set("peer-key-file", "key-file"))));
     let ca = file(set("peer-trusted-ca-file", "trusted-ca-file"));
     // With an authority etcd requires a client certificate, whatever else is set.
-    let asks = !ca.is_empty() || set("peer-client-cert-auth", "client-cert-auth") == "true";
+    let asks = !ca.is_empty() || tls_switch(settings, "peer-", "client-cert-auth");
     variables.push(("ca", ca));
     variables.push(("ask", if asks { "yes" } else { "no" }.to_owned()));
     variables

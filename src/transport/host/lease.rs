@@ -8,6 +8,7 @@ use super::script::LEASE;
 use super::shell::{Feed, Scripts};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
+use crate::cluster::inventory::address::on_its_host;
 use crate::cluster::version::Version;
 use crate::host::service::log_level::to_set;
 use crate::host::service::{ServiceSeen, manager};
@@ -36,7 +37,8 @@ pub(super) fn values(
     let by_restart = version >= Version::new(3, 5, 0);
     let settings = &seen.settings;
     let host = scripts.host;
-    let own_client = first_url(settings, "advertise-client-urls").or_else(|| host.client_url.clone());
+    let own_client =
+        first_url(settings, "advertise-client-urls").or_else(|| host.client_url.as_deref().map(on_its_host));
     let own_peer = first_url(settings, "initial-advertise-peer-urls").or_else(|| host.peer_url.clone());
     let own_client = own_client.ok_or("it is not known under which client URL this member is reached")?;
     let own_peer = match own_peer {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::{ClusterState, EtcdConfigure};
-use crate::cluster::inventory::address::{Address, parse_url};
+use crate::cluster::inventory::address::{Address, on_its_host, parse_url};
 use crate::cluster::upgrade;
 use crate::cluster::version::NoVersion;
 use crate::host::settings::called::AdvertisedUrl;
@@ -75,8 +75,8 @@ fn add_urls(
         let same_addresses = seen.value("listen-peer-urls").map(with_tls).filter(|urls| exact && hears_peers(urls));
         default_to("listen-peer-urls", same_addresses.map_or_else(|| listen_urls(&own), Ok)?);
     }
-    let client = site.host.and_then(|host| host.client_url.as_deref());
-    let Some(client) = client.map(|url| url.trim_end_matches('/')) else {
+    let client = site.host.and_then(|host| host.client_url.as_deref()).map(on_its_host);
+    let Some(client) = client.as_deref().map(|url| url.trim_end_matches('/')) else {
         return Ok(());
     };
     let hears_clients = |urls: &str| AdvertisedUrl::by_clients(client, false).is_served_by(Some(urls));
