@@ -11,7 +11,7 @@ use crate::findings::Check;
 use crate::host::service::signs::{
     self, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
 };
-use crate::host::service::{Absence, ServiceSeen};
+use crate::host::service::{Absence, DirectoryObstacle, ServiceSeen};
 use crate::host::settings::next_start::SharedPort;
 
 pub use self::case::{Case, Party};
@@ -43,6 +43,13 @@ const GENERIC_LINES: &[&str] = &[
 fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
     let is_starting = service.active == "activating";
     let is_alive = service.is_active() && service.main_pid.is_some() && !service.has_just_crashed();
+    // If systemd could not run etcd, the lines in etcd's own log file are those of an earlier start.
+    if let Some((status, reason)) = service.setup_failure() {
+        let sign = sign_in(status, is_starting).or_else(|| sign_in(reason, is_starting));
+        if let Some(sign) = sign {
+            return Some((sign, reason));
+        }
+    }
     let (mut got_ready, mut was_stopped) = (false, false);
     service.last_finished_log().iter().rev().find_map(|line| {
         got_ready |= line.contains(READY);
@@ -53,10 +60,7 @@ fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
             When::Exited => !got_ready && !was_stopped && !is_alive,
             When::ExitedOrRunning => !got_ready && !was_stopped,
         };
-        let sign = sign_in(line, is_starting).filter(applies)?;
-        // systemd logs its own exit status after the line that has the reason.
-        let reason = service.setup_error().filter(|_| line.contains("code=exited, status=2"));
-        Some((sign, reason.unwrap_or(line)))
+        sign_in(line, is_starting).filter(applies).map(|sign| (sign, line.as_str()))
     })
 }
 
@@ -218,6 +222,9 @@ fn found_on_disk(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
     if service.main_pid.is_some() || service.is_active() && !service.is_restarting() {
         return None;
     }
+    if let Some(cause) = without_directory(service, is_new) {
+        return Some(cause);
+    }
     let unusable = service.unusable_file(Check::DataFiles).or_else(|| service.unusable_file(Check::Certificates));
     if let Some(trouble) = unusable {
         let hint = Hint::text(format!("On {HOST}: {}", trouble.remedy)).line(Hint::when("Then run", start()));
@@ -236,6 +243,19 @@ fn found_on_disk(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
     let has = files.missing().filter(|_| files.has_db || !files.wal.is_empty())?;
     let text = format!("etcd is not running, and the data directory {directory} has {has}");
     Some(because(Reason::DataLost, text, signs::replace_empty()))
+}
+
+/// The cause if a member's volume or its whole data directory is gone. systemd only reports a path that is missing.
+fn without_directory(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+    let directory = missing_data_dir(service, is_new).filter(|_| !is_new)?;
+    if let Some(obstacle @ DirectoryObstacle::NotMounted { .. }) = &service.directories.obstacle {
+        let remedy = obstacle.remedy(service.user.as_deref().unwrap_or("root"));
+        let hint = Hint::text(format!("On {HOST}: {remedy}")).line(Hint::when("Then run", start()));
+        return Some(because(Reason::CannotStart, obstacle.text(), hint));
+    }
+    let text = format!("etcd cannot start, and the data directory {directory} does not exist");
+    (!service.data_dir_exists && service.setup_failure().is_some())
+        .then(|| because(Reason::DataLost, text, signs::replace_empty()))
 }
 
 /// The explanation for an inactive unit without a known sign in its log.

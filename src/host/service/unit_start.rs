@@ -15,6 +15,9 @@ const NOT_ATTEMPTED: [&str; 5] = [
 const SETUP_ERRORS: [&str; 4] =
     ["Failed to set up mount namespacing", "Failed to locate executable", "Failed to execute ", "Failed at step "];
 
+/// In systemd's message about the end of one of the unit's processes.
+const EXITED: &str = " process exited, code=";
+
 /// A process that systemd restarted counts as stable from this age in seconds.
 const STABLE_AFTER: u64 = 5;
 
@@ -36,10 +39,14 @@ impl ServiceSeen {
         lines.map(String::as_str).rfind(|line| NOT_ATTEMPTED.iter().any(|words| line.contains(words)))
     }
 
-    /// The log line with the most detail about an exit status of systemd itself, such as `200/CHDIR`.
-    pub fn setup_error(&self) -> Option<&str> {
-        let line_with = |words: &&str| self.last_finished_log().iter().rfind(|line| line.contains(*words));
-        SETUP_ERRORS.iter().find_map(line_with).map(String::as_str)
+    /// If the last start ended with an exit status of systemd itself, such as `200/CHDIR`: the log line with that
+    /// status, and the line with the most detail.
+    pub fn setup_failure(&self) -> Option<(&str, &str)> {
+        let last_with = |words: &&str| self.last_finished_log().iter().rfind(|line| line.contains(*words));
+        let line = last_with(&EXITED).filter(|_| self.main_pid.is_none() || self.has_just_crashed())?;
+        let status: u8 = line.split_once("status=")?.1.split('/').next()?.parse().ok()?;
+        let reason = SETUP_ERRORS.iter().find_map(last_with).unwrap_or(line);
+        (200..=245).contains(&status).then_some((line.as_str(), reason.as_str()))
     }
 }
 

@@ -152,11 +152,15 @@ fn the_reason_of_systemd_is_shown_with_its_path_and_the_start_limit() {
         "etcd.service: Failed at step NAMESPACE spawning /usr/bin/etcd: No such file or directory",
         "etcd.service: Main process exited, code=exited, status=226/NAMESPACE",
         "etcd.service: Start request repeated too quickly.",
+        // From etcd's own log file.
+        "received signal; shutting down",
     ]);
     let text = how_it_ended(&service, "etcd-2");
     for part in ["226/NAMESPACE", "/gone", "start limit"] {
         assert!(text.contains(part), "{text}");
     }
+    let removed = ServiceSeen { data_dir: Some("/gone".to_owned()), ..service };
+    assert_eq!(explain(&removed, false).unwrap().reason, Reason::DataLost);
 }
 
 /// Nothing else on the host has the port, so a search for another process finds none.
