@@ -19,17 +19,6 @@ use crate::transport::ask_host;
 use crate::ui::health_view::not_checked_lines;
 use crate::ui::settings_view;
 
-/// The settings that are shown even if they have their defaults.
-const ALWAYS_SHOWN: [&str; 7] = [
-    "auto-compaction-mode",
-    "auto-compaction-retention",
-    "election-timeout",
-    "heartbeat-interval",
-    "max-request-bytes",
-    "quota-backend-bytes",
-    "snapshot-count",
-];
-
 #[derive(Clone, Debug, clap::Args)]
 pub struct SettingsArgs {
     #[command(subcommand)]
@@ -162,7 +151,6 @@ fn select(mut settings: Vec<Effective>, names: &[String], all: bool) -> Result<V
         let hint = hint.unwrap_or_else(|| "etcdops settings --all".to_owned());
         return Err(Failure::usage(format!("no member has a setting `{missing}`")).hint(hint));
     }
-    let is_notable = |one: &Effective| ALWAYS_SHOWN.contains(&one.name.as_str()) || one.is_set() && !one.per_member;
-    settings.retain(|one| if names.is_empty() { all || is_notable(one) } else { names.contains(&one.name) });
+    settings.retain(|one| if names.is_empty() { all || one.is_notable() } else { names.contains(&one.name) });
     Ok(settings)
 }

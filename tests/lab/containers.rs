@@ -71,6 +71,7 @@ fn members_in_containers_of_podman_are_cared_for_like_others() {
     };
     let writer = Writer::start(&lab, VERSION, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
     everyday(&lab);
+    super::settings::changes_and_rolls_back(&lab);
     lose(&lab, "etcd-3");
     change(&lab, &["replace-member", "etcd-3"]);
     change(&lab, &["add-member", "etcd-4"]);

@@ -84,6 +84,7 @@ fn every_everyday_command_works_on_a_control_plane_while_a_client_writes() {
     ends(&lab, &["debug-log", "on", "etcd-3", "--for", "1h", "--yes"], 0);
     assert!(flags(&lab, "etcd-3").contains("--log-level=debug"));
     ends(&lab, &["debug-log", "off", "etcd-3", "--yes"], 0);
+    super::settings::changes_and_rolls_back(&lab);
     keys_and_certificates(&lab);
     a_copy_beside_the_manifest(&lab);
     nothing_is_left(&lab, &HOSTS);

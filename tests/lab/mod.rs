@@ -37,6 +37,7 @@ mod reboot;
 mod recovery;
 mod refusals;
 mod runs;
+mod settings;
 mod smoke;
 mod ssh_limits;
 mod survivor;

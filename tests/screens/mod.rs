@@ -6,4 +6,5 @@ mod plan;
 mod progress;
 mod recover;
 mod runs;
+mod settings;
 mod setup;

@@ -11,6 +11,17 @@ use crate::host::settings::{Setting, SettingFrom, catalog, quota};
 /// Replaces a value that may be secret.
 pub const HIDDEN: &str = "(hidden)";
 
+/// The settings that are shown even if they have their defaults.
+const ALWAYS_SHOWN: [&str; 7] = [
+    "auto-compaction-mode",
+    "auto-compaction-retention",
+    "election-timeout",
+    "heartbeat-interval",
+    "max-request-bytes",
+    "quota-backend-bytes",
+    "snapshot-count",
+];
+
 /// A member whose host was inspected.
 #[derive(Clone, Copy, Debug)]
 pub struct Inspected<'a> {
@@ -54,9 +65,10 @@ pub enum Source {
 }
 
 impl Effective {
-    /// Whether any member sets it, now or at its next start.
-    pub fn is_set(&self) -> bool {
-        self.members.iter().any(|member| member.source != Source::Default || member.pending.is_some())
+    /// Whether the short list has it.
+    pub fn is_notable(&self) -> bool {
+        let is_set = self.members.iter().any(|member| member.source != Source::Default || member.pending.is_some());
+        is_set && !self.per_member || ALWAYS_SHOWN.contains(&self.name.as_str())
     }
 }
 

@@ -93,11 +93,19 @@ impl<'a> MemberChange<'a> {
                 if name == "debug-log" { "etcdops debug-log off" } else { "to remove them, see: etcdops health" },
             ));
         }
-        writer::edits(self.unit, self.config, &self.wanted()).map_err(|refused| {
-            let lines = refused.lines.join(" ");
-            let hint = format!("edit the configuration of {host}: {lines}\nthen run: etcdops restart {}", quote(host));
-            Rejection::new(format!("{host}: {}", refused.why), hint)
-        })
+        let by_hand = |why: String, lines: &[String]| {
+            let restart = || format!("then run: etcdops restart {}", quote(host));
+            let apply = self.config.how_to_apply(host).unwrap_or_else(restart);
+            let lines = if lines.is_empty() { String::new() } else { format!(": {}", lines.join(" ")) };
+            Rejection::new(format!("{host}: {why}"), format!("edit the configuration of {host}{lines}\n{apply}"))
+        };
+        let edits = writer::edits(self.unit, self.config, &self.wanted());
+        let edits = edits.map_err(|refused| by_hand(refused.why, &refused.lines))?;
+        // A part that cannot be read may set any setting, so the absence of edits proves nothing.
+        match self.config.not_understood() {
+            Some(doubt) => Err(by_hand(doubt.to_string(), &[])),
+            None => Ok(edits),
+        }
     }
 
     /// Whether the running process is known to have other values than the files.
