@@ -52,7 +52,7 @@ impl Shelf {
     }
 
     /// The backups without history snapshots and copies as of a revision, the newest first.
-    pub fn regular(&self) -> impl Iterator<Item = &StoredBackup> {
+    pub fn regular(&self) -> impl DoubleEndedIterator<Item = &StoredBackup> {
         self.backups.iter().filter(|kept| kept.manifest.is_regular())
     }
 
