@@ -10,6 +10,13 @@ Examples:
   etcdops health --all -o prometheus       # metrics for a textfile collector
   etcdops health -o nagios --timeout 5s";
 
+pub(super) const DIAGNOSE: &str = "\
+Examples:
+  etcdops diagnose
+  etcdops diagnose --for 1m --since 12h
+  etcdops diagnose --endpoints https://etcd-1:2379 --cacert ca.crt
+  etcdops diagnose --save support.tar.gz   # for a support request";
+
 pub(super) const INIT: &str = "\
 Examples:
   etcdops init                             # prompt for what is missing

@@ -15,7 +15,7 @@ const MAINTENANCE: &str = "Maintenance";
 
 /// The sections of the overview. Commands made from runbooks are under [`MAINTENANCE`] unless they are listed here.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Inspect", &["health", "members", "logs", "debug-log", "alarms", "top"]),
+    ("Inspect", &["health", "diagnose", "members", "logs", "debug-log", "alarms", "top"]),
     ("Membership", &["replace-member", "add-member", "remove-member", "promote-member", "update-member", "converge"]),
     ("Backup and recovery", &["backup", "backups", "recover", "history", "restore-keys", "rehearse"]),
     (MAINTENANCE, &["settings", "upgrade", "downgrade", "certs", "clean"]),

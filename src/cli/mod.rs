@@ -52,6 +52,12 @@ enum ProgramCommand {
     /// unknown.
     #[command(after_help = examples::HEALTH, alias = "status")]
     Health(commands::health::HealthArgs),
+    /// Find out why the cluster is slow or keeps electing leaders
+    ///
+    /// Samples metrics, response times and hosts, reads the recent logs, and names the member and the cause. It writes
+    /// nothing to etcd.
+    #[command(after_help = examples::DIAGNOSE)]
+    Diagnose(commands::diagnose::DiagnoseArgs),
     /// List members, even without quorum
     #[command(after_help = examples::MEMBERS)]
     Members,
@@ -183,6 +189,7 @@ fn hide(argument: clap::Arg) -> clap::Arg {
 async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, Failure> {
     match command {
         ProgramCommand::Health(args) => commands::health::run(context, args).await,
+        ProgramCommand::Diagnose(args) => commands::diagnose::run(context, args).await,
         ProgramCommand::Members => commands::members::run(context).await,
         ProgramCommand::Init(args) => commands::init::run(context, args).await,
         ProgramCommand::Logs(args) => commands::logs::run(context, args).await,

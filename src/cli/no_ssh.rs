@@ -9,6 +9,7 @@ pub(super) fn check(command: Option<&ProgramCommand>) -> Result<(), Failure> {
     let Some(command) = command else { return Ok(()) };
     let is_supported = match command {
         ProgramCommand::Health(_)
+        | ProgramCommand::Diagnose(_)
         | ProgramCommand::Members
         | ProgramCommand::Top(_)
         | ProgramCommand::History(_)
@@ -24,6 +25,6 @@ pub(super) fn check(command: Option<&ProgramCommand>) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::usage("cannot use --no-ssh with this command")
-        .cause("It works with health, members, alarms, top, history, config, runs list, runs show and runs report.")
+        .cause("It works with health, diagnose, members, alarms, top, history, config, runs list, runs show and runs report.")
         .hint("run the command without --no-ssh"))
 }

@@ -7,6 +7,7 @@ pub mod host;
 pub mod inventory;
 pub mod member;
 pub mod member_lookup;
+pub mod metrics;
 pub mod model;
 pub mod observed;
 pub mod proxy;

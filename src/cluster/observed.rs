@@ -112,6 +112,9 @@ pub struct MemberSeen {
     pub role: Option<Role>,
     pub version: Option<Version>,
     pub latency_ms: Option<f64>,
+    /// The mean WAL fsync since the last check. Only `health` measures it.
+    #[serde(skip)]
+    pub fsync_ms: Option<f64>,
     /// Bytes.
     pub db_size: Option<u64>,
     /// Bytes.

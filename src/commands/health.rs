@@ -4,6 +4,7 @@ mod backups;
 mod fleet;
 mod preview;
 mod round;
+mod trends;
 mod watch;
 
 use std::time::Duration;
@@ -127,15 +128,15 @@ async fn once(
     exit(context.ui.manner.format, &health)
 }
 
-/// The notes about a cluster of the inventory. The playground is temporary and needs none.
+/// The notes about a cluster. Only one of the inventory gets advice, and the playground is temporary.
 fn advice(settings: &Settings, evidence: &Evidence, health: &Health, rounds: &Rounds) -> Vec<Note> {
     let cluster = &settings.cluster;
     if !settings.knows_hosts || cluster.name == PLAYGROUND {
-        return Vec::new();
+        return rounds.notes.clone();
     }
     let single = notes::single_member(cluster, &evidence.observed, health, &unfenced::hosts(&cluster.name));
     let backup = rounds.library.found.as_ref().and_then(|backups| notes::no_backup(cluster, health, backups));
-    single.into_iter().chain(backup).collect()
+    rounds.notes.iter().cloned().chain(single).chain(backup).collect()
 }
 
 /// `None`: they differ, or not all could be compared.

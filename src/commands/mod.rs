@@ -10,6 +10,7 @@ pub mod completions;
 pub mod config;
 pub mod converge;
 pub mod create_cluster;
+pub mod diagnose;
 pub mod generate;
 pub mod health;
 pub mod history;

@@ -78,6 +78,11 @@ impl Check {
             | Code::MemberNotInstalled
             | Code::MemberRemoved
             | Code::MemberUnstarted
+            | Code::MemberSlow
+            | Code::MemberRestarted
+            | Code::FrequentElections
+            | Code::FsyncSlow
+            | Code::FileDescriptorsLow
             | Code::MemberBehind => Self::Members,
             Code::StrayEndpoint
             | Code::GrpcProxy

@@ -130,6 +130,11 @@ impl Code {
             | Self::RunUnfinished
             | Self::HostFenced
             // No change makes these worse.
+            | Self::MemberSlow
+            | Self::MemberRestarted
+            | Self::FrequentElections
+            | Self::FsyncSlow
+            | Self::FileDescriptorsLow
             | Self::StrayEndpoint
             | Self::GrpcProxy
             | Self::ClientUrlWrong

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::member::{Id, Member};
+use crate::cluster::metrics::Metrics;
 use crate::cluster::proxy::is_proxy_list;
 use crate::host::service::ServiceSeen;
 use crate::op::etcd::{MemberList, StatusAnswer};
@@ -63,6 +64,8 @@ pub struct EndpointAnswers {
     pub refused_writes: bool,
     /// The start of its process, in seconds since the epoch, from the metrics.
     pub started: Option<f64>,
+    /// All metrics, if the survey reads them.
+    pub all_metrics: Option<Metrics>,
     pub old_keys: Option<Result<HttpAnswer, CallError>>,
     pub keys: Option<Counted>,
 }

@@ -26,6 +26,7 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
+use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::findings::Links;
 use crate::host::service::ServiceSeen;
@@ -84,6 +85,8 @@ pub struct Evidence {
     pub alarms: Vec<Alarm>,
     /// The number of keys in each member's store, by endpoint, if counted.
     pub counts: BTreeMap<String, Counted>,
+    /// The metrics by endpoint. Only `health` reads them.
+    pub metrics: BTreeMap<String, Metrics>,
     /// Members that serve a cluster of their own.
     pub separate: Vec<SeparateCluster>,
     /// The hosts without a member that responded, and on which a new member can be added.
@@ -166,9 +169,20 @@ pub fn observe_with_evidence<'a>(
     bound: Span,
     depth: Depth,
 ) -> LocalBoxFuture<'a, Evidence> {
+    observe_with_metrics(cluster, transport, bound, depth, false)
+}
+
+/// The same. With `metrics`, each member is also asked for its metrics, at the same time as for its status.
+pub fn observe_with_metrics<'a>(
+    cluster: &'a ClusterConfig,
+    transport: &'a dyn Transport,
+    bound: Span,
+    depth: Depth,
+    metrics: bool,
+) -> LocalBoxFuture<'a, Evidence> {
     Box::pin(async move {
         let record = LastKnown::load(cluster, transport);
-        let mut survey = survey::Survey::new(cluster, transport, bound, depth);
+        let mut survey = survey::Survey::new(cluster, transport, bound, depth).with_metrics(metrics);
         survey.run().await;
         let mut evidence = rows::evidence(cluster, survey.into_answers());
         evidence.observed.recorded_revision = record.as_ref().and_then(|record| record.revision);

@@ -21,6 +21,7 @@ use super::{Depth, FIRST_PATIENCE};
 use crate::base::duration::{Span, in_seconds};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
+use crate::cluster::metrics::Metrics;
 use crate::op::{Call, CallError, EtcdAnswer, Fault, Reply, Unwatched, answer_in};
 use crate::transport::{SUSPICIOUS, Transport};
 
@@ -57,6 +58,8 @@ pub struct Survey<'a> {
     asked: Timestamp,
     bound: Duration,
     depth: Depth,
+    /// Every endpoint is asked for its metrics, together with its status.
+    reads_metrics: bool,
     answers: Answers,
     /// The members of all lists that were reported.
     known: Vec<Member>,
@@ -85,6 +88,7 @@ impl<'a> Survey<'a> {
             asked: started,
             bound: bound.0,
             depth,
+            reads_metrics: false,
             answers: Answers::default(),
             known: Vec::new(),
             outstanding: BTreeSet::new(),
@@ -97,6 +101,11 @@ impl<'a> Survey<'a> {
             slowest: Duration::ZERO,
             delayed: Arc::default(),
         }
+    }
+
+    #[must_use]
+    pub fn with_metrics(self, reads_metrics: bool) -> Self {
+        Self { reads_metrics, ..self }
     }
 
     pub fn into_answers(self) -> Answers {
@@ -206,6 +215,9 @@ impl<'a> Survey<'a> {
         for question in [EndpointQuestion::Status, EndpointQuestion::Members, EndpointQuestion::Read] {
             self.ask(index, question, self.short_timeout());
         }
+        if self.reads_metrics {
+            self.ask(index, EndpointQuestion::Quota, self.short_timeout());
+        }
     }
 
     fn ask(&mut self, endpoint: usize, question: EndpointQuestion, timeout: Duration) {
@@ -313,6 +325,7 @@ impl<'a> Survey<'a> {
                     place.quota = follow::quota(&answer.body);
                     place.refused_writes = follow::refused_writes(&answer.body);
                     place.started = follow::metric(&answer.body, "process_start_time_seconds");
+                    place.all_metrics = self.reads_metrics.then(|| Metrics::parse(&answer.body));
                 }
             }
             EndpointQuestion::PeerMembers => {

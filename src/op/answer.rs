@@ -137,6 +137,7 @@ host_answers! {
     Part(FilePart),
     Peer(PeerSeen),
     RecentLog(RecentLog),
+    Sample(super::host::sample::HostSample, in Box<super::host::sample::HostSample>),
     Service(ServiceSeen, in Box<ServiceSeen>),
     ServiceRecords(Vec<String>),
     ShownCertificates(Vec<ShownSeen>),

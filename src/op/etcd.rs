@@ -42,6 +42,10 @@ pub enum EtcdOp {
         revision: u64,
         values: bool,
     },
+    /// Watches all keys for this long, and returns the keys and sizes of the writes.
+    SampleWrites {
+        length: std::time::Duration,
+    },
     // Changes.
     MemberAdd {
         peer_urls: Vec<String>,
@@ -105,6 +109,7 @@ impl EtcdOp {
             Self::CountKeys { .. } => "count the keys",
             Self::ListKeys { .. } => "list keys",
             Self::ReadKeys { .. } => "read keys",
+            Self::SampleWrites { .. } => "watch the writes",
             Self::WriteKeys(_) => "write keys",
             Self::Prove => "write and read",
             Self::MemberAdd { .. } => "add a member",
@@ -151,7 +156,9 @@ impl EtcdOp {
             Self::Downgrade { to } => words(&["downgrade", "enable", to]),
             Self::CancelDowngrade => words(&["downgrade", "cancel"]),
             Self::Snapshot { path } => words(&["snapshot", "save", path]),
-            Self::ListKeys { .. } | Self::ReadKeys { .. } | Self::WriteKeys(_) => return None,
+            Self::ListKeys { .. } | Self::ReadKeys { .. } | Self::WriteKeys(_) | Self::SampleWrites { .. } => {
+                return None;
+            }
         })
     }
 
@@ -165,6 +172,7 @@ impl EtcdOp {
                 | Self::CountKeys { .. }
                 | Self::ListKeys { .. }
                 | Self::ReadKeys { .. }
+                | Self::SampleWrites { .. }
                 | Self::Snapshot { .. }
         )
     }
@@ -231,6 +239,8 @@ pub enum EtcdAnswer {
         /// The member's present revision.
         revision: u64,
     },
+    /// The key and the size in bytes of each write.
+    Writes(Vec<(Vec<u8>, u64)>),
     /// The member that raised each alarm, and its kind.
     Alarms(Vec<(Id, String)>),
     /// Whether the transaction was carried out.

@@ -58,7 +58,9 @@ pub mod restart_without;
 pub mod restore;
 pub mod run;
 pub mod run_look;
+pub mod sample;
 pub mod script;
+pub mod search_events;
 pub mod search_log;
 pub mod send_data;
 pub mod service_records;
@@ -260,6 +262,8 @@ operations! {
         read_marker::ReadMarker,
         read_part::ReadPart,
         run_look::RunLook,
+        sample::Sample,
+        search_events::SearchEvents,
         search_log::SearchLog,
         service_records::ServiceRecords,
         shown_certificates::ShownCertificates,

@@ -28,6 +28,6 @@ impl HttpRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpAnswer {
     pub status: u16,
-    /// At most 64 KiB.
+    /// At most 64 KiB, or 4 MiB of metrics.
     pub body: String,
 }

@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod certs;
+pub mod diagnosis;
 pub mod health;
 pub mod maintenance;
 pub mod membership;

@@ -7,6 +7,7 @@ mod link;
 mod rpc;
 mod snapshot;
 mod stream_timeout;
+mod writes;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

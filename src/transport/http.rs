@@ -19,6 +19,8 @@ use crate::op::{CallError, Fault, HttpAnswer, HttpRequest};
 
 /// Longer answers are cut off, in bytes.
 const LONGEST_BODY: usize = 64 * 1024;
+/// The same for `/metrics`, which has about 200 kB and ends with the figures of the process.
+const LONGEST_METRICS: usize = 4 << 20;
 /// The time that a server has to explain why it closed a connection.
 const LISTEN_BOUND: Duration = Duration::from_secs(1);
 
@@ -92,12 +94,13 @@ impl SentRequest<'_> {
         }
         let mut response = message.send().await?;
         let mut body = Vec::new();
-        while body.len() < LONGEST_BODY
+        let longest = if self.request.url.ends_with("/metrics") { LONGEST_METRICS } else { LONGEST_BODY };
+        while body.len() < longest
             && let Some(more) = response.chunk().await?
         {
             body.extend_from_slice(&more);
         }
-        body.truncate(LONGEST_BODY);
+        body.truncate(longest);
         Ok(HttpAnswer { status: response.status().as_u16(), body: String::from_utf8_lossy(&body).into_owned() })
     }
 

@@ -15,6 +15,7 @@ use super::text;
 use crate::base::clock;
 use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
+use crate::cluster::metrics::milliseconds;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::findings::problem::{Problem, Severity};
 use crate::procedures::health::notes::Note;
@@ -84,6 +85,7 @@ fn columns() -> Vec<MemberColumn> {
         column(Column::Number("REVISION"), |seen| shown(seen.revision).into()),
         detail(column(Column::Number("TERM"), |seen| shown(seen.raft_term).into())),
         detail(column(Column::Number("INDEX"), |seen| shown(seen.raft_index).into())),
+        column(Column::Number("FSYNC"), |seen| shown(seen.fsync_ms.map(milliseconds)).into()),
         column(Column::Number("LATENCY"), latency),
         column(Column::Name("ALARMS"), |seen| {
             Cell::toned(shown(seen.alarms.as_ref().map(|alarms| alarms.join(","))), Tone::Bad)
@@ -101,7 +103,7 @@ fn health_table(observed: &Observed, ui: &Ui) -> String {
     for seen in &observed.members {
         table.row(shown.iter().map(|one| (one.cell)(seen)));
     }
-    table.render(ui.paint(), room)
+    table.fitted(room, &["FSYNC"]).render(ui.paint(), room)
 }
 
 fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint: Paint) -> String {

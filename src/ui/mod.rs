@@ -9,6 +9,7 @@ pub mod certs_view;
 pub mod clean_view;
 pub mod closing;
 pub mod cluster_flags;
+pub mod diagnosis_view;
 pub mod error_view;
 pub mod fleet_view;
 pub mod health_view;

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 32] = [
+const LAYERS: [&str; 33] = [
     "base",
     "cluster",
     "findings",
@@ -27,6 +27,7 @@ const LAYERS: [&str; 32] = [
     "procedures/upgrade",
     "procedures/recovery",
     "procedures/health",
+    "procedures/diagnosis",
     "connect",
     "playground",
     "engine/registry",
@@ -45,11 +46,16 @@ const LAYERS: [&str; 32] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 12] = [
+const PURE: [&str; 17] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
     "procedures/recovery/assess",
+    "procedures/diagnosis/events",
+    "procedures/diagnosis/figures",
+    "procedures/diagnosis/judge",
+    "procedures/diagnosis/past",
+    "procedures/diagnosis/samples",
     "procedures/backup/choice",
     "procedures/backup/naming",
     "procedures/backup/retention",

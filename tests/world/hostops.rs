@@ -3,6 +3,7 @@
 use super::certificates::find_authority;
 use super::machine::refused;
 use super::state::{Job, Later, State};
+use etcdops::op::host::sample::HostSample;
 use etcdops::op::host::{
     CertificatesSeen, ClockSeen, Command, DetachedState, FilePart, HostAnswer, HostOp, LeftoversSeen, PeerProof,
     PeerSeen, RunOutput,
@@ -147,6 +148,8 @@ impl State {
                 HostAnswer::Log(self.read_log(host, since, *lines, contains.as_deref()))
             }
             HostOp::SearchLog(search) => self.recent_log(host, search.within).into(),
+            HostOp::SearchEvents(search) => self.recent_log(host, search.within).into(),
+            HostOp::Sample(_) => HostSample { seconds: 1.0, lists_connections: true, ..HostSample::default() }.into(),
             HostOp::Detached(op::Detached { tag }) => HostAnswer::Detached(self.detached(host, tag)),
             HostOp::PeerListen(_) => HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, ..PeerSeen::default() }),
             HostOp::PeerReach(op::PeerReach { address, port, patient, .. }) => {

@@ -16,6 +16,7 @@ use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence};
 use crate::procedures::health::examine::{self, Examined, HostAnswer, Request, host_gap};
 use crate::procedures::health::leftovers::{self, LeftOnHost};
+use crate::procedures::health::notes::Note;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::maintenance::old_copies;
 use crate::procedures::recovery::rehearsal::Rehearsal;
@@ -31,13 +32,15 @@ const INSPECT_EVERY: Duration = Duration::from_secs(10);
 pub(super) struct Rounds {
     try_write: bool,
     pub(super) library: LibraryReading,
+    /// The notes of the last round about elections and restarts.
+    pub(super) notes: Vec<Note>,
     /// The last inspection, with the hosts that responded. It is kept only while the cluster is healthy.
     inspected: Option<(Instant, Vec<HostAnswer>)>,
 }
 
 impl Rounds {
     pub(super) fn new(try_write: bool) -> Self {
-        Self { try_write, library: LibraryReading::default(), inspected: None }
+        Self { try_write, library: LibraryReading::default(), notes: Vec::new(), inspected: None }
     }
 }
 
@@ -74,13 +77,14 @@ pub(super) async fn examine(
         inspected: recent.as_ref().map_or(&[][..], |(_, hosts)| hosts),
         deep: mode == Mode::Deep,
         try_write: rounds.try_write,
+        metrics: true,
         accept: mode == Mode::Accepting,
         before: before.as_ref(),
         is_explained: &is_explained,
         progress: Some(&progress),
         ..Request::new(bound, Depth::Thorough)
     };
-    let (Examined { evidence, mut health, mut hosts, record }, mut left, early, old_copies) = tokio::join!(
+    let (Examined { mut evidence, mut health, mut hosts, record }, mut left, early, old_copies) = tokio::join!(
         preview.during(examine::examine(cluster, transport, request), transport),
         leftovers::ask(&suspects, transport, bound),
         leftovers_unless_healthy(&others, transport, bound, is_healthy),
@@ -97,6 +101,7 @@ pub(super) async fn examine(
     if let Some(record) = &record {
         remembered::save(context, before.as_ref(), record);
     }
+    rounds.notes = super::trends::add(context, (&cluster.name, before.is_some()), &hosts, &mut evidence, &mut health);
     if health.verdict != ClusterVerdict::Healthy {
         left.extend(match early {
             Some(early) => early,

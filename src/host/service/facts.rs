@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::ServiceSeen;
 use crate::base::frame::Frame;
+use crate::cluster::metrics::OpenFiles;
 
 /// Clock ticks per second in /proc, on every Linux that etcd runs on.
 const TICKS: u64 = 100;
@@ -32,6 +33,7 @@ pub(super) fn read_run(seen: &mut ServiceSeen, records: &Frame) {
     let since = |clock: &str| records.number::<u64>(clock).zip(started);
     seen.started_at = since("btime").map(|(boot, started)| boot + started);
     seen.age = since("uptime").map(|(uptime, started)| uptime.saturating_sub(started));
+    seen.open_files = records.text("open_files").as_deref().and_then(OpenFiles::parse);
     let log = records.text("log").unwrap_or_default();
     for line in log.lines() {
         match line.strip_prefix("previous-start ") {

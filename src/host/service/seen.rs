@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::signs::START_TIMED_OUT;
 use crate::cluster::host::ServiceKind;
+use crate::cluster::metrics::OpenFiles;
 use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::findings::problem::Code;
@@ -36,6 +37,9 @@ pub struct ServiceSeen {
     pub started_at: Option<u64>,
     /// The age of the process in seconds.
     pub age: Option<u64>,
+    /// How often systemd has restarted the unit by itself since it was started by hand.
+    pub restarts: Option<u64>,
+    pub open_files: Option<OpenFiles>,
     pub unit_file: Option<String>,
     pub drop_ins: Vec<String>,
     pub user: Option<String>,

@@ -65,6 +65,7 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
         v2_data: v2_answers.find_map(has_v2_keys),
         alarms: reports.alarms(),
         counts: counts.collect(),
+        metrics: endpoints.iter().filter_map(|place| Some((place.url.clone(), place.all_metrics.clone()?))).collect(),
         separate: separate.into_values().collect(),
         services,
         logs,

@@ -78,6 +78,7 @@ impl Survey<'_> {
                 elsewhere(has_list) || place.status_error().is_some() && self.answers.endpoints.iter().any(has_list)
             }
             EndpointQuestion::Live | EndpointQuestion::Ready => rows::is_mute(place),
+            EndpointQuestion::Quota => place.status_ok().is_none(),
             // Newer versions have no old API.
             EndpointQuestion::OldKeys => {
                 place.status_ok().and_then(|status| status.version) >= Some(Version::new(3, 6, 0))

@@ -76,6 +76,7 @@ impl Survey<'_> {
             && places.iter().all(|place| place.quota.is_none());
         // etcd 3.3 reports no alarms, so only its metrics show a full database.
         let asks_quota = status.db_quota.is_none()
+            && places[endpoint].all_metrics.is_none()
             && (unhealthy
                 || status.errors.is_none()
                 || status.db_size > ASK_EACH_QUOTA_ABOVE

@@ -101,6 +101,14 @@ versions() {
   if [ -z "$files_now" ] || [ "$files_now" != "$programs_then" ]; then versions_then=$(tell_versions "$etcd"); fi
   put versions "$versions_then"
 }
+# Reports how many file descriptors process $1 has open, and their limit.
+open_files() {
+  set -- "$1" "/proc/$1"/fd/*
+  [ -L "$2" ] || return 0
+  while read -r _ _ resource most_files _; do
+    [ "$resource" != files ] || put open_files "$(($# - 1)) $most_files"
+  done <"/proc/$1/limits"
+}
 running() {
   [ -n "$1" ] && [ "$1" != 0 ] && [ -d "/proc/$1" ] || return
   pute environ <"/proc/$1/environ"
@@ -108,6 +116,7 @@ running() {
   s=; read -r s <"/proc/$1/stat"; put stat "${s##*) }"
   read -r s <"/proc/uptime"; put uptime "${s%%.*}"
   put btime "$(sed -n 's/^btime //p' /proc/stat)"
+  open_files "$1" 2>/dev/null
 }
 # All settings that may name a folder (`D`) or a config file (`C`); etcdops decides which of them count.
 named() {

@@ -9,7 +9,7 @@ use crate::cluster::host::Host;
 use crate::host::service::{Intent, ServiceSeen, manager, signs};
 
 /// The functions that select lines of a log.
-const FUNCTIONS: &str = include_str!("log_search.sh");
+pub(super) const FUNCTIONS: &str = include_str!("log_search.sh");
 
 /// The age in seconds of the oldest line that counts. etcd repeats the message about a lasting fault at least every 30 seconds.
 pub const RECENT: u64 = 40;

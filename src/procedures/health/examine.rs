@@ -28,7 +28,7 @@ use crate::host::settings::quota;
 use crate::observe::compare::compare;
 use crate::observe::losses::LookResult;
 use crate::observe::record::{Explains, LastKnown};
-use crate::observe::{Depth, Evidence, observe_with_evidence};
+use crate::observe::{Depth, Evidence, observe_with_metrics};
 use crate::step::peer_links::live;
 use crate::transport::Transport;
 
@@ -59,6 +59,8 @@ pub struct Request<'a> {
     pub accept: bool,
     /// Send one Raft proposal that changes no data.
     pub try_write: bool,
+    /// Read the metrics of every member.
+    pub metrics: bool,
     /// The last known state of the cluster.
     pub before: Option<&'a LastKnown>,
     /// Whether a run explains a loss since that state.
@@ -79,6 +81,7 @@ impl Request<'_> {
             inspected: &[],
             deep: false,
             try_write: false,
+            metrics: false,
             accept: false,
             before: None,
             is_explained: &|_, _, _| false,
@@ -159,7 +162,7 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
     let remaining = || Span(request.limit.0.saturating_sub(transport.now().duration_since(started).unsigned_abs()));
     // A silent member uses up the time of the queries, and the write must not time out because of that.
     let limit = if request.try_write { Span(request.limit.0 / 2) } else { request.limit };
-    let mut evidence = observe_with_evidence(cluster, transport, limit, request.depth).await;
+    let mut evidence = observe_with_metrics(cluster, transport, limit, request.depth, request.metrics).await;
     if request.try_write {
         trial_write::run(&mut evidence, transport, remaining()).await;
     }

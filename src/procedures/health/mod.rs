@@ -21,6 +21,7 @@ pub mod problems;
 pub mod risk;
 mod settings_drift;
 pub mod summary;
+pub mod trends;
 pub mod unchecked;
 pub mod verdict;
 pub mod writes;

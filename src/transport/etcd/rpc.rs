@@ -56,6 +56,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
         }
         EtcdOp::ReadKeys { keys, revision, values } => Box::pin(keys::read(client, keys, *revision, *values)).await?,
         EtcdOp::WriteKeys(writes) => Box::pin(keys::write(client, writes)).await?,
+        EtcdOp::SampleWrites { length } => Box::pin(super::writes::sample(client, *length)).await?,
         EtcdOp::MemberAdd { peer_urls, learner } => {
             let options = learner.then(|| MemberAddOptions::new().with_is_learner());
             EtcdAnswer::Added { id: Id(client.member_add(peer_urls, options).await?.member().map_or(0, Member::id)) }

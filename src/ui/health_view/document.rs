@@ -25,6 +25,7 @@ fn member(seen: &MemberSeen) -> Value {
         "endpoint": seen.endpoint,
         "version": seen.version,
         "latency_ms": seen.latency_ms.map(|took| (took * 1000.0).round() / 1000.0),
+        "fsync_ms": seen.fsync_ms.map(|took| (took * 1000.0).round() / 1000.0),
         "db_size": seen.db_size,
         "db_size_in_use": seen.db_size_in_use,
         "raft_term": seen.raft_term,

@@ -16,7 +16,7 @@ fn normalised(document: &str, etcds: &Etcds) -> String {
         let (value, comma) = value.strip_suffix(',').map_or((value, ""), |value| (value, ","));
         let what = match field.trim().trim_matches('"') {
             "id" | "leader" if value.starts_with('"') => "<id>",
-            "latency_ms" if value.parse().is_ok_and(|took: f64| took > 0.0) => "<time>",
+            "latency_ms" | "fsync_ms" if value.parse().is_ok_and(|took: f64| took > 0.0) => "<time>",
             "db_size" | "db_size_in_use" if value.parse().is_ok_and(|size: u64| size > 0) => "<size>",
             "raft_term" | "raft_index" | "raft_applied_index" | "revision"
                 if value.parse().is_ok_and(|at: u64| at > 0) =>
@@ -50,6 +50,7 @@ const LEADER: &str = r#"      "id": <id>,
       "endpoint": "<LEADER>",
       "version": "3.5.35",
       "latency_ms": <time>,
+      "fsync_ms": <time>,
       "db_size": <size>,
       "db_size_in_use": <size>,
       "raft_term": <number>,
@@ -66,6 +67,7 @@ const UNREACHABLE: &str = r#"      "id": <id>,
       "endpoint": "<e3>",
       "version": null,
       "latency_ms": null,
+      "fsync_ms": null,
       "db_size": null,
       "db_size_in_use": null,
       "raft_term": null,

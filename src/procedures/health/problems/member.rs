@@ -95,10 +95,12 @@ pub(super) fn member(
         (None, Some(Err(error))) if around.inventory => {
             (cause.message.clone(), Some(format!("Checking the host also failed ({})", error.message)))
         }
-        (None, Some(Ok(_))) if shows_no_cause(seen) && seen.role != Some(Role::Unstarted) => {
+        (None, Some(Ok(service))) if shows_no_cause(seen) && seen.role != Some(Role::Unstarted) => {
             let may_vote = is_mute_in_quorum(evidence, seen) && !is_starting(evidence, seen);
             let vote = if may_vote { " It may still vote." } else { "" };
-            let text = format!("{}.{vote} The cause is unknown", cause.message.trim_end_matches('.'));
+            let lacks_files = service.open_files.is_some_and(crate::cluster::metrics::OpenFiles::is_near_limit);
+            let reason = if lacks_files { "It has run out of file descriptors" } else { "The cause is unknown" };
+            let text = format!("{}.{vote} {reason}", cause.message.trim_end_matches('.'));
             (text, inquiry.as_ref().and_then(Case::evidence))
         }
         (None, _) => (cause.message.clone(), None),

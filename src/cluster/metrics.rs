@@ -1,0 +1,136 @@
+//! The metrics of one member, read from the Prometheus text format.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+pub const WAL_FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
+pub const START_TIME: &str = "process_start_time_seconds";
+
+/// etcd keeps this many file descriptors for itself, and accepts clients only up to the rest of its limit.
+const RESERVED_FILES: u64 = 150;
+
+/// The values by series, such as `name{label="value"}`. A metric that is absent is unknown.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Metrics(BTreeMap<String, f64>);
+
+/// The total duration in seconds of some events, and their number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Timings {
+    pub sum: f64,
+    pub count: f64,
+}
+
+/// The open file descriptors of a process, and their limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct OpenFiles {
+    pub open: u64,
+    pub limit: u64,
+}
+
+impl Metrics {
+    /// Skips lines that are not a series with a finite value.
+    pub fn parse(text: &str) -> Self {
+        // Most of the text is gRPC counters that have never counted anything.
+        let is_unused = |line: &&str| line.starts_with('#') || line.starts_with("grpc_") && line.ends_with(" 0");
+        let series = text.lines().filter(|line| !is_unused(line)).filter_map(|line| {
+            let (series, value) = line.rsplit_once(' ')?;
+            let value = value.parse().ok().filter(|value: &f64| value.is_finite())?;
+            Some((series.to_owned(), value))
+        });
+        Self(series.collect())
+    }
+
+    /// The value of one series.
+    pub fn value(&self, series: &str) -> Option<f64> {
+        self.0.get(series).copied()
+    }
+
+    /// The sum of all series of a metric whose labels contain `label`.
+    pub fn total(&self, name: &str, label: &str) -> f64 {
+        let start = format!("{name}{{");
+        let series = self.0.range(start.clone()..).take_while(|(series, _)| series.starts_with(&start));
+        series.filter(|(series, _)| series.contains(label)).map(|(_, value)| value).sum()
+    }
+
+    /// A histogram since the start of the process. `labels` is empty, or has the form `{label="value"}`.
+    pub fn timings(&self, name: &str, labels: &str) -> Option<Timings> {
+        let part = |part: &str| self.value(&format!("{name}_{part}{labels}"));
+        Some(Timings { sum: part("sum")?, count: part("count")? })
+    }
+
+    pub fn open_files(&self) -> Option<OpenFiles> {
+        Some(OpenFiles { open: whole(self.value("process_open_fds")?), limit: whole(self.value("process_max_fds")?) })
+    }
+}
+
+impl Timings {
+    /// The events after `earlier`. `None`: the counters were reset in between.
+    pub fn since(self, earlier: Self) -> Option<Self> {
+        (self.count >= earlier.count && self.sum >= earlier.sum)
+            .then_some(Self { sum: self.sum - earlier.sum, count: self.count - earlier.count })
+    }
+
+    /// `None`: there was no event.
+    pub fn mean_ms(self) -> Option<f64> {
+        (self.count >= 1.0).then(|| self.sum / self.count * 1000.0)
+    }
+}
+
+impl OpenFiles {
+    /// Reads `OPEN LIMIT`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (open, limit) = text.trim().split_once(' ')?;
+        Some(Self { open: open.parse().ok()?, limit: limit.parse().ok()? })
+    }
+
+    /// Whether etcd is about to stop accepting clients, or has stopped.
+    pub fn is_near_limit(self) -> bool {
+        self.limit > 0 && self.open >= self.limit.saturating_sub(RESERVED_FILES.max(self.limit / 5))
+    }
+}
+
+/// Whether two start times are those of one process. The reported time moves when the clock is adjusted.
+pub fn is_same_start(one: f64, other: f64) -> bool {
+    (one - other).abs() < 2.0
+}
+
+/// The nearest whole number, and 0 for a negative one.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
+pub fn whole(value: f64) -> u64 {
+    value.round() as u64
+}
+
+/// `294 ms`, `1.2 s`. Never `0 ms`.
+pub fn milliseconds(ms: f64) -> String {
+    if ms < 999.5 { format!("{:.0} ms", ms.max(1.0)) } else { format!("{:.1} s", ms / 1000.0) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exponents_and_labels_are_read_and_damaged_lines_skipped() {
+        let text = "# TYPE a gauge\na 1.2e+06\nb{x=\"1 2\"} 3\nb{x=\"4\"} 5\nb_c{x=\"4\"} 7\nd NaN\ne\nf x\n";
+        let metrics = Metrics::parse(text);
+        assert_eq!(metrics.value("a").map(whole), Some(1_200_000));
+        assert_eq!((whole(metrics.total("b", "")), whole(metrics.total("b", "x=\"4\""))), (8, 5));
+        assert_eq!(["d", "e", "f"].map(|name| metrics.value(name)), [None; 3]);
+    }
+
+    #[test]
+    fn counters_that_were_reset_have_no_difference() {
+        let (earlier, later) = (Timings { sum: 1.0, count: 10.0 }, Timings { sum: 2.0, count: 14.0 });
+        assert_eq!(later.since(earlier).and_then(Timings::mean_ms).map(whole), Some(250));
+        assert_eq!(earlier.since(later), None);
+        assert_eq!(later.since(later).and_then(Timings::mean_ms), None);
+    }
+
+    #[test]
+    fn the_descriptors_that_etcd_reserves_count_as_used() {
+        let near = |text| OpenFiles::parse(text).unwrap().is_near_limit();
+        assert!(near("908 1024") && near("140 256") && near("60000 65536"));
+        assert!(!near("35 1024") && !near("35 256") && !near("35 0"));
+    }
+}

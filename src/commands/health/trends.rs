@@ -1,0 +1,56 @@
+//! Keeps the counters of each check, and adds what has changed since the last one.
+
+use jiff::Timestamp;
+
+use crate::base::files::{create_private_dir, safe_name, write_cache};
+use crate::observe::Evidence;
+use crate::procedures::health::examine::HostAnswer;
+use crate::procedures::health::notes::Note;
+use crate::procedures::health::trends::{Checkpoint, Reading, compare};
+use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::session::{Context, folders};
+
+/// Adds problems to `health` and fsync times to `evidence`, and returns the notes. `is_known`: the cluster was seen before.
+pub(super) fn add(
+    context: &Context,
+    (cluster, is_known): (&str, bool),
+    hosts: &[HostAnswer],
+    evidence: &mut Evidence,
+    health: &mut Health,
+) -> Vec<Note> {
+    let folder = folders::cache().join("checks-v1");
+    let path = folder.join(format!("{}.json", safe_name(cluster)));
+    let stored = std::fs::read(&path).ok().filter(|_| is_known);
+    let before: Option<Checkpoint> = stored.and_then(|text| serde_json::from_slice(&text).ok());
+    let reading = Reading {
+        evidence,
+        hosts,
+        now: context.now(),
+        is_healthy: health.verdict == ClusterVerdict::Healthy,
+        was_planned: &|since| has_run(context, cluster, since),
+    };
+    let trends = compare(&reading, before.as_ref());
+    if trends.next.cluster_id.is_some()
+        && let Ok(text) = serde_json::to_vec(&trends.next)
+        && let Err(error) = create_private_dir(&folder).and_then(|()| write_cache(&path, &text))
+    {
+        context.ui.detail(&format!("failed to save the counters of this check: {error}"));
+    }
+    for seen in &mut evidence.observed.members {
+        seen.fsync_ms = seen.member.as_ref().and_then(|member| trends.fsync_ms.get(&member.id)).copied();
+    }
+    health.add(trends.problems);
+    trends.notes
+}
+
+/// Whether a run that may restart members or move leadership has been active since then. A scheduled backup does neither.
+fn has_run(context: &Context, cluster: &str, since: Timestamp) -> bool {
+    let store = context.runs();
+    let runs = store.list().unwrap_or_default();
+    let recent = runs.iter().filter(|run| {
+        let modified = std::fs::metadata(store.journal_of(run)).and_then(|journal| journal.modified());
+        modified.is_ok_and(|at| Timestamp::try_from(at).is_ok_and(|at| at >= since))
+    });
+    let mut plans = recent.filter_map(|run| store.load(run).ok()).map(|run| run.plan);
+    plans.any(|plan| plan.cluster.name == cluster && plan.runbook != "backup")
+}

@@ -1,0 +1,194 @@
+//! Samples the etcd process and its host for some seconds.
+
+use serde::Serialize;
+
+use super::script::Script;
+use super::{Op, Query, inspect_service};
+use crate::base::duration::Span;
+use crate::base::frame::Frame;
+use crate::base::printable::one_line;
+use crate::cluster::host::Host;
+use crate::cluster::metrics::{OpenFiles, whole};
+use crate::host::service::manager;
+
+/// A control group says nothing about throttling unless it was active in this many periods.
+const FEWEST_PERIODS: f64 = 3.0;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Sample {
+    pub length: Span,
+    pub client_port: u16,
+    /// The peer ports of all members.
+    pub peer_ports: Vec<u16>,
+}
+
+/// What happened on a host during a sample. Shares are between 0 and 1.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct HostSample {
+    pub seconds: f64,
+    /// The seconds that etcd's threads together waited for a CPU, in each second.
+    pub cpu_wait: Option<f64>,
+    /// The share of periods in which a CPU limit stopped etcd. `None`: it has no limit.
+    pub throttled: Option<f64>,
+    /// The share of the host's CPU time that the hypervisor took.
+    pub stolen: Option<f64>,
+    /// The share of the time in which a thread of etcd waited for I/O.
+    pub blocked: f64,
+    /// The share of the time in which etcd was stopped by a signal.
+    pub stopped: f64,
+    pub open_files: Option<OpenFiles>,
+    /// False if the host has no `ss`.
+    pub lists_connections: bool,
+    pub clients: Vec<Traffic>,
+    pub peers: Vec<Traffic>,
+    /// Other processes that wrote much, and have a file open on the file system of the WAL.
+    pub writers: Vec<Writer>,
+}
+
+/// The connections between etcd and one address.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Traffic {
+    pub local: String,
+    pub remote: String,
+    /// The connections that were open at the end.
+    pub connections: u64,
+    pub sent_bytes: f64,
+    pub received_bytes: f64,
+    pub segments: f64,
+    pub retransmitted: f64,
+    /// The lowest round-trip time of a connection that carried data.
+    pub rtt_ms: Option<f64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Writer {
+    pub pid: u32,
+    /// The name of the process, without its arguments.
+    pub name: String,
+    pub bytes: f64,
+}
+
+impl Op for Sample {
+    fn what(&self) -> String {
+        "sample the host".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let ports: Vec<String> = self.peer_ports.iter().map(u16::to_string).collect();
+        Ok(Script::new(&[manager(host).script(), inspect_service::FUNCTIONS, include_str!("sample.sh")], "op_sample")
+            .with("centiseconds", self.length.0.as_millis() / 10)
+            .with("client_port", self.client_port)
+            .with("peer_ports", ports.join(" ")))
+    }
+}
+
+impl Query for Sample {
+    type Answer = HostSample;
+
+    fn read(records: &Frame) -> Result<HostSample, String> {
+        let growth = |key: &str| -> Vec<f64> {
+            let readings = records.all(key);
+            let [before, after] = readings.as_slice() else { return Vec::new() };
+            numbers(before).zip(numbers(after)).map(|(old, new)| (new - old).max(0.0)).collect()
+        };
+        let centiseconds = growth("clock").first().copied().filter(|length| *length > 0.0);
+        let seconds = centiseconds.ok_or("the host did not report its uptime")? / 100.0;
+        let (throttling, cpu) = (growth("throttling"), growth("cpu"));
+        let groups = throttling.as_chunks::<2>().0.iter().filter(|[periods, _]| *periods >= FEWEST_PERIODS);
+        let mut sample = HostSample {
+            seconds,
+            cpu_wait: growth("waited").first().map(|nanoseconds| nanoseconds / 1e9 / seconds),
+            throttled: groups.map(|[periods, throttled]| throttled / periods).reduce(f64::max),
+            // The eighth number of /proc/stat is the steal time.
+            stolen: cpu.get(..8).map(|ticks| ticks[7] / ticks.iter().sum::<f64>().max(1.0)),
+            open_files: records.text("open_files").as_deref().and_then(OpenFiles::parse),
+            writers: records.all("writer").iter().filter_map(|text| writer(text)).collect(),
+            ..HostSample::default()
+        };
+        for line in records.text("rounds").unwrap_or_default().lines() {
+            let (kind, rest) = line.split_once(' ').unwrap_or((line, ""));
+            match kind {
+                "listed" => sample.lists_connections = true,
+                "client" => sample.clients.extend(traffic(rest)),
+                "peer" => sample.peers.extend(traffic(rest)),
+                "threads" => {
+                    if let [rounds, blocked, stopped] = numbers(rest).collect::<Vec<_>>()[..] {
+                        (sample.blocked, sample.stopped) = (blocked / rounds.max(1.0), stopped / rounds.max(1.0));
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(sample)
+    }
+}
+
+fn numbers(text: &str) -> impl Iterator<Item = f64> {
+    text.split_ascii_whitespace().filter_map(|word| word.parse().ok().filter(|number: &f64| number.is_finite()))
+}
+
+/// `LOCAL REMOTE CONNECTIONS SENT RECEIVED SEGMENTS RETRANSMITTED RTT`
+fn traffic(line: &str) -> Option<Traffic> {
+    let (local, rest) = line.split_once(' ')?;
+    let (remote, rest) = rest.split_once(' ')?;
+    let mut figures = numbers(rest);
+    Some(Traffic {
+        local: one_line(local),
+        remote: one_line(remote),
+        connections: whole(figures.next()?),
+        sent_bytes: figures.next()?,
+        received_bytes: figures.next()?,
+        segments: figures.next()?,
+        retransmitted: figures.next()?,
+        rtt_ms: figures.next(),
+    })
+}
+
+/// `PID BYTES NAME`
+fn writer(text: &str) -> Option<Writer> {
+    let (pid, rest) = text.split_once(' ')?;
+    let (bytes, name) = rest.split_once(' ')?;
+    Some(Writer { pid: pid.parse().ok()?, name: one_line(name), bytes: numbers(bytes).next()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(records: &[(&str, &str)]) -> Result<HostSample, String> {
+        let text: String = records.iter().map(|(key, value)| format!("{key}:{}\n{value}\n", value.len())).collect();
+        Sample::read(&Frame::parse(format!("{text}end n 0\n").as_bytes(), "n").unwrap())
+    }
+
+    #[test]
+    fn counters_become_shares_of_the_sample() {
+        let rounds =
+            "threads 10 5 0\nlisted\npeer 10.0.0.1 10.0.0.2 7 1622 1671 52 3 0.045\nclient ::1 ::1 2 0 0 0 0 -\npeer x";
+        let sample = read(&[
+            ("clock", "1000"),
+            ("waited", "1000000000"),
+            ("throttling", "10 0\n50 10"),
+            ("cpu", "cpu  0 0 0 0 0 0 0 0 0 0"),
+            ("rounds", rounds),
+            ("clock", "1200"),
+            ("waited", "2000000000"),
+            ("throttling", "11 1\n70 25"),
+            ("cpu", "cpu  30 0 0 30 0 0 0 40 0 0"),
+            ("writer", "41 4096 my job"),
+            ("open_files", "33 1024"),
+        ])
+        .unwrap();
+        assert_eq!((sample.cpu_wait, sample.throttled, sample.stolen), (Some(0.5), Some(0.75), Some(0.4)));
+        assert_eq!((whole(sample.blocked * 100.0), whole(sample.stopped)), (50, 0));
+        assert_eq!((sample.peers.len(), sample.peers[0].rtt_ms, sample.clients[0].rtt_ms), (1, Some(0.045), None));
+        assert_eq!((sample.writers[0].pid, sample.writers[0].name.as_str()), (41, "my job"));
+        assert_eq!(sample.open_files, Some(OpenFiles { open: 33, limit: 1024 }));
+    }
+
+    #[test]
+    fn what_the_host_does_not_report_is_unknown() {
+        let sample = read(&[("clock", "1"), ("waited", ""), ("clock", "101"), ("waited", "")]).unwrap();
+        assert_eq!(sample, HostSample { seconds: 1.0, ..HostSample::default() });
+        assert!(read(&[("clock", "1")]).is_err());
+    }
+}

@@ -1,0 +1,37 @@
+//! Searches the recent log for the messages that tell of elections, restarts and slow requests.
+
+use super::script::Script;
+use super::search_log::{FUNCTIONS, SearchLog};
+use super::{Op, Query, RecentLog};
+use crate::base::frame::Frame;
+use crate::cluster::host::Host;
+use crate::host::service::manager;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SearchEvents {
+    /// The age in seconds of the oldest line to search.
+    pub within: u64,
+    /// A line is returned if it contains one of these texts.
+    pub texts: &'static [&'static str],
+}
+
+impl Op for SearchEvents {
+    fn what(&self) -> String {
+        "search the log".to_owned()
+    }
+
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let functions = [manager(host).script(), FUNCTIONS, include_str!("search_events.sh")];
+        Ok(Script::new(&functions, "op_search_events")
+            .with("since", self.within)
+            .with("event_words", self.texts.join("\n")))
+    }
+}
+
+impl Query for SearchEvents {
+    type Answer = RecentLog;
+
+    fn read(records: &Frame) -> Result<RecentLog, String> {
+        SearchLog::read(records)
+    }
+}

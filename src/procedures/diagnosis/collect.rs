@@ -1,0 +1,249 @@
+//! Takes the samples: metrics before and after a window, probes and hosts during it, and the logs at its end.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use jiff::Timestamp;
+
+use super::events::{self, Event};
+use super::figures::{CLIENT_IN, has_responded};
+use super::samples::{MemberSamples, Outcome, Probe, Samples, Scrape, Source};
+use crate::base::duration::Span;
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::metrics::Metrics;
+use crate::cluster::observed::{MemberSeen, Observed, Role};
+use crate::op::etcd::StatusAnswer;
+use crate::op::host::sample::HostSample;
+use crate::op::{self, Call, CallError, EtcdAnswer, EtcdOp, Fault, HttpRequest, Reply, To, Unwatched};
+use crate::procedures::health::problems::name;
+use crate::transport::{Transport, ask_host};
+
+/// The pause between two probes of the same kind.
+const INTERVAL: Duration = Duration::from_millis(200);
+
+/// The timeout of each request to etcd.
+const TIMEOUT: Span = Span::seconds(3);
+
+/// A path that etcd does not serve. `/version` would wait for the disk from 3.6 on, and `/health` writes in some versions.
+const PING: &str = "/etcdops-ping";
+
+/// From this rate in bytes per second on, the writes are watched for `WATCH` to find their prefix.
+const MANY_WRITES: f64 = 1_048_576.0;
+const WATCH: Duration = Duration::from_secs(2);
+
+/// What to sample.
+#[derive(Clone, Copy, Debug)]
+pub struct Request {
+    pub window: Span,
+    /// How far back to search the logs.
+    pub logs: Span,
+    /// The time that a host gets beyond the window.
+    pub timeout: Span,
+    /// The hosts come from an inventory. Otherwise they are guessed from endpoints, and are not asked.
+    pub inventory: bool,
+}
+
+struct Sampler<'a> {
+    transport: &'a dyn Transport,
+    request: Request,
+    began: Timestamp,
+    peer_ports: Vec<u16>,
+}
+
+/// Samples every member of `observed`, or every endpoint if no member is known.
+pub async fn collect(transport: &dyn Transport, observed: &Observed, request: Request) -> Samples {
+    let knows_members = observed.members.iter().any(|seen| seen.member.is_some());
+    let is_sampled = |seen: &&MemberSeen| seen.role != Some(Role::Unstarted) && seen.member.is_some() == knows_members;
+    let rows: Vec<&MemberSeen> = observed.members.iter().filter(is_sampled).collect();
+    let peer_urls = rows.iter().flat_map(|seen| &seen.member).flat_map(|member| &member.peer_urls);
+    let peer_ports: BTreeSet<u16> = peer_urls.filter_map(|url| Some(parse_url(url)?.port)).collect();
+    let began = transport.now();
+    let sampler = Sampler { transport, request, began, peer_ports: peer_ports.into_iter().collect() };
+    // Connecting and logging in must not count as the latency of a probe.
+    let first = rows.iter().map(async |seen| {
+        let (scrape, _) = tokio::join!(sampler.scrape(seen), sampler.perform(etcd(seen, EtcdOp::Status), TIMEOUT));
+        scrape.ok()
+    });
+    let before = join_all(first).await;
+    let sampled = join_all(rows.iter().zip(before).map(|(seen, before)| Box::pin(sampler.member(seen, before)))).await;
+    let (members, statuses): (Vec<MemberSamples>, Vec<Option<StatusAnswer>>) = sampled.into_iter().unzip();
+    // A blocked member still reports the leader of an old term.
+    let latest =
+        statuses.iter().flatten().filter(|status| status.leader.is_some()).max_by_key(|status| status.raft_term);
+    let first_term = rows.iter().filter(|seen| seen.leader.is_some()).filter_map(|seen| seen.raft_term).max();
+    let mut writers = rows.iter().zip(&members).filter(|(_, member)| member.rate(CLIENT_IN) >= Some(MANY_WRITES));
+    let written_prefix = match writers.next() {
+        Some((seen, _)) => sampler.written_prefix(seen).await,
+        None => None,
+    };
+    Samples {
+        began,
+        seconds: request.window.0.as_secs_f64(),
+        log_seconds: request.logs.0.as_secs(),
+        leader: latest.map_or(observed.leader, |status| status.leader),
+        new_terms: latest.zip(first_term).map_or(0, |(status, first)| status.raft_term.saturating_sub(first)),
+        members,
+        written_prefix,
+    }
+}
+
+fn etcd(seen: &MemberSeen, op: EtcdOp) -> To {
+    To::Etcd { endpoint: seen.endpoint.clone(), op }
+}
+
+/// The probes of one kind, with the last reply and the last error.
+#[derive(Default)]
+struct Series {
+    probes: Vec<Probe>,
+    reply: Option<Reply>,
+    error: Option<CallError>,
+}
+
+impl Sampler<'_> {
+    async fn perform(&self, to: To, timeout: Span) -> Result<Reply, CallError> {
+        self.transport.perform(&Call { to, timeout }, &Unwatched).await
+    }
+
+    fn elapsed(&self, since: Timestamp) -> Duration {
+        self.transport.now().duration_since(since).unsigned_abs()
+    }
+
+    /// The samples of one member, and its last status.
+    async fn member(&self, seen: &MemberSeen, before: Option<Scrape>) -> (MemberSamples, Option<StatusAnswer>) {
+        let learner = seen.role == Some(Role::Learner);
+        let window = async {
+            let (pings, statuses, reads) = tokio::join!(
+                self.probe(To::Http(HttpRequest::get(&seen.endpoint, PING))),
+                self.probe(etcd(seen, EtcdOp::Status)),
+                // A learner rejects linearizable reads.
+                async {
+                    if learner { Series::default() } else { self.probe(etcd(seen, EtcdOp::LinearizableRead)).await }
+                }
+            );
+            let peer_port = async { !has_responded(&pings.probes) && self.peer_port_responds(seen).await };
+            let (after, peer_port) = tokio::join!(self.scrape(seen), peer_port);
+            (pings, statuses, reads, after, peer_port)
+        };
+        let ((pings, statuses, reads, after, peer_port_responds), (on_host, events)) =
+            tokio::join!(window, self.host(seen));
+        let denied = reads.error.filter(|error| error.fault == Fault::Auth && !has_responded(&reads.probes));
+        let no_ss = on_host.as_ref().is_ok_and(|host| !host.lists_connections);
+        let gaps = [
+            (Source::Metrics, after.as_ref().err().cloned()),
+            (Source::Reads, denied.map(|error| error.message)),
+            (Source::Host, on_host.as_ref().err().cloned()),
+            (Source::Connections, no_ss.then(|| "ss is not installed".to_owned())),
+            (Source::Log, events.as_ref().err().cloned()),
+        ];
+        let status = match statuses.reply {
+            Some(Reply::Etcd(EtcdAnswer::Status(status))) => Some(status),
+            _ => None,
+        };
+        let samples = MemberSamples {
+            name: name(seen),
+            id: seen.member.as_ref().map(|member| member.id),
+            host: seen.host.clone().filter(|_| self.request.inventory),
+            version: seen.version,
+            learner,
+            before,
+            after: after.ok(),
+            pings: pings.probes,
+            statuses: statuses.probes,
+            reads: reads.probes,
+            peer_port_responds,
+            on_host: on_host.ok(),
+            events: events.ok(),
+            gaps: gaps.into_iter().filter_map(|(source, reason)| Some((source, reason?))).collect(),
+        };
+        (samples, status)
+    }
+
+    async fn scrape(&self, seen: &MemberSeen) -> Result<Scrape, String> {
+        match self.perform(To::Http(HttpRequest::get(&seen.endpoint, "/metrics")), TIMEOUT).await {
+            Ok(Reply::Http(answer)) if answer.status == 200 => {
+                Ok(Scrape { at: self.elapsed(self.began).as_secs_f64(), metrics: Metrics::parse(&answer.body) })
+            }
+            Ok(_) => Err("the client port does not serve /metrics".to_owned()),
+            Err(error) => Err(error.message),
+        }
+    }
+
+    /// Repeats a request throughout the window, one at a time.
+    async fn probe(&self, to: To) -> Series {
+        let (start, mut series) = (self.transport.now(), Series::default());
+        loop {
+            let sent = self.transport.now();
+            let reply = self.perform(to.clone(), TIMEOUT).await;
+            let ms = self.elapsed(sent).as_secs_f64() * 1000.0;
+            let outcome = match &reply {
+                Ok(_) => Outcome::Responded,
+                Err(error) if error.fault == Fault::Silent => Outcome::TimedOut,
+                // On an open connection, a timeout cannot be one of connecting.
+                Err(error) if error.fault == Fault::Timeout && matches!(to, To::Etcd { .. }) => Outcome::TimedOut,
+                Err(_) => Outcome::Failed,
+            };
+            series.probes.push(Probe { ms, outcome });
+            match reply {
+                Ok(reply) => series.reply = Some(reply),
+                Err(error) => series.error = Some(error),
+            }
+            // A rejected login must not be repeated many times.
+            let is_denied = series.error.as_ref().is_some_and(|error| error.fault == Fault::Auth);
+            if is_denied || self.elapsed(start) + INTERVAL > self.request.window.0 {
+                self.transport.pause(self.request.window.0.saturating_sub(self.elapsed(start))).await;
+                return series;
+            }
+            self.transport.pause(INTERVAL).await;
+        }
+    }
+
+    async fn peer_port_responds(&self, seen: &MemberSeen) -> bool {
+        let Some(url) = seen.member.as_ref().and_then(|member| member.peer_urls.first()) else { return false };
+        // A peer port that rejects the certificate of a client has responded too.
+        let reply = self.perform(To::Http(HttpRequest::get(url, "/raft/probing")), TIMEOUT).await;
+        reply.err().is_none_or(|error| error.fault == Fault::Tls)
+    }
+
+    /// The sample of the member's host, and then the events in its log.
+    async fn host(&self, seen: &MemberSeen) -> (Result<HostSample, String>, Result<Vec<Event>, String>) {
+        let unseen = |reason: &str| (Err(reason.to_owned()), Err(reason.to_owned()));
+        let host = match &seen.host {
+            _ if !self.request.inventory => return unseen("no inventory"),
+            _ if !self.transport.reaches_hosts() => return unseen("--no-ssh"),
+            None => return unseen("the host is not in the inventory"),
+            Some(host) => host,
+        };
+        let Request { window, logs, timeout, .. } = self.request;
+        let client_port = parse_url(&seen.endpoint).map_or(2379, |address| address.port);
+        let query = op::Sample { length: window, client_port, peer_ports: self.peer_ports.clone() };
+        let sample = ask_host(host, query, self.transport, Span(window.0.saturating_add(timeout.0))).await;
+        if let Err(error) = &sample
+            && error.fault != Fault::Missing
+        {
+            return unseen(&error.message);
+        }
+        let within = logs.0.as_secs();
+        let log = ask_host(host, op::SearchEvents { within, texts: events::TEXTS }, self.transport, timeout).await;
+        let now = self.transport.now().as_second();
+        let events = log.map(|log| {
+            let recent = log.lines.iter().filter(|line| line.age <= within);
+            let events = recent.filter_map(|line| {
+                let at = Timestamp::from_second(now.checked_sub_unsigned(line.age)?).ok()?;
+                Some(Event { at, kind: events::parse(&line.text)? })
+            });
+            events.collect()
+        });
+        (sample.map_err(|error| error.message), events.map_err(|error| error.message))
+    }
+
+    async fn written_prefix(&self, seen: &MemberSeen) -> Option<String> {
+        let reply = self.perform(etcd(seen, EtcdOp::SampleWrites { length: WATCH }), Span(WATCH + TIMEOUT.0)).await;
+        let Ok(Reply::Etcd(EtcdAnswer::Writes(writes))) = reply else { return None };
+        let mut totals: BTreeMap<String, u64> = BTreeMap::new();
+        for (key, bytes) in writes {
+            *totals.entry(events::prefix(&key)).or_default() += bytes;
+        }
+        totals.into_iter().max_by_key(|(_, bytes)| *bytes).map(|(prefix, _)| prefix)
+    }
+}

@@ -1,0 +1,62 @@
+//! The output of `diagnose` for people.
+
+use super::Ui;
+use super::health_view::not_checked_lines;
+use super::paint::{Paint, Tone};
+use super::table::{Column, Table};
+use super::text;
+use crate::cluster::metrics::milliseconds;
+use crate::procedures::diagnosis::report::{Gap, Report, Row};
+
+const HEADINGS: [&str; 6] = ["FSYNC", "COMMIT", "PEER RTT", "CPU WAIT", "CLIENT IN", "CLIENT OUT"];
+
+fn figures(row: &Row) -> [Option<String>; 6] {
+    let rate = |bytes: u64| format!("{}/s", text::bytes(bytes));
+    [
+        row.fsync_ms.map(milliseconds),
+        row.commit_ms.map(milliseconds),
+        row.peer_rtt_ms.map(milliseconds),
+        row.cpu_wait_percent.map(|percent| format!("{percent:.0}%")),
+        row.client_in_bytes_per_second.map(rate),
+        row.client_out_bytes_per_second.map(rate),
+    ]
+}
+
+fn table(report: &Report, paint: Paint, room: Option<usize>) -> String {
+    let names = ["MEMBER", "ROLE"].map(Column::Name);
+    let mut table = Table::new([&names[..], &HEADINGS.map(Column::Number)[..]].concat());
+    for row in &report.members {
+        let identity = [Some(row.name.clone()), row.role.map(|role| role.to_string())];
+        table.row(identity.into_iter().chain(figures(row)).map(|cell| cell.unwrap_or_else(|| "-".to_owned())));
+    }
+    table.fitted(room, &["COMMIT", "PEER RTT", "CPU WAIT"]).render(paint, room)
+}
+
+/// The whole screen, without a line feed at its end.
+pub fn screen(ui: &Ui, report: &Report) -> String {
+    let (paint, width) = (ui.paint(), ui.screen.prose_width());
+    let prose = |sentence: &str| text::wrap("", &text::one_line(sentence), width);
+    let mut parts = vec![prose(&format!("Sampled {} for {}s.", report.cluster, report.seconds))];
+    let summaries: Vec<String> = report.findings.iter().map(|finding| prose(&finding.summary)).collect();
+    parts.push(if summaries.is_empty() {
+        paint.tone(Tone::Good, "Found nothing that slows the cluster down now.")
+    } else {
+        paint.bold(&summaries.join("\n"))
+    });
+    parts.push(table(report, paint, ui.screen.data_columns));
+    let mut facts: Vec<String> = Vec::new();
+    for finding in &report.findings {
+        // With several findings, the evidence must say which one it belongs to.
+        let label = if summaries.len() > 1 { format!("{}: ", finding.members.join(", ")) } else { String::new() };
+        facts.extend(finding.evidence.iter().map(|evidence| prose(&format!("{label}{evidence}"))));
+    }
+    facts.extend(report.remarks.iter().map(|remark| prose(remark)));
+    parts.extend((!facts.is_empty()).then(|| facts.join("\n")));
+    parts.extend(not_checked_lines(ui, &report.not_checked.iter().map(Gap::phrase).collect::<Vec<_>>()));
+    let steps = report.next_steps.lines().zip(1..).map(|(step, number): (_, usize)| {
+        text::wrap(&format!("  {number}. "), &text::one_line(&step.to_string()), width)
+    });
+    let steps: Vec<String> = steps.collect();
+    parts.extend((!steps.is_empty()).then(|| format!("Next steps:\n{}", steps.join("\n"))));
+    parts.join("\n\n")
+}
