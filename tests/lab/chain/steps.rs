@@ -59,8 +59,8 @@ fn lose_data(site: &Site, member: &Member) -> Checked {
 
 /// Sets the variables that a refusal lists in the compose file, and recreates the container without starting it.
 fn edit_compose_file(site: &Site, member: &Member, refusal: &str) -> Checked {
-    let lines = refusal.lines().map(|line| line.trim_start_matches([' ', '-']).replacen(": ", "=", 1));
-    let variables: Vec<String> = lines.filter(|line| line.starts_with("ETCD_") && line.contains('=')).collect();
+    let is_variable = |word: &&str| word.starts_with("ETCD_") && word.contains('=');
+    let variables: Vec<&str> = refusal.split_whitespace().filter(is_variable).collect();
     require(!variables.is_empty(), || format!("the refusal lists no lines to edit:\n{refusal}"))?;
     site.on(member, &format!("compose-create {}", variables.join(" "))).map(drop)
 }
