@@ -5,6 +5,8 @@ use crate::support::membership::{change, names};
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
+/// The name of etcd-3 in the inventory of a layout.
+const THIRD: &str = "10.77.0.13";
 const DROP_INS: &str = "/etc/systemd/system/etcd@main.service.d";
 
 /// The whole output on one line.
@@ -34,6 +36,8 @@ fn add_drop_in(lab: &Lab, name: &str, lines: &str) {
 fn an_instance_in_a_restart_loop_is_replaced_after_its_directories_were_removed() {
     let Some(lab) = Lab::up(&["--layout", "two-instances"]) else { return };
     lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
+    let name_unit = r#"echo '    service: {unit: etcd@main}' >>"$ETCDOPS_CONFIG""#;
+    Finished::from(lab.bastion().command("sh", &["-c", name_unit]).output().unwrap()).good();
     let shared = "cat /etc/systemd/system/etcd@.service /etc/etcd/events.env; systemctl show -P MainPID etcd@events";
     let before = lab.exec("etcd-3", shared);
     add_drop_in(
@@ -63,14 +67,14 @@ fn an_instance_in_a_restart_loop_is_replaced_after_its_directories_were_removed(
         ("[Unit] ConditionPathExists=/gone", "ConditionPathExists=/gone"),
     ] {
         add_drop_in(&lab, "fault", lines);
-        let failed = lab.etcdops(&["start", "etcd-3", "--yes"]);
+        let failed = lab.etcdops(&["start", THIRD, "--yes"]);
         assert_ends(&failed, 1, reason);
         assert!(!said(&failed).contains("timed out"), "{failed:#?}");
         lab.exec("etcd-3", &format!("systemctl stop etcd@main; rm {DROP_INS}/fault.conf; systemctl daemon-reload"));
         lab.etcdops(&["runs", "abandon", "--yes"]).good();
         lab.exec("etcd-3", "systemctl stop etcd@main");
     }
-    lab.etcdops(&["start", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["start", THIRD, "--yes"]).good();
     assert_key_is_on_all_members(&lab);
 }
 
@@ -101,7 +105,7 @@ fn tools_off_the_path_are_used_and_uploads_run_despite_noexec() {
     let options = ["--layout", "kubeasz", "--etcd", "3.5.30", "--condition", "noexec-var", "--condition", "no-curl"];
     let Some(lab) = Lab::up(&[&options[..], &["--disk-mb", "1000"]].concat()) else { return };
     lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
-    lab.etcdops(&["debug-log", "on", "etcd-3", "--for", "15s", "--yes"]).good();
+    lab.etcdops(&["debug-log", "on", THIRD, "--for", "15s", "--yes"]).good();
     let is_reverted = || lab.try_exec("etcd-3", "test -e /run/etcdops/etcd/debug-log.lease").code == Some(1);
     wait_until("the host has turned debug logging off", is_reverted);
     wait_until("the cluster is healthy", || lab.etcdops(&["health"]).code == Some(0));
