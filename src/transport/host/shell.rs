@@ -195,8 +195,7 @@ fn append_call(text: &mut String, script: &Script) {
     text.push('\n');
 }
 
-/// Adds functions without their comments: a host gets the script in its environment, where a value may have 128 KiB, and a script that another
-/// one contains counts several times.
+/// Adds functions without their comments, to keep scripts short. A script that another one contains counts several times.
 fn append(text: &mut String, functions: &str) {
     let lines = functions.split_inclusive('\n');
     text.extend(lines.filter(|line| !line.trim_start().starts_with("# ")));

@@ -7,10 +7,23 @@ while IFS= read -r l; do [ "$l" = "$1" ] && break; done
 k=$1
 # The script is passed in the environment: everybody on the host can read command lines. `head` of busybox would read more than it passes on.
 take() { dd bs="$1" count=1 iflag=fullblock 2>/dev/null; }
+# A variable holds at most 128 KiB. A longer script is exported in parts, which $s joins. The dot keeps the newlines at the end of a part.
+parts=
+take_script() {
+  [ -z "$parts" ] || unset $parts
+  parts= joined= left=$1
+  [ "$left" -gt 120000 ] || { s=$(take "$left"); return; }
+  while [ "$left" -gt 0 ]; do
+    s=$(take $((left < 120000 ? left : 120000)); echo .)
+    export "part$left=${s%.}"
+    parts="$parts part$left" joined="$joined\$part$left" left=$((left - 120000))
+  done
+  s="eval \"unset$parts; $joined\""
+}
 e='eval "unset s; $s"'
 while :; do
   printf "\nready %s\n" "$1"
-  s=$(take "$2")
+  take_script "$2"
   case $3 in
     look)
       exec 3<&0

@@ -203,12 +203,11 @@ async fn without_an_authority_only_the_key_seen_before_is_accepted() {
     }
 }
 
-/// A host gets a script in its environment, where Linux allows 128 KiB for a value. That of a lease in a static pod is the longest: it contains
-/// the script that the host runs later.
+/// `see_keys` passes the lease's script as one argument, for which Linux allows 128 KiB. A detected service has the longest script.
 #[test]
-fn the_longest_script_fits_into_the_environment() {
+fn the_longest_lease_script_fits_into_an_argument() {
     let mut cluster = ClusterConfig::clone(&cluster(Path::new("/x")));
-    cluster.hosts[0].service.kind = ServiceKind::StaticPod;
+    cluster.hosts[0].service.assumed = true;
     let scripts = Scripts { host: &cluster.hosts[0], cluster: "c" };
     let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
     let urls = ["advertise-client-urls", "initial-advertise-peer-urls"];
@@ -219,12 +218,6 @@ fn the_longest_script_fits_into_the_environment() {
         ..ServiceSeen::default()
     };
     let values = values(scripts, &service, "debug-log", (Span::seconds(1), Span::seconds(30))).unwrap();
-    let op = op::ArmLease {
-        name: "debug-log".to_owned(),
-        after: Span::seconds(60),
-        turn: Span::seconds(1),
-        round: Span::seconds(30),
-    };
-    let script = scripts.detached(&op.into(), &tag("arm"), &values, 60).unwrap();
-    assert!(script.text.len() < 120 * 1024, "{} bytes", script.text.len());
+    let script = decode_base64(values[2].1.as_bytes()).unwrap();
+    assert!(script.len() < 120 * 1024, "{} bytes", script.len());
 }
