@@ -11,6 +11,7 @@ mod configure;
 mod containers;
 mod create;
 mod daily;
+mod diagnose;
 mod examples;
 mod freeze;
 mod guards;

@@ -1,4 +1,5 @@
 //! Golden screens at 80 columns. After a change of text, run these tests with `INSTA_UPDATE=always` and review the diff.
+mod diagnose;
 mod health;
 mod help;
 mod history;

@@ -16,6 +16,7 @@ pub mod proxy;
 pub mod runs;
 pub mod s3;
 pub mod schema;
+pub mod slowness;
 pub mod terminal;
 pub mod writer;
 
