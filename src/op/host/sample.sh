@@ -53,7 +53,7 @@ rounds() {
   while :; do
     echo round
     cat "/proc/$pid"/task/*/stat
-    [ -n "$skip" ] && [ "$clock" -lt "$end" ] || { "$@" ss -tin && echo listed; }
+    if [ -z "$skip" ] || [ "$clock" -ge "$end" ]; then "$@" ss -tin && echo listed; fi
     [ "$clock" -lt "$end" ] || break
     skip=$many
     sleep 0.3
