@@ -10,7 +10,7 @@ parameters:
 facts:
   change: {do: {settings.compare: {hosts: "${{ cluster.hosts }}", set: "${{ set }}", unset: "${{ unset }}"}}}
 let:
-  changed: ${{ cluster.hosts | selectattr('name', 'in', facts.change.hosts) | list }}
+  changed: ${{ facts.change.hosts }}
 requires:
   - cluster: {healthy: true}
   - settings_valid: {on: "${{ cluster.hosts }}", set: "${{ set }}", unset: "${{ unset }}"}
@@ -33,7 +33,7 @@ steps:
               title: Reconfigure and restart ${{ item.name }}
               running: Reconfiguring ${{ item.name }}
               done: Reconfigured ${{ item.name }}
-            for_each: changed | sort(attribute='leads, name')
+            for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', changed)
             hosts: ${{ item }}
             steps:
               - id: hand_over

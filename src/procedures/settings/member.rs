@@ -26,7 +26,7 @@ pub(super) struct MemberChange<'a> {
 }
 
 impl<'a> MemberChange<'a> {
-    pub fn of(
+    pub(super) fn of(
         site: &Site<'a>,
         host: &'a str,
         change: &'a Change,
@@ -39,23 +39,23 @@ impl<'a> MemberChange<'a> {
     }
 
     /// The version that the next start uses.
-    pub fn version(&self) -> Option<Version> {
+    pub(super) fn version(&self) -> Option<Version> {
         self.service.version.or_else(|| self.status?.version)
     }
 
     /// The value in the host's files, as the value of a flag.
-    pub fn configured(&self, name: &str) -> Option<String> {
+    pub(super) fn configured(&self, name: &str) -> Option<String> {
         let setting = self.config.setting_for(name).filter(|setting| !setting.value.is_empty())?;
         Some(catalog::kind_of(name).normalize(setting))
     }
 
     /// The value after the change. `None`: the default applies.
-    pub fn next(&self, name: &str) -> Option<String> {
+    pub(super) fn next(&self, name: &str) -> Option<String> {
         self.change.0.get(name).map_or_else(|| self.configured(name), Clone::clone)
     }
 
     /// The settings in the form that the host's files need.
-    pub fn wanted(&self) -> WantedSettings {
+    pub(super) fn wanted(&self) -> WantedSettings {
         let written = |(name, value): (&str, &str)| {
             // Without a mode in the configuration file, etcd ignores a retention that has no unit.
             let lacks_unit = name == RETENTION && self.next(MODE).is_none() && value.parse::<u64>().is_ok();
@@ -75,7 +75,7 @@ impl<'a> MemberChange<'a> {
     }
 
     /// The edits of the host's files. There are none if the files have the settings already.
-    pub fn edits(&self) -> Result<Vec<Edit>, Rejection> {
+    pub(super) fn edits(&self) -> Result<Vec<Edit>, Rejection> {
         let host = self.host;
         if self.service.kind == ServiceKind::K3s {
             return Err(Rejection::new(
@@ -109,7 +109,7 @@ impl<'a> MemberChange<'a> {
     }
 
     /// Whether the running process is known to have other values than the files.
-    pub fn is_outdated(&self) -> bool {
+    pub(super) fn is_outdated(&self) -> bool {
         let differs = |name: &str| self.service.outdated(&self.config.key_for(name)) == Some(true);
         self.change.names().into_iter().any(differs) || self.reports_other_quota()
     }
@@ -124,7 +124,7 @@ impl<'a> MemberChange<'a> {
     }
 
     /// Whether the values of the running process can be compared with the files.
-    pub fn is_process_known(&self) -> bool {
+    pub(super) fn is_process_known(&self) -> bool {
         !self.config.uses_config_file() && self.service.process_unread.is_none()
     }
 }

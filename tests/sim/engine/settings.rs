@@ -7,14 +7,11 @@ use crate::world::Builder;
 const ENV_FILE: &str = "/etc/default/etcd";
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
-/// Three members that run with these additional lines in their environment file.
-fn running_with(version: &str, lines: &str) -> (World, ClusterConfig) {
+/// Three members with these additional lines in their environment file.
+fn configured_with(version: &str, lines: &str) -> (World, ClusterConfig) {
     let (world, cluster) = World::of(version.parse().unwrap(), 3).build();
     for host in HOSTS {
         world.write_file(host, ENV_FILE, &(world.read_file(host, ENV_FILE).unwrap() + lines));
-        world.stop_etcd(host);
-        world.start_etcd(host);
-        world.pass(Duration::from_secs(30));
     }
     (world, cluster)
 }
@@ -22,7 +19,8 @@ fn running_with(version: &str, lines: &str) -> (World, ClusterConfig) {
 /// A word without `=` is a setting to remove.
 fn plan(world: &World, cluster: &ClusterConfig, words: &str) -> Prepared {
     let (set, unset): (Vec<&str>, Vec<&str>) = words.split(' ').partition(|word| word.contains('='));
-    let parameters = BTreeMap::from([("set".to_owned(), json!(set)), ("unset".to_owned(), json!(unset))]);
+    let parameters = [("set", json!(set)), ("unset", json!(unset)), ("start_timeout", json!("20s"))];
+    let parameters = parameters.map(|(name, value)| (name.to_owned(), value)).into();
     planned(world, cluster, "change-settings", &parameters)
 }
 
@@ -69,7 +67,7 @@ fn invalid_changes_are_refused_before_the_first_restart() {
         ("3.5.35", "", "listen-metrics-urls=http://0.0.0.0:2379", "port 2379"),
         ("3.5.35", "", "force-new-cluster=true", "etcdops recover"),
     ] {
-        let (world, cluster) = running_with(version, lines);
+        let (world, cluster) = configured_with(version, lines);
         let changes = world.changes();
         let refusals = plan(&world, &cluster, words).err().unwrap_or_else(|| panic!("{words} is accepted"));
         assert!(format!("{refusals:?}").contains(expected), "{words}: {refusals:#?}");
@@ -92,6 +90,11 @@ fn only_members_that_differ_are_restarted_and_the_leader_is_last() {
     is_done(&run(&world, &cluster, "max-txn-ops=256"));
     assert!(values(&world, "max-txn-ops").iter().all(|value| value.as_deref() == Some("256")));
     assert!(restarted(&plan(&world, &cluster, "max-txn-ops=256").unwrap()).is_empty());
+}
+
+#[test]
+fn a_setting_is_removed_from_all_members() {
+    let (world, cluster) = configured_with("3.4.23", "ETCD_MAX_TXN_OPS=256\n");
     is_done(&run(&world, &cluster, "max-txn-ops"));
     assert_eq!(values(&world, "max-txn-ops"), [None, None, None]);
     assert!(restarted(&plan(&world, &cluster, "max-txn-ops").unwrap()).is_empty());
@@ -101,7 +104,7 @@ fn only_members_that_differ_are_restarted_and_the_leader_is_last() {
 fn a_member_that_does_not_come_back_is_rolled_back_and_stops_the_run() {
     let layouts: [fn(Builder) -> Builder; 3] = [|units| units, Builder::containers, Builder::static_pods];
     for layout in layouts {
-        for (token, expected) in [("broken", "did not start"), ("hangs", "was not healthy within 5m")] {
+        for (token, expected) in [("broken", "did not start"), ("hangs", "was not healthy within 20s")] {
             let (world, cluster) = layout(World::of("3.5.35".parse().unwrap(), 3)).build();
             let told = run(&world, &cluster, &format!("auth-token={token} snapshot-count=500"));
             assert_eq!(told.ending.outcome, RunOutcome::Failed);
@@ -117,7 +120,7 @@ fn a_member_that_does_not_come_back_is_rolled_back_and_stops_the_run() {
 
 #[test]
 fn temporary_settings_are_not_edited() {
-    let (world, cluster) = running_with("3.5.35", "");
+    let (world, cluster) = configured_with("3.5.35", "");
     let debug = planned(&world, &cluster, "debug-log-on", &BTreeMap::new()).unwrap();
     is_done(&told(&world, &debug, At::Begins("none"), |_| {}));
     let refusals = plan(&world, &cluster, "max-txn-ops=256").unwrap_err();
