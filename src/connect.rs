@@ -35,7 +35,7 @@ pub struct RealTransport {
     http: Http,
     hosts: Option<Arc<Hosts>>,
     library: Option<Library>,
-    cluster: ClusterConfig,
+    cluster: Box<ClusterConfig>,
     records: Option<PathBuf>,
     /// In tests, the simulated cluster that answers all calls.
     simulation: Option<Arc<dyn Transport>>,
@@ -78,7 +78,7 @@ impl RealTransport {
             dialer,
             hosts,
             library: Library::of(cluster),
-            cluster: cluster.clone(),
+            cluster: Box::new(cluster.clone()),
             records: None,
             simulation: None,
         })

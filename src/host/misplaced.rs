@@ -37,6 +37,8 @@ pub struct Misplaced {
     pub text: String,
     /// The correct line below `hosts:` of the inventory. Empty: no line would be correct.
     pub line: String,
+    /// The `service:` line for the whole cluster, if it corrects all hosts at once.
+    pub cluster_line: Option<String>,
     pub wrong: Wrong,
     /// The commands that stop an etcd which runs outside its unit. The inventory is correct then.
     pub stop_outside: Option<String>,
@@ -45,9 +47,22 @@ pub struct Misplaced {
 impl Misplaced {
     /// What to do.
     pub fn hint(&self, cluster: &str) -> Hint {
+        self.if_moved().into_iter().fold(self.correction(cluster), Hint::line)
+    }
+
+    /// The advice for an inventory that is right although the evidence is against it.
+    pub fn if_moved(&self) -> Option<String> {
+        let advice = || format!("If etcd was moved on purpose, start it with --accept {SERVICE_MOVED}.");
+        (self.wrong == Wrong::ServiceOfStopped).then(advice)
+    }
+
+    fn correction(&self, cluster: &str) -> Hint {
         if let Some(commands) = &self.stop_outside {
             let stop = Hint::text(format!("On {}: {commands}", self.host));
             return stop.line(Hint::when("then", etcdops("start").arg(&self.host)));
+        }
+        if let Some(line) = &self.cluster_line {
+            return Hint::text(format!("add this to cluster {cluster} in the inventory:")).line(line.as_str());
         }
         match self.wrong {
             Wrong::Ssh => Hint::text(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
@@ -72,7 +87,7 @@ impl Misplaced {
     /// The hint of a refusal. A line for the inventory stands alone, so that it can be copied.
     pub fn advice(&self, cluster: &str) -> String {
         let has_line = self.wrong != Wrong::Ssh && !self.line.is_empty();
-        if has_line { self.hint(cluster).to_string() } else { self.remedy(cluster, "; ") }
+        if has_line { self.correction(cluster).to_string() } else { self.remedy(cluster, "; ") }
     }
 
     /// The hint as text. `between`: separates the steps.
@@ -141,7 +156,7 @@ impl<'a> Homes<'a> {
             (format!("{name}: {{ssh: {right}}}"), Wrong::Ssh)
         };
         let text = format!("ssh to {name} (`ssh {destination}`) leads to the etcd of {of}, which advertises {url}");
-        Some(Misplaced { host: name.clone(), text, line, wrong, stop_outside: None })
+        Some(Misplaced { host: name.clone(), text, line, cluster_line: None, wrong, stop_outside: None })
     }
 
     /// The host to which the etcd belongs that was found at `place`, and the URL that shows it. `None`: it is unclear.

@@ -46,6 +46,18 @@ pub(crate) struct UnknownService {
     pub(crate) host: String,
     why: String,
     hint: String,
+    if_moved: Option<String>,
+}
+
+impl UnknownService {
+    pub(crate) fn of(found: &Misplaced, cluster: &str) -> Self {
+        Self {
+            host: found.host.clone(),
+            why: found.text.clone(),
+            hint: found.advice(cluster),
+            if_moved: found.if_moved(),
+        }
+    }
 }
 
 /// Checks the hosts of a command that reads from their services. A host that leads to the etcd of another one only gets a warning.
@@ -64,7 +76,7 @@ pub(crate) async fn unknown_services(
             context.ui.warn(&found.text);
             context.ui.hint(&found.remedy(cluster, "; "));
         } else {
-            unknown.push(UnknownService { hint: found.advice(cluster), host: found.host, why: found.text });
+            unknown.push(UnknownService::of(&found, cluster));
         }
     }
     let has_others = !are_named && units.values().any(|seen| seen.exists);
@@ -82,6 +94,7 @@ pub(crate) async fn unknown_services(
                 host: host.name.clone(),
                 why: format!("{} was not found on {}", ServiceName::of(&host.service, host.service.kind), host.name),
                 hint: "etcdops config check".to_owned(),
+                if_moved: None,
             });
         }
     }
@@ -95,7 +108,8 @@ pub(crate) fn require_known(goal: &str, unknown: &[UnknownService]) -> Result<()
     }
     let hosts: Vec<&str> = unknown.iter().map(|one| one.host.as_str()).collect();
     let mut hints: Vec<&str> = Vec::new();
-    for line in unknown.iter().flat_map(|one| one.hint.lines()) {
+    let if_moved = unknown.iter().filter_map(|one| one.if_moved.as_deref());
+    for line in unknown.iter().flat_map(|one| one.hint.lines()).chain(if_moved) {
         if !hints.contains(&line) {
             hints.push(line);
         }

@@ -38,6 +38,7 @@ mod reboot;
 mod recovery;
 mod refusals;
 mod runs;
+mod service_identity;
 mod settings;
 mod smoke;
 mod ssh_limits;

@@ -10,6 +10,7 @@ use crate::cluster::proxy::USE_MEMBERS;
 use crate::etcd_files::Shelf;
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::Severity;
+use crate::host::misplaced::{SERVICE_MOVED, Wrong};
 use crate::procedures::health::leftovers;
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
@@ -17,6 +18,7 @@ use crate::procedures::recovery::menu::{self, BackupFound, Choice, Choices, Find
 use crate::session::act::{act, act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::calls::shelf;
+use crate::session::misplaced::{UnknownService, require_known};
 use crate::session::remembered::{self, last_record};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, marked_runs};
@@ -55,6 +57,7 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
         None => found.choices(&settings.cluster, &backups, record.as_ref()),
     };
     if fallen.is_some() || needs_recovery(&health, &found) {
+        refuse_wrong_services(&found, options, &cluster.name)?;
         let least = fallen.map_or(0, |fallen| fallen.now);
         if let Some(backup) = found.upgrade_backup(&transport).await.filter(|(_, backup)| backup.copy.revision > least)
         {
@@ -102,6 +105,14 @@ pub(super) async fn guided(context: &Context, options: &ActOptions) -> Result<Ex
         Some(choice) => carry_out(context, options, choice).await,
         None => Ok(Exit::Refused),
     }
+}
+
+/// The options would be based on the data directories of other services.
+fn refuse_wrong_services(found: &Findings, options: &ActOptions, cluster: &str) -> Result<(), Failure> {
+    let is_moved = options.accept.iter().any(|name| name == SERVICE_MOVED);
+    let wrong = found.wrong_services.iter().filter(|one| !is_moved || one.wrong != Wrong::ServiceOfStopped);
+    let unknown: Vec<UnknownService> = wrong.map(|one| UnknownService::of(one, cluster)).collect();
+    require_known("find the data directory", &unknown)
 }
 
 /// On a terminal the state of the cluster replaces this line.

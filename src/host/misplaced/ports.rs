@@ -69,6 +69,7 @@ impl Homes<'_> {
                 listed(&ports)
             ),
             line: unit_line(name),
+            cluster_line: None,
             wrong: Wrong::Service,
             stop_outside: None,
         })
@@ -96,6 +97,7 @@ pub(super) fn outside_unit(host: &Host, service: &ServiceSeen) -> Option<Misplac
         host: host.name.clone(),
         text: format!("etcd on {} (pid {pid}) runs as {user} outside the unit `{}`", host.name, host.service.unit),
         line: String::new(),
+        cluster_line: None,
         wrong: Wrong::Service,
         stop_outside: Some(commands),
     })

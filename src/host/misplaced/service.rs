@@ -22,7 +22,7 @@ impl<'a> Homes<'a> {
         units: Units<'_, '_>,
     ) -> Option<Misplaced> {
         if let Some(server) = seen.server_at(&self.urls(host)) {
-            return running_elsewhere(host, seen, server);
+            return self.running_elsewhere(host, seen, server, units);
         }
         let identity = &seen.identity;
         let is_neighbor = runs_another(seen, &self.ports(host));
@@ -38,8 +38,48 @@ impl<'a> Homes<'a> {
             let others = self.services_of_others(host, seen, is_doubtful.then_some(units));
             if others.is_empty() { from_candidates(host, seen)? } else { from_other_hosts(host, seen, &others)? }
         };
-        let line = service_line(host, &right);
-        Some(Misplaced { host: host.name.clone(), text, line, wrong: Wrong::ServiceOfStopped, stop_outside: None })
+        Some(self.correction(host, text, (Wrong::ServiceOfStopped, &right), (seen, units)))
+    }
+
+    fn running_elsewhere(
+        &self,
+        host: &Host,
+        seen: &ServiceSeen,
+        server: &Server,
+        units: Units<'_, '_>,
+    ) -> Option<Misplaced> {
+        if seen.runs(&host.service, server) {
+            return None;
+        }
+        let (name, listed) = (&host.name, ServiceName::of(&host.service, seen.kind));
+        if let Some(right) = &server.service {
+            let text = format!("etcd on {name} runs in {right}, not in {listed}");
+            return Some(self.correction(host, text, (Wrong::Service, right), (seen, units)));
+        }
+        // A service that does not exist is refused as such, and pods are not matched by their control group.
+        (seen.exists && !matches!(listed, ServiceName::StaticPod | ServiceName::K3s)).then(|| Misplaced {
+            host: name.clone(),
+            text: format!("etcd on {name} (pid {}) runs outside {listed}", server.pid),
+            line: String::new(),
+            cluster_line: None,
+            wrong: Wrong::Service,
+            stop_outside: None,
+        })
+    }
+
+    /// A finding with the lines that select the right service.
+    fn correction(
+        &self,
+        host: &Host,
+        text: String,
+        (wrong, right): (Wrong, &ServiceName),
+        (seen, units): (&ServiceSeen, Units<'_, '_>),
+    ) -> Misplaced {
+        let keys = service_keys(host, right);
+        let is_shared = self.cluster.hosts.iter().all(|other| other.service.assumed)
+            && self.services_of_others(host, seen, Some(units)).iter().all(|(_, service)| service == right);
+        let (line, cluster_line) = (format!("{}: {{{keys}}}", host.name), is_shared.then_some(keys));
+        Misplaced { host: host.name.clone(), text, line, cluster_line, wrong, stop_outside: None }
     }
 
     fn urls(&self, host: &Host) -> MemberUrls {
@@ -66,20 +106,6 @@ impl<'a> Homes<'a> {
         };
         self.cluster.hosts.iter().filter(|other| other.name != host.name).filter_map(service).collect()
     }
-}
-
-fn running_elsewhere(host: &Host, seen: &ServiceSeen, server: &Server) -> Option<Misplaced> {
-    if seen.runs(&host.service, server) {
-        return None;
-    }
-    let (name, listed) = (&host.name, ServiceName::of(&host.service, seen.kind));
-    let (text, line) = match &server.service {
-        Some(right) => (format!("etcd on {name} runs in {right}, not in {listed}"), service_line(host, right)),
-        // A service that does not exist is refused as such, and pods are not matched by their control group.
-        None if !seen.exists || matches!(listed, ServiceName::StaticPod | ServiceName::K3s) => return None,
-        None => (format!("etcd on {name} (pid {}) runs outside {listed}", server.pid), String::new()),
-    };
-    Some(Misplaced { host: name.clone(), text, line, wrong: Wrong::Service, stop_outside: None })
 }
 
 /// The record no longer counts once its unit is removed or masked.
@@ -123,8 +149,8 @@ fn from_candidates(host: &Host, seen: &ServiceSeen) -> Option<(String, ServiceNa
     Some((text, candidate.service.clone()))
 }
 
-/// The line below `hosts:` that selects this service.
-fn service_line(host: &Host, service: &ServiceName) -> String {
+/// The keys that select this service.
+fn service_keys(host: &Host, service: &ServiceName) -> String {
     let (key, value) = service.key();
     // The host would still inherit a kind that has no unit.
     let has_other_kind = matches!(host.service.kind, ServiceKind::StaticPod | ServiceKind::K3s);
@@ -132,7 +158,7 @@ fn service_line(host: &Host, service: &ServiceName) -> String {
     let is_text =
         value.starts_with(char::is_alphabetic) && value.chars().all(|c| c.is_alphanumeric() || "-_.@".contains(c));
     let quote = if is_text { "" } else { "\"" };
-    format!("{}: {{service: {{{kind}{key}: {quote}{value}{quote}}}}}", host.name)
+    format!("service: {{{kind}{key}: {quote}{value}{quote}}}")
 }
 
 #[cfg(test)]

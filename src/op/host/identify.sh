@@ -7,7 +7,7 @@ read_cgroup() {
   done <"/proc/$1/cgroup"
 }
 # Sets $owner to the system service that contains process $1. Services that start arbitrary commands do not count.
-find_owner() {
+find_unit() {
   owner=
   read_cgroup "$1"
   [ -d /run/systemd/system ] || return 1
@@ -77,9 +77,9 @@ is_client() {
 }
 # Sets $owner to the unit that has started the container. docker runs it outside the unit's control group.
 find_starter() {
-  find_owner "$monitor" && is_dedicated "$monitor" && return 0
+  find_unit "$monitor" && is_dedicated "$monitor" && return 0
   for client in $(pids_like '^(docker|podman|nerdctl|docker-compose)$'); do
-    is_client "$client" && find_owner "$client" && is_dedicated "$client" && return 0
+    is_client "$client" && find_unit "$client" && is_dedicated "$client" && return 0
   done
   # The unit may have started it in the background.
   for owner in $(other_units | cut -d' ' -f1); do
@@ -95,7 +95,7 @@ pids_like() { grep -slE "$1" /proc/[0-9]*/comm | cut -d/ -f3; }
 describe_container() {
   box='' image='' project='' published='' arguments=''
   if ! ask_engine; then
-    find_owner "$monitor" && is_dedicated "$monitor" && echo "unit $owner"
+    find_unit "$monitor" && is_dedicated "$monitor" && echo "unit $owner"
   elif find_starter; then
     echo "unit $owner"
   elif [ "$box_engine" != nerdctl ]; then
@@ -120,7 +120,7 @@ describe_server() {
   case $cgroup in *kubepods*) echo pod; return 0 ;; */etcdops-*.service*) echo temporary; return 0 ;; esac
   if find_monitor "$1"; then
     describe_container
-  elif find_owner "$1" && is_dedicated "$1"; then
+  elif find_unit "$1" && is_dedicated "$1"; then
     echo "unit $owner"
   fi
 }
@@ -183,6 +183,8 @@ other_services() {
   done
   put unit_names "$names"
   put other_units "$(other_units)"
+  # The engines are slow to answer, so they are queried only if nothing runs and the service is missing or disabled.
+  [ -z "$servers" ] || return 0
   case $text in
     '') ;;
     *'docker '* | *'podman '*) return 0 ;;
@@ -201,7 +203,7 @@ find_servers() {
   servers=$(printf '%s\n' "$descriptors" | awk -F/ '/member\/snap\/db/ && !seen[$3]++ { printf " %s ", $3 }')
 }
 # Call this in a subshell, after `start_needs` has set $server.
-identify() {
+identify_service() {
   [ -n "$init" ] || return 0
   top_cgroup='' own_serves=''
   [ -n "$fragment" ] || unit=

@@ -9,9 +9,11 @@ pub const FUNCTIONS: &str = concat!(
     include_str!("inspect_service.sh"),
     include_str!("inspect_start.sh"),
     include_str!("inspect_directories.sh"),
-    include_str!("identify.sh"),
     include_str!("inspect_traces.sh")
 );
+
+/// Only the inspection itself needs these, and a script has a limited size.
+pub const IDENTIFY: &str = include_str!("identify.sh");
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectService;

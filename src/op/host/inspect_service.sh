@@ -213,7 +213,7 @@ $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/
   listen=$(cat <&6)
   put listen "$listen"
   start_needs
-  (identify) 2>/dev/null
+  (identify_service) 2>/dev/null
   # Only the inspection itself has the functions for kubelet.
   ! command -v api_server_facts >/dev/null || (api_server_facts)
   traces

@@ -211,7 +211,8 @@ impl HostCall<'_> {
     ) -> Result<ServiceSeen, CallError> {
         let host = &self.state.host;
         let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
-        let functions = [kubelet::FUNCTIONS, manager(host).script(), FILE, inspect_service::FUNCTIONS];
+        let functions =
+            [kubelet::FUNCTIONS, manager(host).script(), FILE, inspect_service::FUNCTIONS, inspect_service::IDENTIFY];
         let mut peer_links = Vec::new();
         loop {
             let known = lock(&self.state.programs).clone();

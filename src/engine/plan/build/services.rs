@@ -18,8 +18,10 @@ impl Builder<'_> {
             return Vec::new();
         }
         let mut refusals = Vec::new();
-        for found in self.find_misplaced(written) {
-            let accept = (found.wrong == Wrong::ServiceOfStopped).then(|| SERVICE_MOVED.to_owned());
+        let all = self.find_misplaced(written);
+        let may_accept = all.iter().all(|found| found.wrong == Wrong::ServiceOfStopped);
+        for found in all {
+            let accept = may_accept.then(|| SERVICE_MOVED.to_owned());
             if let Some(name) = accept.clone().filter(|name| self.request.accept.contains(name)) {
                 let condition = Named { name: name.clone(), with: json!({}) };
                 self.requires.push(Checked {

@@ -48,7 +48,7 @@ fn own(number: u64) -> ServiceSeen {
 }
 
 /// The finding for the first host. The hosts are etcd-1, etcd-2 and so on, and all members respond.
-fn first(hosts: &[(Service, ServiceSeen)]) -> Option<(Wrong, String)> {
+fn finding(hosts: &[(Service, ServiceSeen)]) -> Option<Misplaced> {
     let name = |number: u64| format!("etcd-{number}");
     let listed = hosts
         .iter()
@@ -64,8 +64,11 @@ fn first(hosts: &[(Service, ServiceSeen)]) -> Option<(Wrong, String)> {
     let observed = Observed { members: hosts.iter().zip(1_u64..).map(row).collect(), ..Observed::default() };
     let before = Remembered::default();
     let units = |host: &str| cluster.hosts.iter().position(|known| known.name == host).map(|at| &hosts[at].1);
-    let found = Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &units)?;
-    Some((found.wrong, found.line))
+    Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &units)
+}
+
+fn first(hosts: &[(Service, ServiceSeen)]) -> Option<(Wrong, String)> {
+    finding(hosts).map(|found| (found.wrong, found.line))
 }
 
 fn expected(wrong: Wrong, keys: &str) -> (Wrong, String) {
@@ -157,4 +160,15 @@ fn without_any_running_member_a_disabled_default_is_not_used() {
     assert_eq!(first(&[(default_service(), leftover("etcd-docker"))]), refused);
     assert_eq!(first(&[(named("etcd"), leftover("etcd-docker"))]), None);
     assert_eq!(first(&[(default_service(), ServiceSeen { enabled: Some(true), ..leftover("etcd-docker") })]), None);
+}
+
+#[test]
+fn one_line_corrects_an_inventory_without_services_if_all_hosts_agree() {
+    let advice = |service: Service, other: &str| {
+        let hosts = [(service.clone(), running_in(unit("kv"))), (service, running_in(unit(other)))];
+        finding(&hosts).unwrap().advice("c").lines().last().unwrap().to_owned()
+    };
+    assert_eq!(advice(default_service(), "kv"), "service: {unit: kv}");
+    assert_eq!(advice(default_service(), "other"), "etcd-1: {service: {unit: kv}}");
+    assert_eq!(advice(named("etcd"), "kv"), "etcd-1: {service: {unit: kv}}");
 }

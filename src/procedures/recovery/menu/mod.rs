@@ -21,6 +21,7 @@ pub use self::obstacle::Obstacle;
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::observed::Remembered;
+use crate::host::misplaced::{Homes, Misplaced, Wrong};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, READING_BOUND, observe_with_evidence};
 use crate::op::copy::CopySeen;
@@ -40,6 +41,8 @@ pub struct Findings {
     /// The hosts on which etcd runs in a static pod.
     pub pod_hosts: Vec<String>,
     pub lost_addresses: Vec<LostAddress>,
+    /// Hosts whose member belongs to another service. Their `copies` are not the member's.
+    pub wrong_services: Vec<Misplaced>,
 }
 
 /// Looks at all copies and members in parallel.
@@ -55,7 +58,13 @@ pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Spa
     let (copies, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
     let services = || services.iter().flatten();
     let pods = services().filter(|(_, service)| service.kind == ServiceKind::StaticPod);
+    let before = Remembered::default();
+    let homes = Homes::new(cluster, &evidence.observed, &before);
+    let units = |name: &str| services().find(|(host, _)| host == name).map(|(_, service)| service);
+    let misplaced = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
+    let wrong_services = misplaced.filter(|found| found.wrong != Wrong::Ssh && found.stop_outside.is_none()).collect();
     Findings {
+        wrong_services,
         evidence,
         copies,
         pod_hosts: pods.map(|(host, _)| host.clone()).collect(),

@@ -1,0 +1,86 @@
+//! A member that runs in another unit than the stopped `etcd.service` of a package.
+
+use std::fs;
+
+use crate::support::lab::{Finished, Lab};
+use crate::support::wait_until;
+
+const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
+const LINE: &str = "service: {unit: etcd@main}";
+/// Everything that a command could have changed about the package's unit.
+const PACKAGE: &str = "systemctl show etcd -p ActiveState -p UnitFileState -p DropInPaths; cat /etc/default/etcd; ls -d /var/lib/etcd/default; true";
+
+#[track_caller]
+fn assert_ends(ended: &Finished, code: i32, words: &[&str]) {
+    assert_eq!(ended.code, Some(code), "{ended:#?}");
+    let said = format!("{} {}", ended.stdout, ended.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    for word in words {
+        assert!(said.contains(word), "{word}: {ended:#?}");
+    }
+}
+
+fn wait_for_key(lab: &Lab, host: &str) {
+    wait_until("the member has the key", || {
+        lab.etcdctl_on(host, &["get", "kept", "--print-value-only"]).stdout.trim() == "yes"
+    });
+}
+
+/// Writes the lab's smallest inventory with these lines, and returns its path.
+fn inventory(lab: &Lab, name: &str, lines: &str) -> String {
+    let path = lab.bastion().home().join(name);
+    fs::write(&path, fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap() + lines).unwrap();
+    path.display().to_string()
+}
+
+#[test]
+fn a_leftover_unit_is_never_used_and_a_deliberate_move_is_possible() {
+    let Some(lab) = Lab::up(&["--layout", "template", "--condition", "stopped-unit"]) else { return };
+    lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
+    let before = HOSTS.map(|host| lab.exec(host, PACKAGE));
+    let written = lab.bastion().home().join("written.yaml").display().to_string();
+    let newcomer = lab.other_bastion("newcomer");
+    newcomer.etcdops(&["--config", &written, "init", "etcd-1", "--yes"]).good();
+    assert!(fs::read_to_string(&written).unwrap().contains(LINE));
+
+    assert_ends(&lab.etcdops(&["logs", "--timeout", "30s"]), 3, &["runs in the unit `etcd@main`", LINE]);
+    assert_ends(&lab.etcdops(&["debug-log", "on", "--yes"]), 3, &[LINE]);
+    lab.etcdops(&["backup", "--yes"]).good();
+
+    // This machine has never seen the member run, so only the other hosts show its unit.
+    lab.exec("etcd-3", "systemctl stop etcd@main");
+    assert_ends(&lab.other_bastion("fresh").etcdops(&["replace-member", "etcd-3", "--yes"]), 3, &["is stopped", LINE]);
+
+    // With all members down, only the record does.
+    for host in HOSTS {
+        lab.exec(host, "systemctl stop etcd@main");
+    }
+    let explicit = inventory(&lab, "explicit.yaml", "    service: {unit: etcd}\n");
+    for command in [&["recover", "--from-backup", "--yes"][..], &["recover"]] {
+        assert_ends(&lab.etcdops(&[&["--config", &explicit], command].concat()), 3, &["last ran in", LINE]);
+    }
+    assert_eq!(HOSTS.map(|host| lab.exec(host, PACKAGE)), before);
+
+    for host in ["etcd-1", "etcd-2"] {
+        lab.exec(host, "systemctl start --no-block etcd@main");
+    }
+    wait_for_key(&lab, "etcd-1");
+    lab.exec(
+        "etcd-3",
+        "systemctl cat etcd@main | sed s/%i/main/g >/etc/systemd/system/kv.service; systemctl daemon-reload",
+    );
+    let moved = inventory(
+        &lab,
+        "moved.yaml",
+        &format!("    {LINE}\n    hosts:\n      10.77.0.13: {{service: {{unit: kv}}}}\n"),
+    );
+    let start = ["--config", &moved, "start", "10.77.0.13", "--yes"];
+    assert_ends(&lab.etcdops(&start), 3, &["last ran in", "--accept service_moved"]);
+    lab.etcdops(&[&start[..], &["--accept", "service_moved"]].concat()).good();
+    wait_for_key(&lab, "etcd-3");
+    lab.exec("etcd-3", "systemctl stop kv");
+    lab.etcdops(&start).good();
+    assert_eq!(lab.exec("etcd-3", "systemctl is-active kv etcd@main etcd; true"), "active\ninactive\ninactive\n");
+    for host in HOSTS {
+        wait_for_key(&lab, host);
+    }
+}
