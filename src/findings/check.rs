@@ -114,6 +114,7 @@ impl Check {
             | Code::NextStartUnsafe
             | Code::InventoryMismatch
             | Code::MemberOutsideUnit
+            | Code::NeverCompacted
             | Code::SettingsDiffer => Self::Configuration,
             Code::CertificateExpiring
             | Code::CertificateExpired

@@ -139,6 +139,7 @@ impl Code {
             | Self::GrpcProxy
             | Self::ClientUrlWrong
             | Self::SettingsDiffer
+            | Self::NeverCompacted
             | Self::EvenVoterCount
             | Self::LearnerNotPromoted
             | Self::UnconfiguredEtcd

@@ -24,6 +24,10 @@ sed -i 's/^ETCD_QUOTA_BACKEND_BYTES=/DAEMON_ARGS=--quota-backend-bytes=/' /etc/d
 echo ETCD_ROOT_PASSWORD=hunter2 >>/etc/default/etcd
 systemctl restart etcd";
 
+/// Writes 1,200 revisions of one key, with 1 KiB each.
+const OVERWRITE: &str = r#"value=$(head -c 1024 /dev/zero | base64 -w0)
+curl -sf --parallel -d "{\"key\": \"a2V5\", \"value\": \"$value\"}" 'http://localhost:2379/v3/kv/put?n=[1-1200]' >/dev/null"#;
+
 fn on_all(lab: &Lab, script: &str) -> [String; 3] {
     HOSTS.map(|host| lab.exec(host, script))
 }
@@ -45,6 +49,9 @@ fn a_full_database_gets_a_larger_quota_and_a_bad_setting_is_rolled_back() {
     let Some(lab) = Lab::up(&["--etcd", "3.5.35", "--set", "ETCD_QUOTA_BACKEND_BYTES=4194304"]) else { return };
     lab.exec("etcd-2", TO_FILE);
     lab.exec("etcd-3", TO_FLAG);
+    lab.exec("etcd-1", OVERWRITE);
+    let is_never_compacted = || lab.etcdops(&["health", "-o", "json"]).stdout.contains("never-compacted");
+    wait_until("health reports the growing history", is_never_compacted);
     let writer = Writer::start(&lab, "3.5.35", &HOSTS);
     lab.exec(
         "etcd-1",
@@ -72,6 +79,7 @@ fn a_full_database_gets_a_larger_quota_and_a_bad_setting_is_rolled_back() {
     ];
     assert!(ends(&lab, &raise, 0).contains("etcdops alarms disarm"));
     ends(&lab, &["alarms", "disarm", "--yes"], 0);
+    assert!(!is_never_compacted());
     for quota in on_all(&lab, "curl -s localhost:2379/metrics | grep '^etcd_server_quota_backend_bytes'") {
         assert_eq!(quota.trim(), "etcd_server_quota_backend_bytes 1.073741824e+09");
     }

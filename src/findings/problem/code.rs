@@ -68,6 +68,7 @@ codes! {
     // Data
     DatabaseFull,
     DatabaseNearlyFull,
+    NeverCompacted,
     AlarmCorrupt,
     AlarmStale,
     AlarmOther,

@@ -17,7 +17,7 @@ use self::member_list::MemberListTap;
 use super::problems::lost_host::spares;
 use super::risk;
 use super::verdict::{Circumstances, Health, verdict};
-use super::{addresses, certificates, data_disks, data_files, next_start, package_defaults, peer_links};
+use super::{addresses, certificates, compaction, data_disks, data_files, next_start, package_defaults, peer_links};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -197,6 +197,7 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> 
     health.report.links = links;
     health.report.add(results);
     health.report.add(package_defaults::check(&evidence, &hosts));
+    health.report.add(compaction::check(&evidence, &hosts));
     peer_links::drop_symptoms(observed, &mut health.report);
     coverage::complete(&mut health, &evidence, &hosts, &gaps);
     risk::apply(&mut health, observed);

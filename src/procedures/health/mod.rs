@@ -7,6 +7,7 @@
 mod addresses;
 mod alert;
 mod certificates;
+mod compaction;
 pub mod data_disks;
 mod data_files;
 pub mod events;
