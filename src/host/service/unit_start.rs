@@ -24,7 +24,8 @@ const STABLE_AFTER: u64 = 5;
 impl ServiceSeen {
     /// etcd keeps exiting and being restarted. This also holds for the moments in which it has a process.
     pub fn is_in_restart_loop(&self) -> bool {
-        let is_young = self.restarts > 1 && self.is_active() && self.age.is_some_and(|age| age < STABLE_AFTER);
+        let is_unstable = self.active == "activating" || self.age.is_some_and(|age| age < STABLE_AFTER);
+        let is_young = self.restarts > 1 && self.is_active() && is_unstable;
         (self.is_restarting() || self.has_just_crashed() || is_young) && !self.start_timed_out()
     }
 
@@ -64,6 +65,7 @@ mod tests {
             ..ServiceSeen::default()
         };
         assert!(running(9, 0).is_in_restart_loop());
+        assert!(ServiceSeen { active: "activating".to_owned(), ..running(9, 20) }.is_in_restart_loop());
         assert!(!running(9, 60).is_in_restart_loop() && !running(0, 0).is_in_restart_loop());
     }
 

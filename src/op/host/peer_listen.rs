@@ -36,7 +36,6 @@ impl Op for PeerListen {
     fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
         let mut values = peer::values(seen, self.tls);
         values.push(("free", free_address(self, seen).unwrap_or_default()));
-        values.push(("restart_loop", if seen.is_in_restart_loop() { "yes" } else { "no" }.to_owned()));
         Ok(values)
     }
 }

@@ -1,18 +1,11 @@
 # Proves a connection between members with etcd's own certificates. Nothing of a key is ever printed.
 listens() { has_socket "$port" 0A; }
-# An etcd in a restart loop has the port for a moment at each start.
-await_free_port() {
-  waited=0
-  while [ "$restart_loop" = yes ] && [ $waited -lt 40 ] && listens; do waited=$((waited + 1)); sleep 0.1; done
-}
-port_is_taken() { if [ "$restart_loop" = yes ]; then put proof intermittent; else put proof there; fi; }
 # Ends automatically: after this many connections, after a while, and with our connection (a group of its own would outlive it).
 op_peer_listen() {
   all_usable
-  await_free_port
   # A port that etcd has on one address may be free on another. openssl 1.0 cannot listen on one address.
   if ! listens; then free=
-  elif [ -z "$free" ] || openssl version 2>/dev/null | grep -q '^OpenSSL 1\.0'; then port_is_taken; return 0; fi
+  elif [ -z "$free" ] || openssl version 2>/dev/null | grep -q '^OpenSSL 1\.0'; then put proof there; return 0; fi
   if ! command -v openssl >/dev/null; then put proof none; return 0; fi
   set -- -accept "${free:-$port}" -rev
   # Connections from members that run would count, too.

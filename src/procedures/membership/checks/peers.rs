@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::hint::etcdops;
 use crate::cluster::host::Shell;
 use crate::cluster::inventory::address::parse_url;
-use crate::host::service::LinkFault;
+use crate::host::service::{LinkFault, ServiceSeen};
 use crate::op::host::{PeerProof, PeerSeen};
 use crate::op::{self, Observations};
 use crate::step::Site;
@@ -171,7 +171,9 @@ impl Peers {
                 format!("; {} has no openssl, so only refused connections show that its port is reachable", self.and)
             }
             PeerProof::There => format!("; on {} something listens on the peer port already", self.and),
-            PeerProof::Intermittent => format!("; etcd on {} is in a restart loop", self.and),
+            PeerProof::Intermittent => {
+                return format!("{all}; TCP only to {}, where etcd is in a restart loop", self.and);
+            }
             _ => String::new(),
         };
         let certificates = match (self.tls, weak.is_empty()) {
@@ -220,9 +222,13 @@ impl Condition for Peers {
             return Ok("there are no other members to reach".to_owned());
         }
         // Both sides are asked together: the listener is there only while the others connect.
-        let no_listener = PeerSeen::default();
-        let listening = self.listener(&paths).map_or(Ok(&no_listener), |listener| seen.ask(&self.and, listener));
-        let reached: Vec<_> = paths.iter().map(|path| seen.ask(path.from, path.attempt())).collect();
+        // An etcd in a restart loop would compete with it for the port, so then only the route is tested.
+        let loops = self.dialled && seen.service(&self.and).is_ok_and(ServiceSeen::is_in_restart_loop);
+        let proof = if loops { PeerProof::Intermittent } else { PeerProof::None };
+        let no_listener = PeerSeen { proof, ..PeerSeen::default() };
+        let listener = self.listener(&paths).filter(|_| !loops);
+        let listening = listener.map_or(Ok(&no_listener), |listener| seen.ask(&self.and, listener));
+        let reached: Vec<_> = paths.iter().map(|path| seen.ask(path.from, path.attempt(loops))).collect();
         let errors = std::iter::once(&listening).chain(&reached).filter_map(|one| one.err());
         let mut blind: Vec<String> = errors.map(ToString::to_string).collect();
         let (Ok(listening), true) = (listening, blind.is_empty()) else {
@@ -265,8 +271,10 @@ impl Condition for Peers {
 }
 
 impl PeerPath<'_> {
-    fn attempt(&self) -> op::PeerReach {
-        op::PeerReach { address: self.address.clone(), port: self.port, tls: self.tls, patient: self.to_new }
+    /// `loops`: etcd on the new host is in a restart loop.
+    fn attempt(&self, loops: bool) -> op::PeerReach {
+        let (tls, patient) = if self.to_new && loops { (false, false) } else { (self.tls, self.to_new) };
+        op::PeerReach { address: self.address.clone(), port: self.port, tls, patient }
     }
 
     fn trouble(&self, seen: &PeerSeen, listening: &PeerSeen, silent: bool) -> Option<String> {
