@@ -37,8 +37,6 @@ pub struct ServiceSeen {
     pub started_at: Option<u64>,
     /// The age of the process in seconds.
     pub age: Option<u64>,
-    /// How often systemd has restarted the unit by itself since it was started by hand.
-    pub restarts: Option<u64>,
     pub open_files: Option<OpenFiles>,
     pub unit_file: Option<String>,
     pub drop_ins: Vec<String>,

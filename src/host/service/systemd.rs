@@ -84,7 +84,6 @@ fn read_state(seen: &mut ServiceSeen, records: &Frame, properties: &Properties) 
     seen.active = property("ActiveState").unwrap_or_default();
     seen.sub = property("SubState").unwrap_or_default();
     seen.invocation = property("InvocationID");
-    seen.restarts = property("NRestarts").and_then(|count| count.parse().ok());
     seen.main_pid = property("MainPID").and_then(|pid| pid.parse().ok()).filter(|pid| *pid != 0);
     seen.enabled = match property("UnitFileState").as_deref() {
         Some("enabled" | "enabled-runtime" | "alias") => Some(true),

@@ -193,7 +193,7 @@ paths_on_disk() {
 }
 # Reports everything that decides the state and the settings of etcd.
 facts() {
-  shown=$(systemctl show "$unit.service" -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p NRestarts -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic)
+  shown=$(systemctl show "$unit.service" -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic)
   put show "$shown"
   fragment= drop_ins= files= before= state= sub= line= begun= stale=
   set -f; IFS='

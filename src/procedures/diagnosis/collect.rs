@@ -66,8 +66,8 @@ pub async fn collect(transport: &dyn Transport, observed: &Observed, request: Re
         scrape.ok()
     });
     let before = join_all(first).await;
-    let sampled = join_all(rows.iter().zip(before).map(|(seen, before)| Box::pin(sampler.member(seen, before)))).await;
-    let (members, statuses): (Vec<MemberSamples>, Vec<Option<StatusAnswer>>) = sampled.into_iter().unzip();
+    let results = join_all(rows.iter().zip(before).map(|(seen, before)| Box::pin(sampler.member(seen, before)))).await;
+    let (members, statuses): (Vec<MemberSamples>, Vec<Option<StatusAnswer>>) = results.into_iter().unzip();
     // A blocked member still reports the leader of an old term.
     let latest =
         statuses.iter().flatten().filter(|status| status.leader.is_some()).max_by_key(|status| status.raft_term);

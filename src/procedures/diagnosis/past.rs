@@ -97,10 +97,10 @@ fn elections(samples: &Samples) -> Vec<Incident> {
         // The leader before the first election in the logs is known only from the members that lost it.
         let deposed = events().find_map(|event| match event.kind {
             Kind::Elected { term: own, previous: Some(old), .. } if own == term => Some((term.saturating_sub(1), old)),
-            Kind::LostLeader { leader: old, term: lost }
-                if lost <= term && event.at <= at && (lost < term || old != leader) =>
+            Kind::LostLeader { leader: old, term: ended }
+                if ended <= term && event.at <= at && (ended < term || old != leader) =>
             {
-                Some((lost.min(term.saturating_sub(1)), old))
+                Some((ended.min(term.saturating_sub(1)), old))
             }
             _ => None,
         });

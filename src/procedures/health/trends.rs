@@ -134,7 +134,7 @@ pub fn compare(reading: &Reading<'_>, before: Option<&Checkpoint>) -> Trends {
 fn process(reading: &Reading<'_>, seen: &MemberSeen) -> Process {
     Process {
         started: reading.metrics(seen).and_then(|metrics| metrics.value(START_TIME)),
-        restarts: reading.service(seen).and_then(|service| service.restarts),
+        restarts: reading.service(seen).map(|service| u64::from(service.restarts)),
     }
 }
 

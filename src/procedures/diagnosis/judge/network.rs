@@ -169,21 +169,21 @@ fn links(case: &Case<'_>, fault: impl Fn(usize, usize) -> Option<f64>) -> Vec<Li
 fn blame(
     case: &Case<'_>,
     links: &[Link],
-    (cause, predicate): (Cause, &str),
+    (fault, predicate): (Cause, &str),
     evidence: impl Fn(f64) -> String,
 ) -> Vec<Finding> {
-    let advice = |place: &str| if cause == Cause::LinkDown { test_links() } else { check_path(place) };
+    let advice = |place: &str| if fault == Cause::LinkDown { test_links() } else { check_path(place) };
     let common = case.all().find(|index| links.len() >= 2 && links.iter().all(|link| link.ends.contains(index)));
     if let Some(index) = common {
         let worst = links.iter().map(|link| link.figure).fold(0.0, f64::max);
         let summary = case.because(index, "the network link of ", predicate);
-        return vec![Finding::new(cause, index, summary).shown_by([evidence(worst)]).advise(advice(case.name(index)))];
+        return vec![Finding::new(fault, index, summary).shown_by([evidence(worst)]).advise(advice(case.name(index)))];
     }
     let pair = |link: &Link| {
         let ends = link.ends.map(|end| case.name(end)).join(" and ");
         let summary = format!("The network link between {ends} {predicate}.");
         Finding {
-            cause,
+            cause: fault,
             members: link.ends.to_vec(),
             summary,
             evidence: vec![evidence(link.figure)],

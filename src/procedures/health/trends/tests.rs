@@ -28,7 +28,7 @@ impl Checks {
         let observed = Observed { cluster_id: Some(Id(7)), members: (1..=3).map(row).collect(), ..Observed::default() };
         let mut checks = Self {
             evidence: Evidence { observed, ..Evidence::default() },
-            service: ServiceSeen { restarts: Some(0), ..ServiceSeen::default() },
+            service: ServiceSeen::default(),
             last: None,
             now: Timestamp::UNIX_EPOCH,
             is_healthy: true,
@@ -115,10 +115,10 @@ fn elections_are_reported_once_and_not_before_the_outage_is_over() {
 #[test]
 fn crashes_are_a_warning_and_other_restarts_a_note() {
     let mut checks = Checks::begun();
-    checks.service.restarts = Some(5);
+    checks.service.restarts = 5;
     checks.process(200, 0.1, 9);
     assert_contains(&checks.check().problems[0].text, "etcd-1 crashed or was killed, and restarted 5 times");
-    checks.service.restarts = Some(0);
+    checks.service.restarts = 0;
     checks.process(300, 0.1, 9);
     let by_hand = checks.check();
     assert_eq!((by_hand.problems.len(), by_hand.notes.len()), (0, 1));
@@ -131,7 +131,7 @@ fn a_run_or_another_cluster_explains_elections_and_restarts() {
         checks.is_planned = is_planned;
         checks.evidence.observed.cluster_id = Some(Id(if is_planned { 7 } else { 8 }));
         checks.first().raft_term = Some(9);
-        checks.service.restarts = Some(2);
+        checks.service.restarts = 2;
         let trends = checks.check();
         assert_eq!((trends.problems, trends.notes), (Vec::new(), Vec::new()));
     }

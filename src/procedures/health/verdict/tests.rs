@@ -32,6 +32,7 @@ fn row(number: u64) -> MemberSeen {
         role: Some(if number == 1 { Role::Leader } else { Role::Follower }),
         version: Some("3.5.35".parse().unwrap()),
         latency_ms: Some(1.0),
+        fsync_ms: None,
         db_size: Some(20_480),
         db_size_in_use: Some(16_384),
         db_quota: None,
