@@ -170,7 +170,7 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         return act(context, &args.act, "recover-start", Parameters::new()).await;
     }
     if let Some(backup) = &args.from_backup {
-        return from_backup(context, args, backup).await;
+        return Box::pin(from_backup(context, args, backup)).await;
     }
     if let Some(host) = &args.from_survivor {
         if args.then_restore {
@@ -188,7 +188,7 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         return Err(Failure::usage(format!("{flag} needs a recovery method, such as --from-backup"))
             .hint("list the methods with: etcdops recover --plan"));
     }
-    guided(context, &args.act).await
+    Box::pin(guided(context, &args.act)).await
 }
 
 /// Restores from a backup: a name, or a file, which is added to the library first unless the plan is only shown.

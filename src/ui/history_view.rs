@@ -44,8 +44,7 @@ impl HistoryView<'_> {
                 _ => "",
             };
             let command = ui.cluster_flags().add_to(&self.undo(burst).into()).to_string();
-            let command = text::wrap("  ", &text::one_line(&command), ui.screen.data_columns.unwrap_or(usize::MAX));
-            ui.data(&format!("{heading}{command}"));
+            ui.data(&format!("{heading}{}", indented(&command, ui.screen.data_columns)));
         }
         for burst in bursts.iter().filter(|burst| burst.partial) {
             ui.warn(&format!(
@@ -134,6 +133,17 @@ impl HistoryView<'_> {
             "omitted": self.history.omitted,
             "older_backup": self.older,
         })
+    }
+}
+
+/// An undo command, continued on a second line if the terminal is too narrow.
+fn indented(command: &str, columns: Option<usize>) -> String {
+    let line = format!("  {}", text::one_line(command));
+    let is_too_wide = columns.is_some_and(|columns| text::width(&line) > columns);
+    match line.rsplit_once(" --revision ") {
+        // A quote would belong to a key.
+        Some((keys, source)) if is_too_wide && !source.contains('\'') => format!("{keys} \\\n    --revision {source}"),
+        _ => line,
     }
 }
 

@@ -72,7 +72,7 @@ pub(super) struct Sweep {
 
 pub(super) struct Changes {
     /// In the form that [`Change::read`] takes.
-    pub(super) changes: Sorted,
+    pub(super) sorted: Sorted,
     pub(super) sweeps: Vec<Sweep>,
     pub(super) times: Times,
 }
@@ -102,8 +102,8 @@ pub(super) fn read<S: ReadAt + ?Sized>(source: &S, query: &Query<'_>) -> Result<
     keep_largest(&mut sweeps);
     let mut walk = Walk { query, sweeps, by_revision: Sorter::default(), previous: None, terminating: None };
     by_key.sorted().and_then(|sorted| walk.all(sorted)).map_err(|error| unsorted(&error))?;
-    let changes = walk.by_revision.sorted().map_err(|error| unsorted(&error))?;
-    Ok(Changes { changes, sweeps: walk.sweeps, times })
+    let sorted = walk.by_revision.sorted().map_err(|error| unsorted(&error))?;
+    Ok(Changes { sorted, sweeps: walk.sweeps, times })
 }
 
 /// The checksum and length of the value, and whether the object is terminating.

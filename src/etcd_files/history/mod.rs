@@ -77,7 +77,7 @@ pub struct History {
 pub fn search<S: ReadAt + ?Sized>(source: &S, query: &Query<'_>) -> Result<History, Damage> {
     let found = changes::read(source, query)?;
     let mut bursts = bursts::Bursts::new(query, &found.sweeps);
-    for change in found.changes {
+    for change in found.sorted {
         let (written, mark) = change.map_err(|error| unsorted(&error))?;
         bursts.add(changes::Change::read(written, mark));
     }
