@@ -75,7 +75,11 @@ impl Site {
 
     /// Runs etcdops with the operator's own inventory.
     pub fn etcdops(&self, arguments: &[&str]) -> Finished {
-        let words = [&["--unset=ETCDOPS_CONFIG", "timeout", "--kill-after=5", "300", ETCDOPS], arguments].concat();
+        // Other tests load this machine. The conditions that cause delays must work with the default timeout.
+        let has_delays = self.conditions.iter().any(|condition| condition == "firewall" || condition == "slow-jump");
+        let timeout = if has_delays { "--unset=ETCDOPS_TIMEOUT" } else { "ETCDOPS_TIMEOUT=30s" };
+        let words =
+            [&["--unset=ETCDOPS_CONFIG", timeout, "timeout", "--kill-after=5", "300", ETCDOPS], arguments].concat();
         let ended: Finished = self.lab.bastion().command("env", &words).output().unwrap().into();
         println!("{}", transcript(arguments, &ended));
         ended

@@ -140,7 +140,7 @@ fn replace_member(site: &mut Site) -> Checked<Outcome> {
         // With Restart=, the unit now fails in a loop.
         site.on(&member, &site.layout.start)?;
     }
-    eventually(|| mentions(&site.exits(10, &["health", "--timeout", "30s"])?, "etcdops replace-member"))?;
+    eventually(|| mentions(&site.exits(10, &["health"])?, "etcdops replace-member"))?;
     if site.layout.has_unit {
         site.exits(0, &command)?;
         return Ok(Outcome::Worked);
