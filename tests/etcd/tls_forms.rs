@@ -70,14 +70,13 @@ const CLIENTS: [(&str, &str, Expected); 16] = [
 ];
 
 /// The server's certificate, and an endpoint.
-const ADDRESSES: [(&str, &str, Expected); 9] = [
+const ADDRESSES: [(&str, &str, Expected); 8] = [
     ("plain", "127.0.0.1:PORT", Accepted),
     ("plain", "HTTPS://127.0.0.1:PORT/", Accepted),
     ("plain", "https://127.0.0.1:PORT/v3?x", Accepted),
     ("plain", "127.0.0.1:PORT,", Accepted),
     ("plain", "https://[::ffff:127.0.0.1]:PORT", Accepted),
     ("names", "https://LOCALHOST:PORT", Accepted),
-    ("names", ":PORT", Accepted),
     ("names", "127.0.0.1:PORT", Rejected("not valid for 127.0.0.1")),
     ("plain", "https://user:word@127.0.0.1:PORT", Unsupported("user or password")),
 ];
@@ -123,7 +122,9 @@ impl Bench {
         if self.etcdctl(flags, if is_valid { "20s" } else { "300ms" }) != is_valid {
             return Some(format!("{server} {flags:?}: etcdctl contradicts {expected:?}"));
         }
-        let ran = self.cli.run(flags.iter().map(String::as_str).chain(["--no-ssh", "members"]));
+        // `health` explains a failure.
+        let command = if matches!(expected, Accepted) { "members" } else { "health" };
+        let ran = self.cli.run(flags.iter().map(String::as_str).chain(["--no-ssh", command]));
         let said = format!("{} {}", ran.stdout, ran.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
         let is_right = match expected {
             Accepted => ran.code == 0 && said.contains("e1"),

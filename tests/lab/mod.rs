@@ -19,6 +19,7 @@ mod guided;
 mod health;
 mod hidden_faults;
 mod hints;
+mod init_routes;
 mod keys;
 mod kubelet;
 mod leases;

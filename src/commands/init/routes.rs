@@ -169,7 +169,7 @@ impl Survey<'_> {
             match prober.first_tunnel(known.tunneled()).await? {
                 Ok(tunnel) => access = Some(tunnel),
                 Err(error) => {
-                    is_blocked = error.is_some_and(|error| error.symptom == Some(Symptom::ForwardingDisabled))
+                    is_blocked = error.is_some_and(|error| error.symptom == Some(Symptom::ForwardingDisabled));
                 }
             }
         }
