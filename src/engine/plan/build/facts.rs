@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use crate::base::quote::quote;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::{MemberSeen, Standing, Symptom};
 use crate::engine::registry;
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, Keyed, Unreachable};
@@ -87,10 +87,13 @@ impl Builder<'_> {
             || parts.any(|name| (self.request.includes)(name).is_ok_and(|part| part.requires.iter().any(checks)))
     }
 
-    /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds.
+    /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds, or it refuses the connection.
     pub(super) fn responds(&self, host: &str) -> bool {
+        let is_up = |seen: &MemberSeen| {
+            seen.standing != Standing::Unreachable || seen.symptom() == Some(Symptom::ConnectionRefused)
+        };
         matches!(self.service(host), Some(Err(error)) if error.is_removable_obstacle())
-            || self.observed.on_host(host).is_some_and(|seen| seen.standing != Standing::Unreachable)
+            || self.observed.on_host(host).is_some_and(is_up)
     }
 
     /// How to continue without hosts that do not answer.

@@ -235,17 +235,17 @@ fn remedy(
     let if_host_is_lost = |command| Hint::when("If the host is gone for good", command);
     if is_ssh_down(evidence, seen) && matches!(cause, Some(CauseKind::Connect | CauseKind::Timeout)) {
         // A port that refuses connections belongs to a host that is on.
-        let first = match seen.symptom() {
-            Some(Symptom::ConnectionRefused) => "Restore SSH access to {host}, or start etcd from the console.",
-            _ => "Check the power and network of {host}.",
-        };
+        if seen.symptom() == Some(Symptom::ConnectionRefused) {
+            return Hint::text("Restore SSH access to {host}, or start etcd from the console.")
+                .line(Hint::when("If the host is only slow", etcdops("health").args(["--timeout", "60s"])));
+        }
         let last = match verdict {
             ClusterVerdict::Healthy | ClusterVerdict::Degraded => if_host_is_lost(lost_host::command(evidence, seen)),
             ClusterVerdict::NoQuorum | ClusterVerdict::Unknown => {
                 Hint::when("If {host} cannot be brought back", etcdops("recover"))
             }
         };
-        return Hint::text(first).line(last);
+        return Hint::text("Check the power and network of {host}.").line(last);
     }
     match cause {
         Some(CauseKind::Dns) => {
