@@ -7,6 +7,7 @@ mod schemes;
 
 use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
+use crate::cluster::host::ServiceKind;
 use crate::findings::Check;
 use crate::host::service::signs::{
     self, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
@@ -183,7 +184,8 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
     if let Some(cause) = specific_cause(service, is_new) {
         return Some(cause);
     }
-    if let Some(blocked) = &service.config.blocked {
+    let no_container = service.config.why_no_container().filter(|_| service.kind == ServiceKind::StandaloneContainer);
+    if let Some(blocked) = service.config.blocked.as_ref().or(no_container.as_ref()) {
         return Some(because(Reason::CannotStart, blocked.says.clone(), format!("On {{host}}: {}", blocked.remedy)));
     }
     if let Some(unit) = &service.masked {

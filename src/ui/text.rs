@@ -57,7 +57,7 @@ fn fill_all(paragraph: &str, room: usize) -> Vec<String> {
 
 /// The place from which on the paragraph is a command: at its beginning, or behind a colon.
 fn command_at(paragraph: &str) -> Option<usize> {
-    let programs = ["etcdctl ", "ETCDCTL_API=3 etcdctl ", "etcdops "];
+    let programs = ["etcdctl ", "ETCDCTL_API=3 etcdctl ", "etcdops ", "docker compose -p ", "podman compose -p "];
     let prose = ["; ", ", ", ": ", "`"];
     let behind_colons = paragraph.match_indices(": ").map(|(at, _)| at + 2);
     std::iter::once(0).chain(behind_colons).find(|at| {

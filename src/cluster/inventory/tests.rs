@@ -223,7 +223,7 @@ fn each_invalid_value_is_reported() {
         ("ssh: host", "must be a mapping"),
         ("ssh: {local: maybe}", "must be true or false"),
         ("discovery_srv: a.example", "both given"),
-        ("service: {kind: openrc}", "not one of systemd, container, static-pod, k3s, process"),
+        ("service: {kind: openrc}", "not one of systemd, container, standalone-container, static-pod, k3s, process"),
         ("service: {unit: '-x'}", "`-`"),
         ("service: {unit: 'a/b'}", "must not contain"),
         ("auth: {user: 'root:secret'}", "password"),

@@ -213,6 +213,9 @@ fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> 
 /// Why the host has no etcd, and the remedy.
 fn missing_etcd(host: &Host, seen: &ServiceSeen, is_new: bool) -> String {
     let name = &host.name;
+    if let Some(why) = host.service.container().and_then(|_| seen.lacks_unit()) {
+        return why;
+    }
     let unnamed = format!("unit `{}` not found; set `service: {{unit: NAME}}` in the inventory", host.service.unit);
     match seen.absence() {
         Some(Absence::Reset) if is_new => format!("{}; to add it: kubeadm join --control-plane", Absence::Reset.text()),

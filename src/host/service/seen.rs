@@ -238,7 +238,11 @@ impl ServiceSeen {
 
     /// The reason why there is no unit to start or stop.
     pub fn lacks_unit(&self) -> Option<String> {
-        let missing = || (!self.exists).then(|| NO_UNIT.to_owned());
+        let missing = || {
+            let no_container = self.config.why_no_container().filter(|_| self.kind == ServiceKind::StandaloneContainer);
+            (!self.exists)
+                .then(|| no_container.map_or_else(|| NO_UNIT.to_owned(), |why| format!("{}: {}", why.says, why.remedy)))
+        };
         self.why_masked().or_else(missing)
     }
 

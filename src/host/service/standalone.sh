@@ -2,19 +2,25 @@
 fence=$root/container-$unit.fence
 # The restart policy that etcdops has replaced with `no`.
 saved_policy=$root/container-$unit.policy
+state_template='{{.State.Status}} {{.State.Pid}} {{with .HostConfig.RestartPolicy}}{{.Name}}:{{.MaximumRetryCount}}{{end}};'
+# The whole container, and on a second line its paths in the form of a command line.
+facts_template='{{json .}}
+run {{range .Mounts}}-v {{.Source}}:{{.Destination}} {{if .Name}}--named={{.Name}} {{end}}{{end}}{{range .Config.Env}}{{.}} {{end}}{{range .Args}}{{.}} {{end}}'
 # Sets $engine, $status, $policy and $first_pid. If no engine has the container, $engine_error has any other reason than its absence.
+# $details has the output of the template $1, because each call of the engine takes a while.
 find_container() {
   engine_error=''
   for engine in $engines; do
     command -v "$engine" >/dev/null || continue
-    if answer=$(inspect_container '{{.State.Status}} {{.State.Pid}} {{with .HostConfig.RestartPolicy}}{{.Name}}:{{.MaximumRetryCount}}{{end}}' 2>/dev/null); then
+    if answer=$(inspect_container "$state_template${1:-}" 2>/dev/null); then
+      details=${answer#*;} answer=${answer%%;*}
       status=${answer%% *} first_pid=${answer#* } policy=${answer##* }
       first_pid=${first_pid%% *} policy=${policy%:0}
       policy=${policy:-no}
       return 0
     fi
-    answer=$(inspect_container . 2>&1)
-    case $answer in *[Nn]'o such '[co]*) ;; *) engine_error=${engine_error:-${answer:-$engine timed out}} ;; esac
+    answer=$(inspect_container "$state_template" 2>&1 | tail -n 1)
+    case $answer in *[Nn]'o such container'*) ;; *) engine_error=${engine_error:-$engine: ${answer:-timed out}} ;; esac
   done
   engine='' status='' first_pid=0 policy=no
   return 1
@@ -49,7 +55,7 @@ restore_policy() {
   [ "$policy" != no ] || try "$engine" update --restart="$(cat "$saved_policy")" "$unit"
   try rm -f "$saved_policy"
 }
-settings_files() { ! find_container || inspect_container '{{.Created}}'; }
+settings_files() { ! find_container '{{.Created}}' || echo "$details"; }
 op_start() {
   as_judged || fail refused "the settings of etcd have changed since this start was planned"
   [ "$unfence" = yes ] || ! fenced || fail refused "etcd is fenced on this host: $fence"
@@ -112,10 +118,10 @@ find_etcd() {
 }
 facts() {
   put kind standalone-container
-  find_container || { put engine_error "$engine_error"; return 0; }
+  find_container "$facts_template" || { put engine_error "$engine_error"; return 0; }
   put engine "$engine"
-  inspect_container '{{json .}}' 2>/dev/null | pute container
-  line=$(inspect_container 'run {{range .Mounts}}-v {{.Source}}:{{.Destination}} {{if .Name}}--named={{.Name}} {{end}}{{end}}{{range .Config.Env}}{{.}} {{end}}{{range .Args}}{{.}} {{end}}' 2>/dev/null | tr '\n' ' ')
+  printf '%s\n' "$details" | head -n 1 | pute container
+  line=$(printf '%s\n' "$details" | tail -n +2 | tr '\n' ' ')
   text=$(with_host_paths "$line")
   printf '%s\n' "$line" | tr ' ' '\n' | sed -n 's/^--named=//p' | xargs -r "$engine" volume inspect 2>/dev/null | pute volumes
   [ ! -e "$fence" ] || may_come_back || put fence "$fence"
@@ -138,8 +144,8 @@ override_counts() { return 1; }
 run_state() { if find_container && is_up; then echo "active $first_pid"; fi; }
 is_down() { if find_container; then ! is_up; else [ -z "$engine_error" ]; fi; }
 last_end() {
-  find_container || return 0
-  ended=$(inspect_container '{{json .State.FinishedAt}}' 2>/dev/null | tr -d '"')
+  find_container '{{json .State.FinishedAt}}' || return 0
+  ended=$(echo "$details" | tr -d '"')
   case $ended in 2*) put ended "$(date -d "$ended" +%s 2>/dev/null)" ;; esac
   put why_ended "$(container_log --tail 300 | cut -d' ' -f2- | why_ended)"
 }

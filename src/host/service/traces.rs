@@ -76,7 +76,9 @@ pub struct ClientCertificate<'a> {
 impl ServiceSeen {
     /// Why the host has no etcd. `None`: it has one, or something there suggests one under another name.
     pub fn absence(&self) -> Option<Absence> {
-        if self.exists || self.masked.is_some() || !self.ports_open.is_empty() || self.kind == ServiceKind::Process {
+        // The volumes of a removed container may still have the data.
+        let leaves_no_traces = matches!(self.kind, ServiceKind::Process | ServiceKind::StandaloneContainer);
+        if self.exists || self.masked.is_some() || !self.ports_open.is_empty() || leaves_no_traces {
             return None;
         }
         let has_data = self.traces.usual_data || self.data_dir_exists && !self.data_dir_empty;

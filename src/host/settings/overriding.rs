@@ -241,7 +241,7 @@ impl Override {
 fn by_hand(why: &str, seen: &ConfigSeen, settings: &BTreeMap<String, String>) -> String {
     if seen.container.is_some() && seen.not_understood().is_none() {
         let lines = writer::by_hand(seen, &settings.iter().collect(), &[]);
-        return format!("{why}. Set by hand, and revert it afterwards: {}", lines.join("  "));
+        return format!("{why}. Set by hand, and revert it afterwards:\n{}", lines.join("\n"));
     }
     let wanted: Vec<String> = settings.iter().map(|(key, value)| format!("--{key}={value}")).collect();
     format!("{why}; change it by hand to {} and restart the member", wanted.join(" "))

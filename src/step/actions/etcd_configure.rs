@@ -80,6 +80,10 @@ impl EtcdConfigure {
                 refused.lines = self.asked(site).iter().map(|(key, value)| format!("{key}={value}")).collect();
                 refused.lines.push("(each as a flag or as a variable, wherever etcd gets its settings)".to_owned());
             }
+            if seen.container.is_some() || seen.not_understood().is_some() {
+                let (why, host, lines) = (refused.why, site.host_name(), refused.lines.join("\n"));
+                return format!("{why}. Change by hand on {host}:\n{lines}");
+            }
             refusal(site.host_name(), &refused)
         })
     }

@@ -228,6 +228,10 @@ pub(crate) fn no_unit(site: &Site<'_>, host: &str, config: &ConfigSeen) -> Verdi
         let saw = format!("{host}: kubelet has no manifest of etcd ({manifest})");
         return refuse_without_hint(saw);
     }
+    let is_container = site.cluster.host(host).is_some_and(|host| host.service.container().is_some());
+    if let Some(why) = config.why_no_container().filter(|_| is_container) {
+        return refuse(format!("{host}: {}", why.says), format!("on {host}: {}", why.remedy));
+    }
     let unit = site.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
     refuse(
         format!("{host}: there is no unit `{unit}`"),

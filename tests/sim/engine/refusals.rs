@@ -535,3 +535,20 @@ fn a_host_that_is_off_is_not_to_be_declared_dead_for_a_start() {
         "{hints:#?}"
     );
 }
+
+#[test]
+fn settings_that_are_not_understood_refuse_an_override_and_give_no_advice() {
+    let (world, cluster) = world();
+    for host in ["etcd-3", "etcd-4"] {
+        world.write_file(
+            host,
+            UNIT,
+            "[Service]\nEnvironmentFile=-/etc/default/etcd\nExecStart=/bin/sh -c 'eval x; exec /usr/bin/etcd'\n",
+        );
+    }
+    let hosts = BTreeMap::from([("hosts".to_owned(), json!(["etcd-3"]))]);
+    refused(&world, planned(&world, &cluster, "debug-log-on", &hosts), &["an `eval` may set anything"]);
+    let refusals =
+        refused(&world, planned(&world, &cluster, "add-member", &adding()), &["\ninitial-cluster-state=existing"]);
+    assert!(refusals.iter().all(|one| !one.why.contains("ETCD_") && !one.why.contains("listen-")), "{refusals:#?}");
+}

@@ -29,7 +29,10 @@ impl Builder<'_> {
             };
             let why = format!("{host}: {why}");
             if self.refusals.iter().all(|refusal| refusal.why != why) {
-                self.refusals.push(Refusal { hint, ..Refusal::at(&planned.path, why) });
+                let mut refusal = Refusal { hint, ..Refusal::at(&planned.path, why) };
+                // Another recovery method is needed, so advice for the later steps would mislead.
+                refusal.detail.causes_others = !call.action.with["settings"][FORCE].is_null();
+                self.refusals.push(refusal);
             }
         }
     }

@@ -72,6 +72,18 @@ impl Standalone {
     }
 }
 
+impl ConfigSeen {
+    /// Why the container that the inventory names was not found. `None`: it exists.
+    pub fn why_no_container(&self) -> Option<Blocked> {
+        let missing = || Blocked {
+            says: "the container that the inventory names does not exist".to_owned(),
+            remedy: "create it with `docker compose up --no-start`, or correct `service.container` in the inventory"
+                .to_owned(),
+        };
+        (!self.exists).then(|| self.blocked.clone().unwrap_or_else(missing))
+    }
+}
+
 fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }

@@ -56,7 +56,10 @@ const WHOLE_ENVIRONMENT: &str = "--env-host";
 
 impl<'l> StartScript<'l> {
     /// The script of a command line such as `/opt/etcd.sh ARGS`, `bash /opt/etcd.sh ARGS` or `sh -c TEXT`.
-    pub fn of(line: &'l [Argument], file: &dyn Fn(&str, ConfigKind) -> ConfigText) -> Option<Self> {
+    pub(in crate::host::settings) fn of(
+        line: &'l [Argument],
+        file: &dyn Fn(&str, ConfigKind) -> ConfigText,
+    ) -> Option<Self> {
         let is_launcher = |word: &str| file_name(word) == "env" || SHELLS.contains(&file_name(word));
         let at = line.iter().position(|word| !is_launcher(&word.text) && !word.text.starts_with('-'))?;
         let before: Vec<&str> = line[..at].iter().map(|word| word.text.as_str()).collect();

@@ -18,6 +18,16 @@ pub(super) fn from_copy(assessment: &Assessment<'_>) -> Option<Choice> {
     Some(restored(assessment, host, copy).with_detail(Some(why)))
 }
 
+/// Replaces the rebuild from a survivor with a restore from the same data, which needs no change of settings.
+pub(super) fn restore_instead_of_forcing(assessment: &Assessment<'_>, choices: &mut Vec<Choice>) {
+    let Some(at) = choices.iter().position(|choice| choice.way == Way::FromSurvivor) else { return };
+    let forced = choices.remove(at);
+    if choices.iter().all(|choice| choice.way != Way::FromCopy) {
+        let instead = assessment.copy_to_restore().map(|(host, copy)| restored(assessment, host, copy));
+        choices.extend(instead.map(|instead| Choice { refused: forced.refused, ..instead }));
+    }
+}
+
 /// All members, restored from the database on this host.
 pub(super) fn restored(assessment: &Assessment<'_>, host: &str, copy: &CopySeen) -> Choice {
     let dead: Vec<String> = assessment.absent_voters(copy).into_iter().filter_map(|voter| voter.host).collect();

@@ -40,6 +40,8 @@ pub struct Findings {
     pub copies: Vec<CopyOnHost>,
     /// The hosts on which etcd runs in a static pod.
     pub pod_hosts: Vec<String>,
+    /// Some host has a container without a unit, which etcdops cannot start with other settings.
+    pub has_fixed_settings: bool,
     pub lost_addresses: Vec<LostAddress>,
     /// Hosts whose member belongs to another service. Their `copies` are not the member's.
     pub wrong_services: Vec<Misplaced>,
@@ -68,6 +70,7 @@ pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Spa
         evidence,
         copies,
         pod_hosts: pods.map(|(host, _)| host.clone()).collect(),
+        has_fixed_settings: services().any(|(_, service)| service.kind == ServiceKind::StandaloneContainer),
         lost_addresses: services().filter_map(LostAddress::of).collect(),
     }
 }
@@ -93,6 +96,9 @@ impl Findings {
 
         let mut others: Vec<Choice> = ways::from_survivor(&assessment).into_iter().collect();
         others.extend(copies::from_copy(&assessment));
+        if self.has_fixed_settings {
+            copies::restore_instead_of_forcing(&assessment, &mut others);
+        }
         others.extend(copies::put_back(&assessment));
         others.extend(self.backup_choices(&assessment, cluster, backups, &known));
         others.sort_by_key(Choice::order);

@@ -176,3 +176,20 @@ fn a_loopback_address_is_the_members_only_if_the_inventory_has_no_better_one() {
         site_of(|site| assert_eq!(as_member(&unit, &Site { host: Some(&host), ..*site }), member));
     }
 }
+
+#[test]
+fn settings_that_are_not_understood_name_no_member() {
+    let found = [("name", "container"), ("initial-advertise-peer-urls", "http://10.0.0.9:2380")];
+    let doubts = vec![settings::Doubt::of_all("an `eval` may set anything")];
+    let unit = ServiceSeen {
+        settings: found.iter().map(set).collect(),
+        config: settings::ConfigSeen { doubts, ..settings::ConfigSeen::default() }.into(),
+        ..ServiceSeen::default()
+    };
+    let host = Host { peer_url: Some("http://10.0.0.1:2380".to_owned()), ..Host::named("etcd-1") };
+    site_of(|site| {
+        let site = Site { host: Some(&host), ..*site };
+        assert_eq!(as_member(&unit, &site), "etcd-1=http://10.0.0.1:2380");
+        assert!(is_configured(&unit, &site), "a restore has no reason to change its settings");
+    });
+}

@@ -331,3 +331,12 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
     assert_contains(&put_back.command, "etcdops run recover-put-back --set of_cluster=8 --set hosts=");
     assert_eq!(choices.recommended, None, "a person decides");
 }
+
+#[test]
+fn containers_without_a_unit_are_restored_from_the_survivor_instead_of_forced() {
+    let survivor = CopySeen { sound_database: true, consistent_index: 9, ..copy(2, 9, 9) };
+    let all = Findings { has_fixed_settings: true, ..found(&[Some(empty()), Some(survivor), Some(empty())]) };
+    let choices = all.choices(&cluster(), &[], None);
+    let commands: Vec<&str> = choices.all[1..].iter().map(|choice| choice.command.as_str()).collect();
+    assert_eq!(commands, ["etcdops recover --from-copy etcd-2"]);
+}
