@@ -66,6 +66,7 @@ fn a_member_that_was_restored_alone_joins_the_others_again() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn members_whose_hosts_have_new_addresses_find_each_other_again() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

@@ -135,6 +135,7 @@ fn the_authority_is_replaced_while_clients_write() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn the_authority_is_replaced_also_after_kills_and_lost_hosts() {
     another_authority("3.4.23", interrupted);
 }

@@ -28,6 +28,7 @@ fn a_host_is_lost_and_the_run_killed_while_keys_are_put_back() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn the_same_with_etcd_3_6() {
     put_back("3.6.16");
 }

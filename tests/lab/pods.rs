@@ -129,6 +129,7 @@ fn a_part_of_another_service_is_only_looked_at(lab: &Lab, script: &str, own_comm
 
 /// Kubernetes' hosts have none of etcd's tools besides the pod: this machine lends its own.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn static_pods_are_recovered_and_log_more_for_a_while() {
     let Some(lab) = pods() else { return };
     lends_its_tools(&lab);

@@ -28,6 +28,7 @@ fn markers(lab: &Lab) -> String {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn killed_at_any_record_debug_log_is_resumed_to_the_same_end() {
     let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth"]) else {
         return;

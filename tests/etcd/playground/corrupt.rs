@@ -126,6 +126,7 @@ fn the_majority_is_kept(version: &str, catch_up: &str) {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn the_majority_is_kept_on_etcd_3_5() {
     the_majority_is_kept(USUAL, "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES");
 }
