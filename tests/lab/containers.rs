@@ -1,4 +1,6 @@
-//! etcd in containers that a unit starts: with podman, as `podman generate systemd` writes the unit, and with docker. `make test-pods`.
+//! etcd in containers of podman and docker, with a unit and without one. `make test-pods`.
+
+use std::fs;
 
 use crate::support::lab::{Finished, Lab};
 use crate::support::membership::{change, healthy_with, tell};
@@ -97,4 +99,54 @@ fn members_in_containers_of_docker_have_their_settings_in_variables() {
     let listens = |line: &str| line.starts_with("ETCD_LISTEN_PEER_URLS=") && line.ends_with(":2390");
     assert!(runs.lines().any(listens), "{runs}");
     recoveries(&lab);
+}
+
+/// Replaces the unit with a container that has a named volume and runs as a user without an account.
+const STANDALONE: &str = "
+set -e
+rm /etc/systemd/system/etcd.service
+systemctl daemon-reload
+systemctl enable --quiet --now docker
+/usr/lib/etcdops-lab/prepare docker
+chown 1001 \"$(docker volume inspect -f '{{.Mountpoint}}' \"$(docker volume create data)\")\"
+docker run -d --name member --restart always --network host --user 1001 -v data:/data quay.io/coreos/etcd:v3.5.35 \\
+  /usr/local/bin/etcd --name etcd-1 --data-dir /data/etcd --initial-cluster etcd-1=http://etcd-1:2380 \\
+  --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://etcd-1:2379 \\
+  --listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls http://etcd-1:2380
+";
+
+const FENCE: &str = "
+title: Fence
+steps:
+  - {id: fence, hosts: [etcd-1], risk: destroy, allow: [quorum_loss], do: {service.stop: {fence: true}}}
+";
+
+#[test]
+#[ignore = "needs container engines: make test-pods"]
+fn the_fence_of_a_container_without_a_unit_survives_a_reboot_until_a_restore_lifts_it() {
+    let Some(lab) = Lab::up(&["--engine", "docker", "--members", "1", "--no-start"]) else {
+        return;
+    };
+    lab.exec("etcd-1", STANDALONE);
+    let inventory = lab.folder().join("etcdops.yaml");
+    let text = fs::read_to_string(&inventory).unwrap();
+    fs::write(&inventory, text.replacen("    endpoints:", "    service: {container: member}\n    endpoints:", 1))
+        .unwrap();
+    wait_until("etcd accepts a write", || lab.try_etcdctl(&["put", "kept", "yes"]).code == Some(0));
+    ends(&lab, &["backup", "--yes"], 0);
+    let runbook = lab.folder().join("fence.yaml");
+    fs::write(&runbook, FENCE).unwrap();
+    ends(&lab, &["run", runbook.to_str().unwrap(), "--yes"], 0);
+
+    lab.kill("etcd-1");
+    lab.start("etcd-1");
+    let state =
+        "systemctl start docker && docker inspect -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}' member";
+    assert_eq!(lab.exec("etcd-1", state), "exited no\n");
+    assert!(ends(&lab, &["logs", "--since", "1h"], 0).contains("ready to serve client requests"));
+
+    lab.exec("etcd-1", "rm -r /var/lib/docker/volumes/data/_data/etcd");
+    ends(&lab, &["recover", "--from-backup", "--yes"], 0);
+    assert_eq!(lab.etcdctl(&["get", "--print-value-only", "kept"]), "yes\n");
+    assert_eq!(lab.exec("etcd-1", state), "running always\n");
 }

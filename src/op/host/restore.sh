@@ -39,11 +39,14 @@ make_data() {
 # As the old data directory, if the unit's user has it; else as the unit's user. One that systemd makes up has a number only, until etcd runs.
 dress_data() {
   owner= mode=700
-  id -u -- "$user" >/dev/null 2>&1 || user=
-  [ -z "$user" ] || owner=$user:
+  case $user in
+    '' | *[!0-9]*) if id -u -- "$user" >/dev/null 2>&1; then owner=$user:; else user=; fi ;;
+    # The user of a container is a number, and needs no account on the host.
+    *) owner=$user ;;
+  esac
   if [ -d "$data_dir" ]; then
     old=$(stat -L -c %U:%u:%g -- "$data_dir")
-    if [ -z "$user" ] || [ "${old%%:*}" = "$user" ]; then owner=${old#*:}; mode=$(stat -L -c %a -- "$data_dir"); fi
+    if [ -z "$user" ] || [ "${old%%:*}" = "$user" ] || [ "$(stat -L -c %u -- "$data_dir")" = "$user" ]; then owner=${old#*:}; mode=$(stat -L -c %a -- "$data_dir"); fi
   fi
   for made in "$part" ${wal_part:+"$wal_part"}; do
     try chmod -- "$mode" "$made"
