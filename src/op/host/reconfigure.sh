@@ -21,7 +21,7 @@ etcd_process() (
 exit_reason() (
   ! command -v keep_log >/dev/null || keep_log
   put() { [ "$1" != why_ended ] || printf '%s\n' "$2"; }
-  last_end 2>/dev/null | sed 's/,"stacktrace":.*/}/' | cut -c1-400
+  last_end 2>/dev/null | sed -E 's/,"stacktrace":.*/}/; s/^[{].*"msg":"([^"]*)".*"error":"(([^"\\]|\\.)*)".*/\1: \2/' | cut -c1-400
 )
 # Succeeds once a process other than $1 has run for 3 seconds. Fails if etcd exits, or does not start.
 stays_up() {

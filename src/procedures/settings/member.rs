@@ -56,22 +56,24 @@ impl<'a> MemberChange<'a> {
 
     /// The settings in the form that the host's files need.
     pub(super) fn wanted(&self) -> WantedSettings {
-        let written = |(name, value): (&str, &str)| {
-            // Without a mode in the configuration file, etcd ignores a retention that has no unit.
-            let lacks_unit = name == RETENTION && self.next(MODE).is_none() && value.parse::<u64>().is_ok();
-            let value = match (self.config.uses_config_file(), lacks_unit) {
-                (false, _) => value.to_owned(),
-                (true, true) => format!("{value}h"),
-                (true, false) => catalog::kind_of(name).in_file(value),
-            };
-            (name.to_owned(), value)
-        };
-        let removed = self.change.0.iter().filter(|(_, value)| value.is_none());
-        WantedSettings {
-            set: self.change.values().map(written).collect(),
-            without: removed.map(|(name, _)| self.config.key_for(name)).collect(),
-            ..WantedSettings::default()
+        let in_file = self.config.uses_config_file();
+        let mut wanted = WantedSettings::default();
+        for (name, value) in &self.change.0 {
+            match value {
+                Some(value) => {
+                    let written = if in_file { catalog::kind_of(name).in_file(value) } else { value.clone() };
+                    wanted.set.insert(name.clone(), written);
+                }
+                None => wanted.without.push(self.config.key_for(name)),
+            }
         }
+        // The mode has no default in a configuration file. Without it, etcd ignores the retention or exits.
+        let compacts = self.next(RETENTION).is_some_and(|retention| retention != "0");
+        if in_file && compacts && self.next(MODE).is_none() && (self.change.has(RETENTION) || self.change.has(MODE)) {
+            wanted.without.retain(|key| key != MODE);
+            wanted.set.insert(MODE.to_owned(), "periodic".to_owned());
+        }
+        wanted
     }
 
     /// The edits of the host's files. There are none if the files have the settings already.

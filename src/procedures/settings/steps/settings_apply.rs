@@ -102,7 +102,7 @@ impl SettingsApply {
 }
 
 fn has_exited(service: &ServiceSeen) -> bool {
-    service.main_pid.is_none() || !service.previous_log.is_empty()
+    service.main_pid.is_none() || service.is_in_restart_loop()
 }
 
 /// kubelet would restart etcd as soon as its manifest changes, so the new manifest is written next to it.
@@ -120,9 +120,9 @@ fn placed(edit: Edit, config: &ConfigSeen) -> SettingsEdit {
 
 impl Action for SettingsApply {
     fn describe(&self, _site: &Site<'_>) -> String {
-        let set = self.set.iter().map(|pair| format!("set {pair}"));
-        let changes: Vec<String> = set.chain(self.unset.iter().map(|name| format!("unset {name}"))).collect();
-        format!("{} and restart etcd; roll back if it does not become healthy", changes.join(", "))
+        let with = (!self.set.is_empty()).then(|| format!("with {}", self.set.join(", ")));
+        let without = (!self.unset.is_empty()).then(|| format!("without {}", self.unset.join(", ")));
+        format!("restart etcd {}", with.into_iter().chain(without).collect::<Vec<_>>().join(" and "))
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

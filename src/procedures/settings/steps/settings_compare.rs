@@ -1,5 +1,7 @@
 //! The action `settings.compare`.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -92,7 +94,8 @@ fn grouped<'h, T: PartialEq>(each: impl Iterator<Item = (&'h str, T)>) -> Vec<(T
 fn diff(member: &MemberChange<'_>, edits: &[Edit]) -> (String, Vec<String>) {
     let wanted = member.wanted();
     let mut lines = Vec::new();
-    for name in member.change.names() {
+    let names: BTreeSet<&str> = wanted.set.keys().map(String::as_str).chain(member.change.names()).collect();
+    for name in names {
         let key = member.config.key_for(name);
         let present = if edits.is_empty() { &member.service.settings } else { &member.config.settings };
         let (old, new) = (present.get(&key).map(|setting| &setting.value), wanted.set.get(name));
