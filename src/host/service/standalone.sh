@@ -56,13 +56,15 @@ restore_policy() {
   try rm -f "$saved_policy"
 }
 settings_files() { ! find_container '{{.Created}}' || echo "$details"; }
+# podman would leave the container's monitor in etcdops' transient unit, which ends with this script, if it saw that unit's ID.
+launch() { env -u INVOCATION_ID "$engine" "$@" 3<&- 4<&- 5<&- 6<&- 7<&- 8<&- 9<&-; }
 op_start() {
   as_judged || fail refused "the settings of etcd have changed since this start was planned"
   [ "$unfence" = yes ] || ! fenced || fail refused "etcd is fenced on this host: $fence"
   exists
   [ "$enable$unfence" = nono ] || restore_policy
   try rm -f "$fence"
-  if [ "$status" = paused ]; then try "$engine" unpause "$unit"; else try "$engine" start "$unit"; fi
+  if [ "$status" = paused ]; then try "$engine" unpause "$unit"; else try launch start "$unit"; fi
   disarm_again
 }
 op_stop() {
@@ -74,7 +76,7 @@ op_stop() {
 op_restart() {
   ! fenced || fail refused "etcd is fenced on this host: $fence"
   exists
-  try "$engine" restart -t 60 "$unit"
+  try launch restart -t 60 "$unit"
 }
 op_fence() {
   exists
