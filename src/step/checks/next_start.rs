@@ -82,7 +82,8 @@ pub fn refused(service: &ServiceSeen, around: &KnownCluster, prepared: bool) -> 
 fn is_by(name: &str, place: Option<&Place>) -> bool {
     let Some(place) = place else { return true };
     let file = place.path.rsplit('/').next().unwrap_or_default();
-    let own = [format!("{name}.env"), format!("{name}.yaml"), format!("zz-etcdops-{name}.conf")];
+    let own =
+        [format!("{name}.env"), format!("{name}.yaml"), format!("{name}.wrapper"), format!("zz-etcdops-{name}.conf")];
     own.iter().any(|own| own == file)
 }
 
@@ -157,6 +158,7 @@ mod tests {
     fn only_our_own_override_may_force_a_new_cluster() {
         for (path, refuses) in [
             ("/run/etcdops/etcd/force-new-cluster.env", false),
+            ("/run/etcdops/etcd/force-new-cluster.wrapper", false),
             ("/srv/playground/hosts/etcd-1/state/force-new-cluster.env", false),
             ("/etc/default/etcd", true),
         ] {
