@@ -23,7 +23,7 @@ fn initialized(lab: &Lab, user: &str) -> String {
 /// The error of a refused `init`, which must leave no files.
 fn refused(lab: &Lab, user: &str, words: &[&str]) -> String {
     let ended = run(lab, user, words);
-    assert_eq!(ended.code, 3, "{}", ended.stderr);
+    assert_eq!(ended.code, Some(3), "{}", ended.stderr);
     assert!(!lab.other_bastion(user).home().join(".config/etcdops").exists());
     ended.stderr.split_whitespace().collect::<Vec<_>>().join(" ")
 }
