@@ -71,14 +71,15 @@ pub fn incidents(samples: &Samples) -> Vec<Incident> {
 }
 
 /// Why a process ended. A stop that takes too long ends in a kill, and the OOM killer sends SIGKILL.
-fn exit<'a>(events: impl Iterator<Item = &'a Event> + Clone) -> Option<Reason> {
+fn exit<'a>(events: impl Iterator<Item = &'a Event>) -> Option<Reason> {
+    let logged: Vec<&Kind> = events.map(|event| &event.kind).collect();
     let reasons = [
         (Kind::OutOfMemory, Reason::OutOfMemory),
         (Kind::AskedToStop, Reason::Stopped),
         (Kind::Killed, Reason::Killed),
         (Kind::Crashed, Reason::Crashed),
     ];
-    reasons.into_iter().find(|(kind, _)| events.clone().any(|event| event.kind == *kind)).map(|(_, reason)| reason)
+    reasons.into_iter().find(|(kind, _)| logged.contains(&kind)).map(|(_, reason)| reason)
 }
 
 /// Elections are counted by term, because a member also logs one when it finds the same leader again.
@@ -154,7 +155,7 @@ fn explain(samples: &Samples, old: Id, at: Timestamp, terms: u64) -> (Reason, St
 }
 
 /// The events of a member from its last election as leader until `at`.
-fn since_it_led(member: &MemberSamples, at: Timestamp) -> impl Iterator<Item = &Event> + Clone {
+fn since_it_led(member: &MemberSamples, at: Timestamp) -> impl Iterator<Item = &Event> {
     let events = member.events.as_deref().unwrap_or_default();
     let won = |event: &Event| {
         event.at < at && matches!(event.kind, Kind::Elected { leader, .. } if Some(leader) == member.id)
