@@ -80,7 +80,9 @@ fn init_names_the_missing_flags_if_it_cannot_ask() {
     let address = etcds.url(0).replace("https://", "");
     let _ = cli.run(["init", &address]).code(3).says(&[&etcds.url(0), "--cacert FILE --cert FILE --key FILE"]);
     let shown = terminal(&cli, &format!("init {address} --yes --cacert ~/pki/ca.pem")).ends(3);
-    assert!(shown.contains("requires a client certificate") && shown.contains("--cert FILE"), "{shown}");
+    // The hint repeats `--cacert`, so it is wrapped.
+    let shown = shown.split_whitespace().filter(|word| *word != "\\").collect::<Vec<_>>().join(" ");
+    assert!(shown.contains("requires a client certificate") && shown.contains("ca.pem --cert FILE"), "{shown}");
     terminal(&cli, "init --yes").ends(2);
     assert!(!inventory(&cli).exists());
 }
