@@ -159,6 +159,8 @@ fn refuse_a_removed_encryption_key(kubernetes: &mut Kubernetes, cli: &Cli) {
 
 /// Deletes a namespace for which no backup exists, and follows the advice of `history` after a compaction.
 fn undo_a_deleted_namespace(kubernetes: &Kubernetes, etcds: &Etcds, cli: &Cli) {
+    // A live Secret shows that the API server still has the encryption key.
+    kubectl(kubernetes, "create secret generic witness");
     for line in ["namespace blog", "-n blog secret generic token", "-n blog deployment web --image=web --replicas=2"] {
         kubectl(kubernetes, &format!("create {line}"));
     }
