@@ -49,7 +49,7 @@ find_monitor() {
 ask_engine() {
   # shellcheck disable=SC2016 # a Go template
   format='{{println .Name}}{{println .Config.Image}}{{with index .Config.Labels "com.docker.compose.project.working_dir"}}{{.}}{{end}}
-{{range .NetworkSettings.Ports}}{{range .}}{{.HostIp}}:{{.HostPort}} {{end}}{{end}}
+{{range $port := .NetworkSettings.Ports}}{{range $port}}{{.HostIp}}:{{.HostPort}} {{end}}{{end}}
 {{range .Config.Cmd}}{{.}} {{end}}'
   [ "$box_engine" != podman ] || format=$(printf '%s' "$format" | sed s/HostIp/HostIP/)
   { read -r box; read -r image; read -r project; read -r published; read -r arguments; } <<END
