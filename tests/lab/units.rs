@@ -62,19 +62,17 @@ fn an_instance_in_a_restart_loop_is_replaced_after_its_directories_were_removed(
     assert_key_is_on_all_members(&lab);
 
     lab.exec("etcd-3", "systemctl stop etcd@main");
-    for (lines, reason) in [
-        ("[Service] ReadOnlyPaths=/gone", "226/NAMESPACE"),
-        ("[Unit] ConditionPathExists=/gone", "ConditionPathExists=/gone"),
+    for (lines, command, reason) in [
+        ("[Unit] ConditionPathExists=/gone", &["start", THIRD, "--yes"][..], "ConditionPathExists=/gone"),
+        ("[Service] ReadOnlyPaths=/gone", &["resume", "--yes"][..], "226/NAMESPACE"),
     ] {
         add_drop_in(&lab, "fault", lines);
-        let failed = lab.etcdops(&["start", THIRD, "--yes"]);
+        let failed = lab.etcdops(command);
         assert_ends(&failed, 1, reason);
         assert!(!said(&failed).contains("timed out"), "{failed:#?}");
-        lab.exec("etcd-3", &format!("systemctl stop etcd@main; rm {DROP_INS}/fault.conf; systemctl daemon-reload"));
-        lab.etcdops(&["runs", "abandon", "--yes"]).good();
-        lab.exec("etcd-3", "systemctl stop etcd@main");
     }
-    lab.etcdops(&["start", THIRD, "--yes"]).good();
+    add_drop_in(&lab, "fault", "[Service]");
+    lab.etcdops(&["resume", "--yes"]).good();
     assert_key_is_on_all_members(&lab);
 }
 
