@@ -63,6 +63,7 @@ fn flag_report<'f>(version: Version, flags: impl IntoIterator<Item = &'f str>) -
 
 /// The simulated 3.5 has a flag that etcdops has never heard of, and no version has a flag for `ETCD_IMAGE_TAG`.
 fn rejects(version: Version, flag: &str) -> bool {
+    let flag = flag.split('=').next().unwrap_or(flag);
     flag == "--image-tag" || flag == "--vendor-acl-file" && series(version) != (3, 5)
 }
 
