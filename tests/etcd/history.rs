@@ -123,7 +123,7 @@ pub fn check_random_history(cli: &Cli, (version, endpoint): (&str, &str), seed: 
     let backup = history["backup"].as_str().unwrap();
     let (oldest, newest) = (history["oldest_revision"].as_u64().unwrap(), history["revision"].as_u64().unwrap());
     let shown = json(cli, &["backups", "show", backup]);
-    let file = cli.folder(shown["path"].as_str().unwrap().trim_start_matches("$ROOT/"));
+    let file = cli.work().join(shown["path"].as_str().unwrap().replace("$ROOT", ".."));
     assert_eq!(revisions(&DatabasePart::open(&file).unwrap()).unwrap(), oldest..=newest);
     runtime.block_on(compare_every_revision(&mut client, &file, oldest..=newest));
 
