@@ -2,6 +2,7 @@
 
 use crate::support::lab::{Finished, Lab};
 use crate::support::membership::{change, names};
+use crate::support::runs::run_id;
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -18,6 +19,12 @@ fn said(ended: &Finished) -> String {
 fn assert_ends(ended: &Finished, code: i32, words: &str) {
     assert_eq!(ended.code, Some(code), "{ended:#?}");
     assert!(said(ended).contains(words), "{words}: {ended:#?}");
+}
+
+#[track_caller]
+fn assert_fails_early(ended: &Finished, reason: &str) {
+    assert_ends(ended, 1, reason);
+    assert!(!said(ended).contains("timed out"), "{ended:#?}");
 }
 
 #[track_caller]
@@ -62,17 +69,13 @@ fn an_instance_in_a_restart_loop_is_replaced_after_its_directories_were_removed(
     assert_key_is_on_all_members(&lab);
 
     lab.exec("etcd-3", "systemctl stop etcd@main");
-    for (lines, command, reason) in [
-        ("[Unit] ConditionPathExists=/gone", &["start", THIRD, "--yes"][..], "ConditionPathExists=/gone"),
-        ("[Service] ReadOnlyPaths=/gone", &["resume", "--yes"][..], "226/NAMESPACE"),
-    ] {
-        add_drop_in(&lab, "fault", lines);
-        let failed = lab.etcdops(command);
-        assert_ends(&failed, 1, reason);
-        assert!(!said(&failed).contains("timed out"), "{failed:#?}");
-    }
+    add_drop_in(&lab, "fault", "[Unit] ConditionPathExists=/gone");
+    assert_fails_early(&lab.etcdops(&["start", THIRD, "--yes"]), "ConditionPathExists=/gone");
+    let resume = || lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
+    add_drop_in(&lab, "fault", "[Service] ReadOnlyPaths=/gone");
+    assert_fails_early(&resume(), "226/NAMESPACE");
     add_drop_in(&lab, "fault", "[Service]");
-    lab.etcdops(&["resume", "--yes"]).good();
+    resume().good();
     assert_key_is_on_all_members(&lab);
 }
 
