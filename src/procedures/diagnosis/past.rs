@@ -141,8 +141,9 @@ fn explain(samples: &Samples, old: Id, at: Timestamp, terms: u64) -> (Reason, St
     let transferred =
         since_it_led(leader, at).any(|event| event.kind == Kind::TransferredLeadership && offset(event) >= -AFTER);
     let reason = match exit(since_it_led(leader, at)) {
+        Some(Reason::Stopped) => Reason::Stopped,
+        _ if transferred => Reason::Transfer,
         Some(reason) => reason,
-        None if transferred => Reason::Transfer,
         None if leader.events.is_none() => Reason::NoLog,
         None if was_syncing => Reason::SlowFsync,
         None if around(Kind::SteppedDown) => Reason::LostContact,
@@ -259,6 +260,7 @@ mod tests {
             (vec![(1, 100, Kind::TransferredLeadership)], Reason::Transfer),
             (vec![(1, 99, Kind::AskedToStop), (1, 99, Kind::TransferredLeadership)], Reason::Stopped),
             (vec![(1, 98, Kind::OutOfMemory), (1, 98, Kind::Killed)], Reason::OutOfMemory),
+            (vec![(1, 100, Kind::TransferredLeadership), (1, 101, Kind::Killed)], Reason::Transfer),
             (vec![(1, 98, Kind::Crashed)], Reason::Crashed),
             (vec![(1, 118, Kind::SlowFsync { seconds: 20.0 }), (1, 98, Kind::LateHeartbeat)], Reason::SlowFsync),
             (vec![(1, 200, Kind::SlowFsync { seconds: 2.0 })], Reason::Unknown),
