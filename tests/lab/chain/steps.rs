@@ -177,16 +177,18 @@ fn recover_from_survivor(site: &mut Site) -> Checked<Outcome> {
     site.verify()?;
     let survivor = &site.layout.members[site.layout.members.len() / 2];
     let lost: Vec<&Member> = site.layout.members.iter().filter(|member| member.host != survivor.host).collect();
+    let command = ["recover", "--from-survivor", "--yes"];
     if lost.is_empty() {
         site.on(survivor, &site.layout.stop)?;
-    } else {
-        lost.iter().try_for_each(|member| lose_data(site, member))?;
-        eventually(|| {
-            let status = site.etcdctl(survivor, &["endpoint", "status"])?;
-            require(status[0]["Status"]["leader"].is_null(), || format!("the survivor still has a leader: {status}"))
-        })?;
+        mentions(&site.refuses(&command)?, "etcdops recover --start")?;
+        site.exits(0, &["recover", "--start", "--yes"])?;
+        return Ok(Outcome::Advised);
     }
-    let command = ["recover", "--from-survivor", "--yes"];
+    lost.iter().try_for_each(|member| lose_data(site, member))?;
+    eventually(|| {
+        let status = site.etcdctl(survivor, &["endpoint", "status"])?;
+        require(status[0]["Status"]["leader"].is_null(), || format!("the survivor still has a leader: {status}"))
+    })?;
     if site.layout.has_unit {
         site.exits(0, &command)?;
         return Ok(Outcome::Worked);
