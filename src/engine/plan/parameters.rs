@@ -179,6 +179,10 @@ fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCac
         ParameterType::Secret => secret(name, &text),
         ParameterType::Member => match known_member(name, &text, model) {
             Err(no) if no.usage && parameter.gone && may_be_gone(&text, config) => Ok(Value::String(text)),
+            Err(no) if no.usage && model.members.is_empty() => Err(Refusal {
+                hint: Some("find the cause: etcdops health\nif the cluster is lost: etcdops recover".to_owned()),
+                ..Refusal::at("", format!("cannot look up the member `{text}`, because no member responds"))
+            }),
             known => known,
         },
     }
