@@ -124,7 +124,7 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
 }
 
 fn more_quota(room: &QuotaUse<'_>) -> Hint {
-    let raise = etcdops("settings set").arg(quota::doubled(room.quota.max(room.size)));
+    let raise = etcdops("settings set").arg(quota::doubled(room.quota.max(room.size / 4 * 3)));
     Hint::text("If that frees too little, delete keys or raise the quota.").line(Hint::when("To raise it", raise))
 }
 
