@@ -9,7 +9,7 @@ run {{range .Mounts}}-v {{.Source}}:{{.Destination}} {{if .Name}}--named={{.Name
 # Sets $engine, $status, $policy and $first_pid. If no engine has the container, $engine_error has any other reason than its absence.
 # $details has the output of the template $1, because each call of the engine takes a while.
 find_container() {
-  engine_error=''
+  engine_error='' responded=''
   for engine in $engines; do
     command -v "$engine" >/dev/null || continue
     if answer=$(inspect_container "$state_template${1:-}" 2>/dev/null); then
@@ -20,7 +20,10 @@ find_container() {
       return 0
     fi
     answer=$(inspect_container "$state_template" 2>&1 | tail -n 1)
-    case $answer in *[Nn]'o such container'*) ;; *) engine_error=${engine_error:-$engine: ${answer:-timed out}} ;; esac
+    case $answer in
+      *[Nn]'o such container'*) responded=yes ;;
+      *) [ -n "$responded$engine_error" ] || engine_error="$engine: ${answer:-timed out}" ;;
+    esac
   done
   engine='' status='' first_pid=0 policy=no
   return 1

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
 use crate::op::library::LocalTool;
@@ -9,7 +10,7 @@ use crate::op::{self, CallError, Observations};
 use crate::procedures::recovery::assess::text::UNIT_HINT;
 use crate::procedures::recovery::steps::etcd_restore::fitting;
 use crate::step::Site;
-use crate::step::checks::service::unknown_data_dir;
+use crate::step::checks::service::{no_unit, unknown_data_dir};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::step::restoring::tool_for;
 
@@ -40,6 +41,15 @@ pub const KIND: ConditionKind =
 const STRICT: (u16, u16) = (3, 7);
 
 impl Restorable {
+    /// The refusal for a host whose container was removed, as by `docker compose down`. Nothing else is known about such a host.
+    fn missing_container(&self, site: &Site<'_>, seen: &Observations) -> Option<Verdict> {
+        hosts(&self.on, site).into_iter().find_map(|host| {
+            let service = seen.service(host).ok()?;
+            (service.kind == ServiceKind::StandaloneContainer && !service.exists)
+                .then(|| no_unit(site, host, &service.config))
+        })
+    }
+
     /// The tool that restores for this host: its own, another host's, or this machine's.
     fn restored_by(&self, host: &str, service: &ServiceSeen, by: Help<'_>) -> Result<String, String> {
         if let Some(why) = service.why_masked() {
@@ -121,6 +131,10 @@ impl Condition for Restorable {
         format!("{} can restore a backup and run on it", hosts(&self.on, site).join(", "))
     }
 
+    fn causes_other_refusals(&self, site: &Site<'_>, seen: &Observations) -> bool {
+        self.missing_container(site, seen).is_some()
+    }
+
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let services = seen.ask_each(hosts(&self.on, site), &op::InspectService).into_iter();
         let helping = self.helper.as_deref().map(|helper| seen.service(helper));
@@ -128,6 +142,9 @@ impl Condition for Restorable {
         let services = services.map(|(host, service)| Ok((host, service?)));
         let services: Vec<(&str, &ServiceSeen)> = services.collect::<Result<_, &CallError>>()?;
         let help = Help { helping: helping.transpose()?, lent };
+        if let Some(refusal) = self.missing_container(site, seen) {
+            return refusal;
+        }
         let unnamed = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
         let (mut able, mut why_not_restorable) = (Vec::new(), Vec::new());
         for &(host, service) in &services {
