@@ -82,7 +82,7 @@ fn of_running(listed: &Service, found: &FoundHost) -> Option<Choice> {
 
 /// `is_confirmed`: another member runs in a service with the inspected name.
 fn of_stopped(seen: &ServiceSeen, is_confirmed: bool) -> Choice {
-    let is_better = |enabled: bool| !seen.exists || !is_confirmed && enabled && seen.enabled == Some(false);
+    let is_better = |enabled: bool| !seen.exists || !is_confirmed && enabled && seen.is_disabled_unit();
     let candidate = seen.identity.best_candidate().filter(|candidate| is_better(candidate.enabled));
     candidate.map_or(Choice::Keep, |candidate| Choice::Use(candidate.service.clone()))
 }

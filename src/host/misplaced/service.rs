@@ -33,7 +33,7 @@ impl<'a> Homes<'a> {
             from_record(host, seen, last)?
         } else {
             // A plan pays for each query, so the other hosts are queried only if this one gives a reason.
-            let is_disabled = identity.units.is_some() && seen.enabled == Some(false);
+            let is_disabled = identity.units.is_some() && seen.is_disabled_unit();
             let is_doubtful = is_neighbor || is_disabled || !identity.candidates.is_empty();
             let others = self.services_of_others(host, seen, is_doubtful.then_some(units));
             if others.is_empty() { from_candidates(host, seen)? } else { from_other_hosts(host, seen, &others)? }
@@ -138,7 +138,7 @@ fn from_other_hosts(host: &Host, seen: &ServiceSeen, others: &[(&Host, ServiceNa
 fn from_candidates(host: &Host, seen: &ServiceSeen) -> Option<(String, ServiceName)> {
     let candidate = seen.identity.best_candidate()?;
     let state = if seen.exists {
-        (host.service.assumed && seen.enabled == Some(false) && candidate.enabled).then_some("is disabled")?
+        (host.service.assumed && seen.is_disabled_unit() && candidate.enabled).then_some("is disabled")?
     } else if seen.masked.is_some() {
         candidate.enabled.then_some("is masked")?
     } else {

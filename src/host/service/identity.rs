@@ -182,6 +182,11 @@ impl ServiceSeen {
         }
     }
 
+    /// Whether it is a unit that does not start at boot, as a package may leave it. A stopped pod is never such a leftover.
+    pub fn is_disabled_unit(&self) -> bool {
+        matches!(self.kind, ServiceKind::Systemd | ServiceKind::Container) && self.enabled == Some(false)
+    }
+
     /// Whether the inspected service is `name`. `service`: its keys in the inventory.
     pub fn is(&self, service: &Service, name: &ServiceName) -> bool {
         *name == ServiceName::of(service, self.kind)

@@ -159,6 +159,8 @@ fn without_any_running_member_a_disabled_default_is_not_used() {
     let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
     assert_eq!(first(&[(default_service(), leftover("etcd-docker"))]), refused);
     assert_eq!(first(&[(named("etcd"), leftover("etcd-docker"))]), None);
+    let stopped_pod = ServiceSeen { kind: ServiceKind::StaticPod, ..leftover("etcd") };
+    assert_eq!(first(&[(default_service(), stopped_pod)]), None);
     assert_eq!(first(&[(default_service(), ServiceSeen { enabled: Some(true), ..leftover("etcd-docker") })]), None);
 }
 
