@@ -46,10 +46,11 @@ const LAYERS: [&str; 33] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 17] = [
+const PURE: [&str; 18] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
+    "procedures/settings",
     "procedures/recovery/assess",
     "procedures/diagnosis/events",
     "procedures/diagnosis/figures",
