@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::kubelet::ends;
 use crate::support::lab::Lab;
 use crate::support::membership::{healthy_with, tell};
+use crate::support::runs::run_id;
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -37,6 +38,7 @@ pub fn changes_and_rolls_back(lab: &Lab) {
     ends(lab, &["settings", "set", "snapshot-count=4321", "--yes"], 0);
     let said = ends(lab, &["settings", "set", "snapshot-count=1234", "auth-token=jwt", "--yes"], 1);
     assert!(said.contains("previous configuration was restored, and etcd is running again"), "{said}");
+    ends(lab, &["runs", "abandon", &run_id(lab.bastion()), "--yes"], 0);
     wait_until("all members are healthy", || lab.etcdops(&["health"]).code == Some(0));
     let process = "p=$(pgrep -x etcd); cat \"/proc/$p/cmdline\" \"/proc/$p/environ\" | tr '\\0' '\\n'";
     for runs in on_all(lab, process).map(|text| text.to_ascii_lowercase().replace('_', "-")) {
