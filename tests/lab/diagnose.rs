@@ -115,8 +115,8 @@ fn a_slow_disk_a_crash_and_too_many_connections_are_named() {
     let revision = || lab.etcdctl(&["get", "/vault/secret-name", "-w", "json", "--endpoints", "http://etcd-1:2379"]);
     let before = revision();
     let report = diagnose(&lab, &[], Some("file-descriptors")).unwrap();
-    assert!(has_incident(&report, "restart", "killed"), "{report:#}");
-    assert!(has_incident(&report, "leader-change", "transfer"), "{report:#}");
+    assert!(has_incident(&report, "restart", "killed"), "{}", report["incidents"]);
+    assert!(has_incident(&report, "leader-change", "transfer"), "{}", report["incidents"]);
     assert_eq!(revision(), before, "diagnose changed the data");
 }
 

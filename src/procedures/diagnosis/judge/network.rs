@@ -24,15 +24,21 @@ struct Link {
 }
 
 pub(super) fn lossy(case: &Case<'_>) -> Vec<Finding> {
-    let loss = |from: usize, to: usize| {
-        let lossy = traffic(case, from, to).filter(|traffic| traffic.retransmitted >= FEWEST_RETRANSMITTED);
+    let loss = |from: usize, to: usize, fewest: f64| {
+        let lossy = traffic(case, from, to).filter(|traffic| traffic.retransmitted >= fewest);
         let shares = lossy.map(|traffic| traffic.retransmitted / traffic.segments.max(traffic.retransmitted));
         // A link that carries nothing is down, and so is one to a host that is off.
         let is_up = traffic(case, from, to).any(|traffic| traffic.sent_bytes > 0.0);
         shares.filter(|share| is_up && *share >= LOSSY_SHARE).reduce(f64::max)
     };
     let evidence = |share: f64| format!("Up to {} of the TCP segments had to be sent again.", percent(share));
-    blame(case, &links(case, loss), (Cause::LinkLossy, "loses packets"), evidence)
+    let mut found = links(case, |from, to| loss(from, to, FEWEST_RETRANSMITTED));
+    // Followers send each other too little to prove a loss, but enough to show which end of a lossy link is at fault.
+    let suspects = links(case, |from, to| loss(from, to, 1.0));
+    if found.len() == 1 && case.all().any(|index| suspects.iter().all(|link| link.ends.contains(&index))) {
+        found = suspects;
+    }
+    blame(case, &found, (Cause::LinkLossy, "loses packets"), evidence)
 }
 
 /// Links with a long round-trip time.

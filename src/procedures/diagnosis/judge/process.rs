@@ -6,7 +6,7 @@ use crate::cluster::metrics::milliseconds;
 use crate::procedures::diagnosis::figures::{Latency, has_responded};
 use crate::procedures::diagnosis::samples::{MemberSamples, Outcome};
 
-/// A member stalls if its pings lose this share of the window, and this many times as much as those of another member.
+/// A member stalls if its pings lose this share of the window, and this many times as much as those of the others.
 const STALLED_SHARE: f64 = 0.15;
 const WORSE: f64 = 5.0;
 
@@ -61,7 +61,12 @@ fn is_sluggish(case: &Case<'_>, index: usize) -> bool {
 fn stalls(case: &Case<'_>, index: usize) -> Option<String> {
     let member = case.member(index);
     let pings = Latency::of(&member.pings).filter(|_| has_responded(&member.pings))?;
-    let elsewhere = case.best_other(index, |other| Some(Latency::of(&other.pings)?.stalled_ms));
+    let others = case.all().filter(|other| *other != index).map(|other| &case.member(other).pings);
+    let others = others.filter(|pings| has_responded(pings)).filter_map(|pings| Latency::of(pings));
+    let mut lost: Vec<f64> = others.map(|pings| pings.stalled_ms).collect();
+    lost.sort_by(f64::total_cmp);
+    // The median, because one member may escape the stalls of a busy machine by chance.
+    let elsewhere = lost.get(lost.len() / 2).copied();
     let is_long = pings.stalled_ms >= (STALLED_SHARE * case.samples.seconds * 1000.0).max(750.0);
     let is_clear = pings.stalls >= 3 || pings.slowest - pings.fastest >= 1500.0;
     (is_long && is_clear && stands_out(pings.stalled_ms, elsewhere)).then(|| {

@@ -126,6 +126,9 @@ fn retransmissions_tell_loss_from_delay_and_from_pauses() {
     let mut pair = Scene::of(3);
     pair.members[1].host().peers[1].retransmitted = 35.0;
     pair.has_only(Cause::LinkLossy, &[1, 2]);
+    let quiet = &mut pair.members[0].host().peers[0];
+    (quiet.segments, quiet.retransmitted) = (18.0, 2.0);
+    pair.has_only(Cause::LinkLossy, &[1]);
     Scene::of(3).links_of(LEADER, |link| link.retransmitted = 3.0).has_nothing();
     let erratic = Scene::with(FOLLOWER, |node| node.reads(&[3.0, 3.0, 210.0, 1966.0]));
     erratic.without_hosts().has_only(Cause::LinkSlow, &[FOLLOWER]);

@@ -24,6 +24,9 @@ fn a_machine_that_is_busy_as_a_whole_gets_no_diagnosis() {
 fn stalls_of_this_machine_and_its_distance_are_not_blamed_on_a_member() {
     Scene::of(3).everywhere(|node| node.responds_in(&[4.0, 4.0, 2500.0])).has_nothing();
     Scene::with(FOLLOWER, |node| node.responds_in(&[300.0, 305.0])).has_nothing();
+    let mut most = Scene::of(3).everywhere(|node| node.responds_in(&[150.0, 400.0, 830.0]));
+    most.members[FOLLOWER].responds_in(&[810.0, 900.0]);
+    most.has_nothing();
 }
 
 #[test]
