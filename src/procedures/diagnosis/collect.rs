@@ -22,8 +22,11 @@ use crate::transport::{Transport, ask_host};
 /// The pause between two probes of the same kind.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// The timeout of each request to etcd.
+/// The timeout of each probe.
 const TIMEOUT: Span = Span::seconds(3);
+
+/// The metrics have about 200 kB, and must also arrive from a starved member or over a slow link.
+const METRICS_TIMEOUT: Span = Span::seconds(6);
 
 /// A path that etcd does not serve. `/version` would wait for the disk from 3.6 on, and `/health` writes in some versions.
 const PING: &str = "/etcdops-ping";
@@ -160,7 +163,7 @@ impl Sampler<'_> {
     }
 
     async fn scrape(&self, seen: &MemberSeen) -> Result<Scrape, String> {
-        match self.perform(To::Http(HttpRequest::get(&seen.endpoint, "/metrics")), TIMEOUT).await {
+        match self.perform(To::Http(HttpRequest::get(&seen.endpoint, "/metrics")), METRICS_TIMEOUT).await {
             Ok(Reply::Http(answer)) if answer.status == 200 => {
                 Ok(Scrape { at: self.elapsed(self.began).as_secs_f64(), metrics: Metrics::parse(&answer.body) })
             }

@@ -2,9 +2,13 @@
 
 use super::{Cause, FOLLOWER, Kind, LEADER, MIB, Node, Outcome, Probe, ROLES, Scene, Traffic, probes, timeouts};
 use crate::cluster::metrics::{OpenFiles, WAL_FSYNC};
-use crate::observe::sample::assert_contains;
 use crate::op::host::sample::Writer;
 use crate::procedures::diagnosis::figures::{CLIENT_IN, CLIENT_OUT, COMMIT};
+
+#[track_caller]
+fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "no `{part}` in {text}");
+}
 
 #[test]
 fn a_cluster_without_a_fault_gets_no_diagnosis() {
