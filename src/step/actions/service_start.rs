@@ -133,7 +133,8 @@ pub(crate) fn check_not_ended(
     let is_new = |before: &Value| service.invocation.is_some() && before.as_str() != service.invocation.as_deref();
     let host = site.host_name();
     if !before.is_some_and(is_new) {
-        let dropped = service.start_not_attempted().filter(|_| site.attempts > 0);
+        // A resumed run has no earlier observation until it repeats the start.
+        let dropped = service.start_not_attempted().filter(|_| site.attempts > 0 && before.is_some());
         return match dropped.filter(|_| observation::last_call_succeeded(site, seen)) {
             Some(line) => Err(Undone::Conflict(format!(
                 "systemd did not start etcd. Log: {}\nTo fix it: on {host}, meet the dependencies and conditions of the unit",
