@@ -83,7 +83,7 @@ impl Newest {
             SurvivorObstacle::PeerUrlsGone(urls) => text::peer_urls_gone(&urls),
             SurvivorObstacle::QuorumIntact { hosts, voters } => Explanation::new(
                 format!(
-                    "{} are intact and make a quorum ({} of {voters} voters), so starting them loses nothing",
+                    "the data on {} is intact and makes a quorum ({} of {voters} voters), so a start loses nothing",
                     hosts.join(", "),
                     hosts.len()
                 ),

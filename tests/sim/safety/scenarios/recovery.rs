@@ -389,7 +389,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 sizes: &[3],
                 agent: false,
                 refused: |_, _| true,
-                refusal: "etcd-1, etcd-2 are intact and make a quorum",
+                refusal: "etcd-1, etcd-2 is intact and makes a quorum",
                 prepare: |world, size| {
                     lose(world, 3..=size);
                     (1..=2).for_each(|number| world.stop_etcd(&host(number)));
