@@ -1,6 +1,4 @@
-//! The command line: which commands there are, and the way from words to an exit code.
-//!
-//! A command that only runs a runbook is made from the runbook's header. Any other has its variant and its arm here.
+//! The command line: the way from words to an exit code.
 
 mod candidates;
 mod complete;
@@ -10,6 +8,7 @@ mod missing;
 mod mistakes;
 mod nagios;
 mod no_ssh;
+mod program;
 mod scan;
 mod simulation;
 mod spellings;
@@ -19,7 +18,7 @@ use std::ffi::OsString;
 use std::sync::Once;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser};
 
 use crate::base::quote;
 use crate::commands;
@@ -29,6 +28,7 @@ use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::error_view::ErrorView;
 use crate::ui::{Format, OutputOptions, Ui};
+use program::{ProgramCommand, dispatch};
 use scan::Scan;
 pub use simulation::{Simulated, simulate};
 
@@ -42,190 +42,6 @@ struct Cli {
     // None: show how the default cluster is.
     #[command(subcommand)]
     command: Option<ProgramCommand>,
-}
-
-#[derive(Debug, Subcommand)]
-enum ProgramCommand {
-    /// Check the cluster and every member
-    ///
-    /// Exits with 0 if the cluster is healthy, 10 if it is degraded, 11 if it has no quorum, and 12 if its state is
-    /// unknown.
-    #[command(after_help = examples::HEALTH, alias = "status")]
-    Health(commands::health::HealthArgs),
-    /// Find out why the cluster is slow or keeps electing leaders
-    ///
-    /// Samples metrics, response times and hosts, reads the recent logs, and names the member and the cause. It writes
-    /// nothing to etcd.
-    #[command(after_help = examples::DIAGNOSE)]
-    Diagnose(commands::diagnose::DiagnoseArgs),
-    /// List members, even without quorum
-    #[command(after_help = examples::MEMBERS)]
-    Members,
-    /// Discover a cluster and write its inventory
-    #[command(after_help = examples::INIT)]
-    Init(commands::init::InitArgs),
-    /// Show the logs of all members, merged by time
-    #[command(after_help = examples::LOGS)]
-    Logs(commands::logs::LogsArgs),
-    #[command(flatten)]
-    Plain(commands::plain::PlainCommand),
-    /// Upgrade etcd, one member at a time
-    #[command(after_help = examples::UPGRADE)]
-    Upgrade(commands::upgrade::UpgradeArgs),
-    /// Downgrade etcd, one member at a time
-    #[command(after_help = examples::DOWNGRADE)]
-    Downgrade(commands::upgrade::UpgradeArgs),
-    /// Add a member
-    #[command(after_help = examples::ADD_MEMBER)]
-    AddMember(commands::membership::AddMemberArgs),
-    /// Remove a member and fence its host
-    ///
-    /// Fencing keeps etcd from starting on that host again.
-    #[command(after_help = examples::REMOVE_MEMBER)]
-    RemoveMember(commands::membership::RemoveArgs),
-    /// Replace a member, on the same host or a new one
-    ///
-    /// The old member can be running or dead. The cluster must have quorum. If it does not, use 'etcdops recover'.
-    #[command(after_help = examples::REPLACE_MEMBER)]
-    ReplaceMember(commands::membership::ReplaceMemberArgs),
-    /// Promote a learner to voter
-    #[command(after_help = examples::PROMOTE_MEMBER)]
-    PromoteMember(commands::membership::PromoteArgs),
-    /// Change the peer URL of a member
-    #[command(after_help = examples::UPDATE_MEMBER)]
-    UpdateMember(commands::membership::UpdateArgs),
-    /// List and disarm alarms
-    #[command(after_help = examples::ALARMS)]
-    Alarms(commands::alarms::AlarmsArgs),
-    /// Show or change etcd's settings on all members
-    ///
-    /// Changes restart one member at a time, the leader last. If a member does not come back, its previous
-    /// configuration is restored and the run stops.
-    #[command(after_help = examples::SETTINGS)]
-    Settings(commands::settings::SettingsArgs),
-    /// List and renew certificates, or replace the CA
-    #[command(after_help = examples::CERTS)]
-    Certs(commands::certs::CertsArgs),
-    /// Match the size and version declared in the inventory
-    #[command(after_help = examples::CONVERGE)]
-    Converge(commands::converge::ConvergeArgs),
-    /// Bootstrap a new cluster on hosts that have etcd installed
-    #[command(after_help = examples::CREATE_CLUSTER)]
-    CreateCluster(commands::create_cluster::CreateClusterArgs),
-    /// Recover from quorum loss or data loss (force-new-cluster)
-    ///
-    /// Without a recovery method, this command checks all hosts and backups, shows how much data each option loses,
-    /// and asks you to choose.
-    #[command(after_help = examples::RECOVER)]
-    Recover(commands::recover::RecoverArgs),
-    /// Take and verify a backup
-    ///
-    /// The backup is saved in the backup store on this machine. Use 'etcdops backups' to manage it.
-    #[command(after_help = examples::BACKUP)]
-    Backup(commands::backup::BackupArgs),
-    /// Test a restore on a temporary local cluster
-    #[command(after_help = examples::REHEARSE)]
-    Rehearse(commands::rehearse::RehearseArgs),
-    /// List, verify, prune, sync and inspect existing backups
-    #[command(subcommand, after_help = examples::BACKUPS)]
-    Backups(BackupsCommand),
-    /// Show which key prefixes use the most space
-    #[command(after_help = examples::TOP)]
-    Top(commands::top::TopArgs),
-    /// List recent deletions and overwrites, and how to undo them
-    ///
-    /// A snapshot is saved first, so that compaction cannot remove the old values. The snapshot does not count as a
-    /// backup for retention or recovery, unless you name it.
-    #[command(after_help = examples::HISTORY)]
-    History(commands::history::HistoryArgs),
-    /// Restore deleted or overwritten keys into the live cluster
-    #[command(after_help = examples::RESTORE_KEYS)]
-    RestoreKeys(commands::restore_keys::RestoreKeysArgs),
-    /// Delete old data directories that earlier runs left on hosts
-    #[command(after_help = examples::CLEAN)]
-    Clean(commands::clean::CleanArgs),
-    /// Run a built-in or custom runbook
-    #[command(after_help = examples::RUN)]
-    Run(commands::run::RunArgs),
-    /// Show or save the plan of a runbook without running it
-    #[command(after_help = examples::PLAN)]
-    #[command(mut_arg("plan", hide), mut_arg("yes", hide), mut_arg("write_inventory", hide))]
-    Plan(commands::run::RunArgs),
-    /// Run a saved plan
-    ///
-    /// The plan runs exactly as saved. It is refused if the cluster has changed since.
-    #[command(after_help = examples::APPLY)]
-    Apply(commands::run::ApplyArgs),
-    /// Resume an interrupted or failed run
-    #[command(after_help = examples::RESUME)]
-    Resume(commands::resume::ResumeArgs),
-    /// List, show, report on or abandon runs
-    #[command(subcommand, after_help = examples::RUNS)]
-    Runs(commands::runs::RunsCommand),
-    /// Show or validate the inventory
-    #[command(subcommand, after_help = examples::CONFIG)]
-    Config(commands::config::ConfigCommand),
-    /// List, show, validate or create runbooks
-    #[command(subcommand, after_help = examples::RUNBOOKS)]
-    Runbooks(commands::runbooks::RunbooksCommand),
-    /// Print a shell completion script
-    Completions(commands::completions::CompletionsArgs),
-    /// Run a temporary local cluster to try etcdops
-    #[command(subcommand, after_help = examples::PLAYGROUND)]
-    Playground(commands::playground::PlaygroundCommand),
-    /// Show help for a command or topic
-    #[command(after_help = examples::HELP)]
-    Help(help::HelpArgs),
-    /// Generate man pages and completion scripts
-    #[command(subcommand, hide = true)]
-    Generate(commands::generate::GenerateCommand),
-}
-
-/// `plan` has the arguments of `run`; those without an effect there are hidden.
-fn hide(argument: clap::Arg) -> clap::Arg {
-    argument.hide(true)
-}
-
-async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, Failure> {
-    match command {
-        ProgramCommand::Health(args) => commands::health::run(context, args).await,
-        ProgramCommand::Diagnose(args) => commands::diagnose::run(context, args).await,
-        ProgramCommand::Members => commands::members::run(context).await,
-        ProgramCommand::Init(args) => commands::init::run(context, args).await,
-        ProgramCommand::Logs(args) => commands::logs::run(context, args).await,
-        ProgramCommand::Plain(typed) => commands::plain::run(context, typed).await,
-        ProgramCommand::Upgrade(args) => commands::upgrade::run(context, args, false).await,
-        ProgramCommand::Downgrade(args) => commands::upgrade::run(context, args, true).await,
-        ProgramCommand::AddMember(args) => commands::membership::add(context, args).await,
-        ProgramCommand::RemoveMember(args) => commands::membership::remove(context, args).await,
-        ProgramCommand::ReplaceMember(args) => commands::membership::replace(context, args).await,
-        ProgramCommand::PromoteMember(args) => commands::membership::promote(context, args).await,
-        ProgramCommand::UpdateMember(args) => commands::membership::update(context, args).await,
-        ProgramCommand::Alarms(args) => commands::alarms::run(context, args).await,
-        ProgramCommand::Settings(args) => commands::settings::run(context, args).await,
-        ProgramCommand::Certs(args) => commands::certs::run(context, args).await,
-        ProgramCommand::Converge(args) => commands::converge::run(context, args).await,
-        ProgramCommand::CreateCluster(args) => commands::create_cluster::run(context, args).await,
-        ProgramCommand::Recover(args) => commands::recover::run(context, args).await,
-        ProgramCommand::Backup(args) => commands::backup::run(context, args).await,
-        ProgramCommand::Rehearse(args) => commands::rehearse::run(context, args).await,
-        ProgramCommand::Backups(args) => commands::backups::run(context, args).await,
-        ProgramCommand::Top(args) => commands::top::run(context, args).await,
-        ProgramCommand::History(args) => commands::history::run(context, args).await,
-        ProgramCommand::RestoreKeys(args) => commands::restore_keys::run(context, args).await,
-        ProgramCommand::Clean(args) => commands::clean::run(context, args).await,
-        ProgramCommand::Run(args) => commands::run::run(context, args).await,
-        ProgramCommand::Plan(args) => commands::run::plan(context, args).await,
-        ProgramCommand::Apply(args) => commands::run::apply(context, args).await,
-        ProgramCommand::Runs(args) => commands::runs::run(context, args).await,
-        ProgramCommand::Resume(args) => commands::resume::run(context, args).await,
-        ProgramCommand::Config(args) => commands::config::run(context, args).await,
-        ProgramCommand::Runbooks(args) => commands::runbooks::run(context, args),
-        ProgramCommand::Completions(args) => commands::completions::run(context, args),
-        ProgramCommand::Playground(args) => commands::playground::run(context, args).await,
-        ProgramCommand::Help(args) => help::run(&context.ui, args, &built()),
-        ProgramCommand::Generate(args) => commands::generate::run(args, self::command()),
-    }
 }
 
 /// The whole command line as clap knows it: for completion, manuals and tests.
