@@ -1,11 +1,13 @@
 //! etcd in a container: reads and changes its settings in a command line such as `podman run … IMAGE etcd …`. Pure.
 
+mod env_file;
 pub mod standalone;
 mod wrapper;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+pub(super) use self::env_file::{comment_out, set_variable, variables};
 use self::standalone::Standalone;
 pub(super) use self::wrapper::Channel;
 pub use self::wrapper::Wrapper;
@@ -231,36 +233,6 @@ fn without_end_slash(path: &str) -> &str {
         "" => "/",
         without_end_slash => without_end_slash,
     }
-}
-
-/// The variables in an environment file of the engine. Every character after the `=` belongs to the value.
-pub(super) fn variables(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
-    lines.filter_map(|line| line.trim_start().split_once('='))
-}
-
-/// Sets a variable in an environment file of the engine.
-pub(super) fn set_variable(text: &str, name: &str, value: &str) -> Option<String> {
-    if value.contains(['\n', '\r']) {
-        return None;
-    }
-    let sets = |line: &str| variables(line).any(|(other, _)| other == name);
-    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
-    let new = format!("{name}={value}");
-    match lines.iter_mut().rfind(|line| sets(line)) {
-        Some(line) => *line = new,
-        None => lines.push(new),
-    }
-    Some(lines.join("\n") + "\n")
-}
-
-/// Turns a variable in an environment file of the engine into a comment.
-pub(super) fn comment_out(text: &str, name: &str) -> String {
-    let lines = text.split_inclusive('\n').map(|line| {
-        let sets = variables(line).any(|(other, _)| other == name);
-        if sets { format!("# {line}") } else { line.to_owned() }
-    });
-    lines.collect()
 }
 
 impl Container {
