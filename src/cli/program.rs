@@ -192,4 +192,3 @@ pub(super) async fn dispatch(context: &Context, command: &ProgramCommand) -> Res
         ProgramCommand::Generate(args) => commands::generate::run(args, super::command()),
     }
 }
-

@@ -78,8 +78,8 @@ impl Cluster {
         assert_eq!(play.backups()[1..], stored);
 
         let words = ["recover", "--from-backup", "--revision", &revision.to_string(), "--plan-out", "back.plan"];
-        let shown = play.run(&words).code(0);
-        let text = format!("{}{}", shown.stdout, shown.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+        let _ = play.run(&words).code(0);
+        let text = fs::read_to_string(play.0.work().join("back.plan")).unwrap();
         assert!(text.contains(&format!("all writes after revision {revision} (at least 2 revisions)")), "{text}");
         let _ = play.run(&["apply", "back.plan", "--yes"]).code(0);
         let time_to_live = self.control(&format!("lease timetolive {lease} --keys"));

@@ -64,7 +64,12 @@ fn invalid_changes_are_refused_before_the_first_restart() {
         ("3.5.35", "", "auto-compaction-mode=revision auto-compaction-retention=1h", "number of revisions"),
         ("3.5.35", "ETCD_AUTO_COMPACTION_RETENTION=1\n", "auto-compaction-mode=revision", "changes the meaning"),
         ("3.5.35", "", "client-cert-auth=true", "needs trusted-ca-file"),
-        ("3.5.35", "", "listen-metrics-urls=http://0.0.0.0:2379", "port 2379"),
+        (
+            "3.5.35",
+            "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379\n",
+            "listen-metrics-urls=http://0.0.0.0:2379",
+            "port 2379",
+        ),
         ("3.5.35", "", "force-new-cluster=true", "etcdops recover"),
     ] {
         let (world, cluster) = configured_with(version, lines);
