@@ -49,7 +49,10 @@ pub(super) fn read(host: &Host, service: &mut ServiceSeen, frame: &Frame) {
         let set = service.setting(key).map(without_slashes).filter(|path| !path.is_empty());
         set.map(|path| absolute(path, working)).or_else(|| known.clone())
     };
-    let data = configured("data-dir", &unset_data_dir(host, service.setting("name"), working));
+    // The file that the process has read may be gone, as after a temporary override. It may have set the directory.
+    let has_same_file = service.setting("config-file") == service.config.value("config-file");
+    let default = unset_data_dir(host, service.setting("name"), working.filter(|_| has_same_file));
+    let data = configured("data-dir", &default);
     let log = configured("wal-dir", &host.wal_dir);
     service.data_dir = data.as_ref().map(|path| without_links(path, frame));
     service.data_dir_link = data.clone().filter(|_| data != service.data_dir);
