@@ -130,7 +130,7 @@ fn a_member_that_lost_its_data_does_not_count_for_the_quorum() {
         let copies =
             || vec![read(copy(1, 400, (5, 401), 5)), read(copy(2, 400, (5, 401), 5)), read(copy(3, 4, (2, 5), 2))];
         let wanted = newest("etcd-1", &[4, 5]);
-        refused(judge(site, &wanted, copies()), "make a quorum (3 of 5 voters)");
+        refused(judge(site, &wanted, copies()), "makes a quorum (3 of 5 voters)");
         let knowing = Newest { empty: names(&[3]), ..wanted };
         let verdict = judge(site, &knowing, copies());
         assert!(verdict.is_ok(), "{verdict:?}");
