@@ -74,7 +74,7 @@ pub struct Survey<'a> {
     pending: Pending<'a>,
     /// The longest time that an answer took.
     slowest: Duration,
-    /// Each pending query that a login through a proxy delays holds a clone. Its member is not silent yet.
+    /// Each pending query through a proxy holds a clone. It gets its whole timeout, however fast direct members respond.
     delayed: Arc<()>,
 }
 

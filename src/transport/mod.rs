@@ -38,7 +38,7 @@ pub trait Transport: Send + Sync {
     fn expect(&self, _hosts: &[&str]) {}
 
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
-    /// the call. The future tells whether there was such a login. `None`: the call does not use ssh.
+    /// the call. The future tells whether there is a proxy. `None`: the call does not use ssh.
     fn await_login<'a>(
         &'a self,
         _to: &To,

@@ -239,7 +239,7 @@ impl Hosts {
         }
     }
 
-    /// Waits for the login to a host behind a proxy. Returns whether there was one to wait for.
+    /// Waits for the login to a host behind a proxy. Returns whether the host is behind one.
     pub async fn await_proxied_login(&self, host: &str, bound: Duration) -> bool {
         let Ok(state) = self.state_of(host, "reach it") else { return false };
         let Some(connection) = &state.ssh else { return false };

@@ -151,10 +151,9 @@ impl Connection {
         self.settings().await.is_none_or(SshSettings::is_proxied)
     }
 
-    /// Waits for a login through a proxy. Returns whether there was one to wait for.
+    /// Waits for a login through a proxy. Returns whether the host is behind one.
     pub(super) async fn await_proxied_login(&self, bound: Duration) -> bool {
-        let has_connection = lock(&self.proxied_login).as_ref().is_some_and(|login| login.connection().is_some());
-        if has_connection || !self.is_proxied().await {
+        if !self.is_proxied().await {
             return false;
         }
         let _reported_by_the_call = self.proxied_session("reach it", bound).await;
