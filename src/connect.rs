@@ -20,7 +20,7 @@ use crate::transport::host::Hosts;
 use crate::transport::host_access::HostAccess;
 use crate::transport::http::Http;
 use crate::transport::tls::{Tls, TlsError};
-use crate::transport::{FutureReply, Transport, process, scrub};
+use crate::transport::{FutureLogin, FutureReply, Transport, process, scrub};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
 const BACKSTOP: Duration = Duration::from_secs(2);
@@ -216,7 +216,7 @@ impl Transport for RealTransport {
         }
     }
 
-    fn await_login<'a>(&'a self, to: &To, bound: Duration) -> Option<Pin<Box<dyn Future<Output = bool> + Send + 'a>>> {
+    fn await_login<'a>(&'a self, to: &To, bound: Duration) -> Option<FutureLogin<'a>> {
         let hosts = self.hosts.as_ref().filter(|_| self.simulation.is_none())?;
         let host = match to {
             To::Host { host, .. } => host,

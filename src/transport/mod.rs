@@ -26,6 +26,9 @@ use crate::op::{Call, CallError, Query, Reply, To, Unwatched, Watch, answer_in};
 /// A boxed future, so that `Transport` can be used as a trait object.
 pub type FutureReply<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;
 
+/// Ends with an ssh login, and tells whether it went through a proxy.
+pub type FutureLogin<'a> = Pin<Box<dyn Future<Output = bool> + Send + 'a>>;
+
 /// After this time without an answer a port may be silent: TCP is about to try a second time.
 pub const SUSPICIOUS: Duration = Duration::from_millis(900);
 
@@ -38,12 +41,8 @@ pub trait Transport: Send + Sync {
     fn expect(&self, _hosts: &[&str]) {}
 
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
-    /// the call. The future tells whether there is a proxy. `None`: the call does not use ssh.
-    fn await_login<'a>(
-        &'a self,
-        _to: &To,
-        _bound: Duration,
-    ) -> Option<Pin<Box<dyn Future<Output = bool> + Send + 'a>>> {
+    /// the call. `None`: the call does not use ssh.
+    fn await_login<'a>(&'a self, _to: &To, _bound: Duration) -> Option<FutureLogin<'a>> {
         None
     }
 

@@ -7,7 +7,7 @@ use super::{Library, SNAPSHOT};
 use crate::etcd_files::wal::Unapplied;
 use crate::etcd_files::{BackupContent, ClientData, Form, How, Inspected, StoredBackup};
 use crate::op::{Call, CopySeen, LibraryAnswer, LibraryOp, Reply, To, Watch};
-use crate::transport::{FutureReply, Transport};
+use crate::transport::{FutureLogin, FutureReply, Transport};
 
 impl Library {
     /// The backup that a copy of this host's database would be, as far as that is known before it is taken.
@@ -51,6 +51,7 @@ impl<'a> PreviewTransport<'a> {
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide the inner transport")]
 impl Transport for PreviewTransport<'_> {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         match &call.to {
@@ -74,6 +75,14 @@ impl Transport for PreviewTransport<'_> {
 
     fn expect(&self, hosts: &[&str]) {
         self.world.expect(hosts);
+    }
+
+    fn await_login<'a>(&'a self, to: &To, bound: Duration) -> Option<FutureLogin<'a>> {
+        self.world.await_login(to, bound)
+    }
+
+    fn reaches_hosts(&self) -> bool {
+        self.world.reaches_hosts()
     }
 
     fn silent_for(&self, url: &str) -> Duration {

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::op::{Call, EtcdAnswer, Reply, To, Watch};
-use crate::transport::{FutureReply, Transport};
+use crate::transport::{FutureLogin, FutureReply, Transport};
 
 /// A transport that forwards every call and watches the replies.
 pub(super) struct MemberListTap<'a> {
@@ -40,6 +40,7 @@ impl<'a> MemberListTap<'a> {
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide the inner transport")]
 impl Transport for MemberListTap<'_> {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         Box::pin(async move { self.transport.perform(call, watch).await.inspect(|reply| self.pass_on(call, reply)) })
@@ -47,6 +48,10 @@ impl Transport for MemberListTap<'_> {
 
     fn expect(&self, hosts: &[&str]) {
         self.transport.expect(hosts);
+    }
+
+    fn await_login<'a>(&'a self, to: &To, bound: Duration) -> Option<FutureLogin<'a>> {
+        self.transport.await_login(to, bound)
     }
 
     fn reaches_hosts(&self) -> bool {
