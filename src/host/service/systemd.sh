@@ -172,10 +172,14 @@ op_leftovers() {
   [ ! -e "$drop_in/zz-etcdops-start.conf" ] || put no_start_limit yes
   left_behind
 }
+# Without Type=notify, a unit counts as running as soon as it has a process, even in a crash loop.
+may_be_in_loop() {
+  [ "${restarts:-0}" -gt 1 ] && read -r uptime _ </proc/uptime && [ $((${uptime%.*} - ${begun:-0} / 1000000)) -lt 30 ]
+}
 last_words() {
   # In a crash loop, the current start has not failed yet.
   restarted=no
-  case $state.$sub in activating.auto-restart*) ;; activating.*) case $(show NRestarts) in [1-9]*) restarted=yes ;; esac ;; esac
+  case $state.$sub.$restarts in activating.auto-restart*) ;; activating.*.[1-9]* | active.running.*) restarted=yes ;; esac
   journal_since_start "$unit.service" "$restarted"
   log_files "$text" | sort -u | while IFS= read -r f; do [ ! -f "$f" ] || log_since_start "$restarted" <"$f"; done 2>/dev/null
 }
@@ -195,7 +199,7 @@ paths_on_disk() {
 facts() {
   shown=$(systemctl show "$unit.service" -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic)
   put show "$shown"
-  fragment= drop_ins= files= before= state= sub= line= begun= stale=
+  fragment= drop_ins= files= before= state= sub= line= begun= stale= restarts=
   set -f; IFS='
 '
   for l in $shown; do
@@ -210,6 +214,7 @@ facts() {
       EnvironmentFiles=*' (ignore_errors='*) files="$files ${v% (ignore_errors=*}" ;;
       ExecStart='{ path='*) binary=${v#*path=}; binary=${binary%% *} line=${v#*argv[]=}; line=${line%% ; ignore_errors=*} ;;
       InactiveExitTimestampMonotonic=*) begun=$v ;;
+      NRestarts=*) restarts=$v ;;
       NeedDaemonReload=yes) stale=yes ;;
       ExecStartPre=?* | StateDirectory=?*) before=yes ;;
     esac
@@ -239,7 +244,7 @@ $l"; }
   # If a command runs before the start, or systemd creates a folder, it does not matter whether etcd itself may create folders.
   [ -z "$before" ] || maker=
   [ -z "$maker" ] || group=$(id -g -- "$maker" 2>/dev/null) || maker=
-  [ "$state.$sub" = active.running ] || last_words | pute log
+  if [ "$state.$sub" != active.running ] || may_be_in_loop; then last_words | pute log; fi
 }
 # Finds etcd's program if the unit starts it through a shell or a script.
 find_program() {
