@@ -247,7 +247,7 @@ fn found_on_disk(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
     Some(because(Reason::DataLost, text, signs::replace_empty()))
 }
 
-/// The cause if a member's volume or its whole data directory is gone. systemd only reports a path that is missing.
+/// The cause if a member's volume or its whole data directory is gone. The log only has a missing path or a denied `mkdir`.
 fn without_directory(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
     let directory = missing_data_dir(service, is_new).filter(|_| !is_new)?;
     if let Some(obstacle @ DirectoryObstacle::NotMounted { .. }) = &service.directories.obstacle {
@@ -256,8 +256,8 @@ fn without_directory(service: &ServiceSeen, is_new: bool) -> Option<Explanation>
         return Some(because(Reason::CannotStart, obstacle.text(), hint));
     }
     let text = format!("etcd cannot start, and the data directory {directory} does not exist");
-    (!service.data_dir_exists && service.setup_failure().is_some())
-        .then(|| because(Reason::DataLost, text, signs::replace_empty()))
+    let is_needed = service.setup_failure().is_some() || service.directories.lacks(directory);
+    (!service.data_dir_exists && is_needed).then(|| because(Reason::DataLost, text, signs::replace_empty()))
 }
 
 /// The explanation for an inactive unit without a known sign in its log.

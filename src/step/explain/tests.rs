@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::host::service::NewDirectory;
 use crate::host::service::signs::SIGNS;
 use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
 
@@ -334,4 +335,14 @@ fn a_quoted_line_is_short_and_cannot_add_lines() {
     let line = format!(r#"{{"level":"fatal","msg":"a\nhint: {}"}}"#, "é".repeat(2000));
     let said = how_it_ended(&with_log(&[&line]), "etcd-2");
     assert!(!said.contains('\n') && said.chars().count() < 500, "{said}");
+}
+
+#[test]
+fn a_data_directory_that_etcd_may_not_create_is_lost_and_needs_no_chown() {
+    let mut service = with_log(&["cannot access data directory: mkdir /var/lib/etcd: permission denied"]);
+    service.data_dir = Some("/var/lib/etcd".to_owned());
+    service.directories.missing.push(NewDirectory { path: "/var/lib/etcd".to_owned(), is_private: true });
+    let found = explained(&service, "etcd-2", "e2", false).unwrap();
+    assert_eq!(found.reason, Reason::DataLost);
+    assert!(found.hint.to_string().contains("etcdops replace-member e2"), "{}", found.hint);
 }
