@@ -170,14 +170,15 @@ v2_entries() {
       LC_ALL=C grep -qzaE "$(printf '\022(\003GET|\004(QGET|POST|SYNC)|\006DELETE|\003PUT\032./%s)' "$v2_path")" "$@" || continue
       # Term, index, and the request that begins with an ID, its method and its path.
       { printf '%s\n%s\n' "$w" "$snap"
-        tr -s '\0' <"$1" | v2_matches
-        [ $# = 1 ] || tr -s '\0' <"$2" | v2_matches
+        v2_matches "$1"
+        [ $# = 1 ] || v2_matches "$2"
       } 2>/dev/null | pute v2_entries
     done
   done
   unset IFS; set +f
 }
-v2_matches() { LC_ALL=C grep -zaoP '\x10[^\x00]{1,5}\x18[^\x00]{1,10}\x22[^\x00]{1,3}\x08[\x80-\xff]{1,9}[\x01-\x7f]\x12[\x03-\x06](QGET|GET|PUT|POST|DELETE|SYNC)\x1a[^\x00]{0,40}' | tail -c 65536; }
+# The first search drops the zeros that fill most of a WAL file, for which -P is slow.
+v2_matches() { LC_ALL=C grep -zaE '(GET|PUT|POST|DELETE|SYNC)'"$(printf '\032')" "$1" | LC_ALL=C grep -zaoP '\x10[^\x00]{1,5}\x18[^\x00]{1,10}\x22[^\x00]{1,3}\x08[\x80-\xff]{1,9}[\x01-\x7f]\x12[\x03-\x06](QGET|GET|PUT|POST|DELETE|SYNC)\x1a[^\x00]{0,40}' | tail -c 65536; }
 # The kernel takes a while to list its listeners, so this runs in parallel.
 op_inspect() {
   # Listening sockets, then the addresses of the host, unless etcd may listen on others, too.
