@@ -131,6 +131,7 @@ impl Sampler<'_> {
         let ((pings, statuses, reads, after, peer_port_responds), (on_host, events)) =
             tokio::join!(window, self.host(seen));
         let denied = reads.error.filter(|error| error.fault == Fault::Auth && !has_responded(&reads.probes));
+        let no_access = statuses.error.filter(|error| matches!(error.fault, Fault::Tls | Fault::Name));
         let no_ss = on_host.as_ref().is_ok_and(|host| !host.lists_connections);
         let gaps = [
             (Source::Metrics, after.as_ref().err().cloned()),
@@ -157,6 +158,7 @@ impl Sampler<'_> {
             peer_port_responds,
             on_host: on_host.ok(),
             events: events.ok(),
+            no_access: no_access.map(|error| error.message),
             gaps: gaps.into_iter().filter_map(|(source, reason)| Some((source, reason?))).collect(),
         };
         (samples, status)

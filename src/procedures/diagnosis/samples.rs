@@ -46,6 +46,9 @@ pub struct MemberSamples {
     pub peer_port_responds: bool,
     pub on_host: Option<HostSample>,
     pub events: Option<Vec<Event>>,
+    /// Why this machine cannot connect to the member, if TLS or DNS is the reason.
+    #[serde(skip)]
+    pub no_access: Option<String>,
     /// What could not be sampled, and why.
     #[serde(skip)]
     pub gaps: Vec<(Source, String)>,

@@ -104,6 +104,10 @@ pub(super) fn silent(case: &Case<'_>, index: usize) -> Option<Finding> {
     if has_responded(&member.pings) {
         return None;
     }
+    if let Some(reason) = &member.no_access {
+        let summary = format!("This machine cannot connect to {name}: {}.", reason.trim_end_matches('.'));
+        return Some(Finding::new(Cause::Unknown, index, summary).advise(check));
+    }
     let accepts = member.pings.iter().any(|probe| probe.outcome == Outcome::TimedOut);
     let (state, evidence) = if accepts && (member.peer_port_responds || member.responds()) {
         (

@@ -100,3 +100,11 @@ fn counters_of_two_processes_are_not_subtracted() {
     let scene = Scene::with(FOLLOWER, |node| node.set(START_TIME, 0.0, 3604.0).fsync(900.0, 30.0));
     assert!(scene.has_only(Cause::Unknown, &[FOLLOWER]).contains("restarted"));
 }
+
+#[test]
+fn a_rejected_certificate_is_not_blamed_on_the_member() {
+    let mut scene = Scene::with(FOLLOWER, |node| node.is_silent());
+    scene.members[FOLLOWER].samples.no_access = Some("a client certificate is required".to_owned());
+    let text = scene.without_hosts().has_only(Cause::Unknown, &[FOLLOWER]);
+    assert!(text.contains("a client certificate is required") && !text.contains("unknown"), "{text}");
+}
