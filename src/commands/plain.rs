@@ -23,10 +23,13 @@ pub struct PlainCommand {
 
 pub async fn run(context: &Context, typed: &PlainCommand) -> Result<Exit, Failure> {
     let PlainCommand { command, act: options, .. } = typed;
-    if command.runbook == debug_log_status::RUNBOOK && context.ui.manner.format == Format::Table {
+    if command.runbook == debug_log_status::RUNBOOK {
         let hosts = typed.parameters.get("hosts").and_then(Value::as_array).into_iter().flatten();
         let hosts: Vec<String> = hosts.filter_map(Value::as_str).map(str::to_owned).collect();
-        return debug_log_status::run(context, &hosts).await;
+        if context.ui.manner.format == Format::Table {
+            return debug_log_status::run(context, &hosts).await;
+        }
+        debug_log_status::require_services(context, &hosts).await?;
     }
     let mut parameters = typed.parameters.clone();
     for (name, parameter) in &command.parameters {

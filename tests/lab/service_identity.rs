@@ -44,6 +44,7 @@ fn a_leftover_unit_is_never_used_and_a_deliberate_move_is_possible() {
 
     assert_ends(&lab.etcdops(&["logs", "--timeout", "30s"]), 3, &["runs in the unit `etcd@main`", LINE]);
     assert_ends(&lab.etcdops(&["debug-log", "on", "--yes"]), 3, &[LINE]);
+    assert_ends(&lab.etcdops(&["debug-log", "status", "-o", "json", "--timeout", "30s"]), 3, &["etcd@main"]);
     lab.etcdops(&["backup", "--yes"]).good();
 
     // This machine has never seen the member run, so only the other hosts show its unit.

@@ -11,6 +11,16 @@ use crate::ui::health_view;
 /// The runbook that provides the command's arguments and its JSON output.
 pub(super) const RUNBOOK: &str = "debug-log-status";
 
+const GOAL: &str = "read the log level";
+
+/// Refuses hosts whose service is unknown. The runbook would report that etcd does not run there.
+pub(super) async fn require_services(context: &Context, named: &[String]) -> Result<(), Failure> {
+    let (settings, transport) = context.connected().await?;
+    let hosts = select_hosts(&settings, named)?;
+    let unknown = misplaced::unknown_services(context, &settings, &transport, (&hosts, !named.is_empty())).await;
+    misplaced::require_known(GOAL, &unknown)
+}
+
 /// Shows the named hosts, or all hosts that have a member.
 pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Failure> {
     let (settings, transport) = context.connected().await?;
@@ -45,6 +55,6 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
             }
         }
     }
-    misplaced::require_known("read the log level", &unknown)?;
+    misplaced::require_known(GOAL, &unknown)?;
     Ok(exit)
 }
