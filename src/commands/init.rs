@@ -127,8 +127,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
     }
     draft.comments = problems::of_ssh(&found).iter().map(problems::SharedFailure::text).collect();
     borrowed.settle(&mut draft);
-    draft.cluster().map_err(refused)?;
-    show(context, &found, local.as_deref());
+    show(context, &found, &draft.cluster().map_err(refused)?, local.as_deref());
     if !routes.blocked.is_empty() {
         let hosts = routes.blocked.join(", ");
         context
@@ -200,7 +199,8 @@ async fn ask_for_spares(questions: &Questions<'_>) -> Result<Option<Vec<String>>
 }
 
 /// What was found, and what was not.
-fn show(context: &Context, found: &[FoundHost], local: Option<&str>) {
+fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: Option<&str>) {
+    let container = |name: &str| cluster.host(name)?.service.container();
     let mut table = Table::new([
         Column::Name("HOST"),
         Column::Name("MEMBER"),
@@ -214,7 +214,9 @@ fn show(context: &Context, found: &[FoundHost], local: Option<&str>) {
         let service = one.service.as_deref();
         let runs = service.filter(|service| service.exists).map(|service| match service.kind {
             ServiceKind::StaticPod => "static pod".to_owned(),
-            ServiceKind::StandaloneContainer => "container".to_owned(),
+            ServiceKind::StandaloneContainer => {
+                container(&one.name).map_or_else(|| "container".to_owned(), |name| format!("container {name}"))
+            }
             // The file of an instance is its template.
             _ if service.identity.aliases.iter().any(|name| name.contains('@')) => service.identity.aliases.join(" "),
             _ => service.unit_file.as_deref().map_or_else(
