@@ -1,6 +1,7 @@
 //! etcd in a container: reads and changes its settings in a command line such as `podman run … IMAGE etcd …`. Pure.
 
 mod env_file;
+mod line;
 pub mod standalone;
 mod wrapper;
 
@@ -8,48 +9,16 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 pub(super) use self::env_file::{comment_out, set_variable, variables};
+pub(super) use self::line::{ContainerLine, read};
 use self::standalone::Standalone;
 pub(super) use self::wrapper::Channel;
 pub use self::wrapper::Wrapper;
-use super::understood::COMPUTED;
 use super::{Setting, SettingFrom, escape_for_command, variable_of};
 use crate::cluster::version::Version;
 use crate::host::systemd::{Word, flags, words, write};
 
 /// Programs with the options of `docker run`.
 const ENGINES: [&str; 3] = ["podman", "docker", "nerdctl"];
-
-/// Options of `run` that take no value.
-const SWITCHES: [&str; 26] = [
-    "detach",
-    "disable-content-trust",
-    "env-host",
-    "help",
-    "http-proxy",
-    "init",
-    "interactive",
-    "no-healthcheck",
-    "no-hostname",
-    "no-hosts",
-    "oom-kill-disable",
-    "passwd",
-    "privileged",
-    "publish-all",
-    "quiet",
-    "read-only",
-    "read-only-tmpfs",
-    "replace",
-    "rm",
-    "rmi",
-    "rootfs",
-    "sig-proxy",
-    "tls-verify",
-    "tty",
-    "unsetenv-all",
-    "use-api-socket",
-];
-/// One-letter options of `run` that take no value.
-const LETTERS: &str = "ditPq";
 
 /// The container that a unit starts etcd in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -91,21 +60,6 @@ pub struct Mount {
     pub outside: String,
 }
 
-/// The command line of a container.
-#[derive(Debug, Default)]
-pub(super) struct ContainerLine {
-    pub(super) container: Container,
-    /// `NAME=value` on the command line.
-    pub(super) variables: Vec<(String, String)>,
-    /// The position of the first word after the image.
-    pub(super) rest: usize,
-    pub(super) entrypoint: Option<String>,
-    /// The container gets the engine's whole environment.
-    pub(super) passes_environment: bool,
-    is_named: bool,
-    restart_policy: String,
-}
-
 pub(super) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
@@ -117,115 +71,6 @@ pub(super) fn is_engine(program: &str) -> bool {
 /// Settings that name a file or folder.
 fn is_path(key: &str) -> bool {
     matches!(key, "data-dir" | "wal-dir") || key.ends_with("-file")
-}
-
-/// The name of an option, its value if it takes one, and the number of words that they take.
-fn option<'w>(word: &'w str, next: Option<&'w str>) -> (&'w str, Option<&'w str>, usize) {
-    if let Some(long) = word.strip_prefix("--") {
-        return match long.split_once('=') {
-            Some((key, value)) => (key, Some(value), 1),
-            None if SWITCHES.contains(&long) => (long, None, 1),
-            // An unknown switch must not consume the option after it.
-            None if next.is_some_and(|next| next.starts_with("--")) => (long, None, 1),
-            None => (long, next, 2),
-        };
-    }
-    let letters = &word[1..];
-    let Some(at) = letters.find(|letter| !LETTERS.contains(letter)) else {
-        return (letters, None, 1);
-    };
-    let end = at + letters[at..].chars().next().map_or(1, char::len_utf8);
-    let key = match &letters[at..end] {
-        "e" => "env",
-        "v" => "volume",
-        other => other,
-    };
-    match letters[end..].trim_start_matches('=') {
-        "" => (key, next, 2),
-        value => (key, Some(value), 1),
-    }
-}
-
-/// The values of `type=bind,source=/a,target=/b`.
-fn bind_mount(value: &str) -> Option<(&str, &str)> {
-    let field = |names: &[&str]| {
-        let mut pairs = value.split(',').filter_map(|part| part.split_once('='));
-        pairs.find_map(|(name, value)| names.contains(&name).then_some(value))
-    };
-    Some((field(&["source", "src"])?, field(&["target", "destination", "dst"])?))
-}
-
-/// Reads `podman run …`. `volume` gives the folder of a named volume on the host. `None`: the command starts no new container.
-pub(super) fn read(line: &[&str], volume: &dyn Fn(&str) -> Option<String>) -> Option<ContainerLine> {
-    let program = line.first().filter(|program| is_engine(program))?;
-    let run = line.iter().position(|word| *word == "run")?;
-    let mut found = ContainerLine::default();
-    file_name(program).clone_into(&mut found.container.engine);
-    let mut at = run + 1;
-    while let Some(word) = line.get(at).filter(|word| word.starts_with('-') && word.len() > 1) {
-        let (key, value, used) = option(word, line.get(at + 1).copied());
-        at += used;
-        found.apply_option(key, value.unwrap_or_default(), volume);
-    }
-    let container = &mut found.container;
-    container.image = (*line.get(at)?).to_owned();
-    container.image_word.clone_from(&container.image);
-    found.rest = at + 1;
-    Some(found)
-}
-
-impl ContainerLine {
-    /// Whether a stop lasts in spite of a restart policy. `end_container` removes the policy of a container that it finds by name. podman
-    /// may be unable to, but does not apply `on-failure` after a stop.
-    pub(super) fn can_be_kept_stopped(&self) -> bool {
-        self.is_named && (self.container.engine != "podman" || self.restart_policy.starts_with("on-failure"))
-    }
-
-    fn apply_option(&mut self, key: &str, value: &str, volume: &dyn Fn(&str) -> Option<String>) {
-        let container = &mut self.container;
-        let mount = match key {
-            "volume" => value.split_once(':').map(|(source, rest)| {
-                let inside = rest.split(':').next().unwrap_or(rest);
-                (source, inside)
-            }),
-            "mount" => bind_mount(value),
-            _ => None,
-        };
-        if let Some((source, inside)) = mount {
-            let outside = if source.starts_with('/') || source.contains(COMPUTED) {
-                Some(source.to_owned())
-            } else {
-                volume(source).or_else(|| default_volume(&container.engine, source))
-            };
-            container.mounts.extend(outside.map(|outside| Mount {
-                inside: without_end_slash(inside).to_owned(),
-                outside: without_end_slash(&outside).to_owned(),
-            }));
-        }
-        match (key, value.split_once('=')) {
-            ("restart", _) => {
-                container.restarts = value != "no";
-                value.clone_into(&mut self.restart_policy);
-            }
-            ("name", _) => self.is_named = !value.contains(COMPUTED),
-            ("entrypoint", _) => self.entrypoint = Some(value.to_owned()),
-            ("env-host", _) => self.passes_environment = value != "false",
-            ("env-file", _) => container.env_files.push(value.to_owned()),
-            ("env", Some((name, value))) => self.variables.push((name.to_owned(), value.to_owned())),
-            ("env", None) => container.passed.push(value.to_owned()),
-            _ => {}
-        }
-    }
-}
-
-/// The folder of a named volume, unless the engine is configured to use another one.
-fn default_volume(engine: &str, name: &str) -> Option<String> {
-    let home = match engine {
-        "podman" => "/var/lib/containers/storage/volumes",
-        "docker" => "/var/lib/docker/volumes",
-        _ => return None,
-    };
-    Some(format!("{home}/{name}/_data"))
 }
 
 fn without_end_slash(path: &str) -> &str {

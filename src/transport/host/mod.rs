@@ -5,6 +5,7 @@ mod copy;
 mod forwarder;
 mod idle;
 mod inspect;
+mod inspection;
 mod lease;
 mod local;
 pub mod manual;
@@ -69,7 +70,7 @@ struct HostState {
     /// The number of answered calls.
     answered: AtomicU64,
     idle: idle::Idle,
-    inspected: Mutex<Option<request::LastInspection>>,
+    inspected: Mutex<Option<inspection::LastInspection>>,
     /// Counts the changes on this host.
     changes: AtomicU64,
     /// The versions of etcd's programs, and the files that they were read from.

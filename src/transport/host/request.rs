@@ -1,6 +1,5 @@
 //! One operation on one host: its script, the exchange, and the meaning of the reply.
 
-use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,36 +8,18 @@ use std::time::{Duration, Instant};
 use tokio::sync::SemaphorePermit;
 
 use super::frame::Frame;
-use super::programs::ProgramVersions;
+use super::inspection::{PARALLEL, RECENT};
 use super::shell::{Feed, Payload, Scripts};
 use super::wire::{Exchange, ExchangeError, Flow, Sudo};
 use super::{HostCall, Values, inspect, lease, local, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
-use crate::host::service::{ServiceSeen, kubelet, manager, signs};
 use crate::host::settings::ConfigSeen;
-use crate::host::settings::flag_check::FlagReport;
-use crate::op::host::check_flags::EtcdBinary;
 use crate::op::host::script::{FILE, Script};
 use crate::op::host::{
-    CertificatesSeen, ClockSeen, DetachedState, HostAnswer, HostOp, Inspection, Op as _, RunOutput, Tag, certificates,
-    inspect_service, marker,
+    CertificatesSeen, ClockSeen, DetachedState, HostAnswer, HostOp, Inspection, RunOutput, Tag, certificates, marker,
 };
 use crate::op::{self, CallError, Fault, Query};
-use crate::transport::lock;
-
-/// Queries that start within this time share one inspection of the service.
-const PARALLEL: Duration = Duration::from_millis(20);
-/// An inspection of this age need not be repeated before a change.
-const RECENT: Duration = Duration::from_millis(300);
-
-/// The last inspection of the service.
-pub(super) struct LastInspection {
-    started: Instant,
-    /// The host's counter of changes at that time.
-    changes: u64,
-    seen: ServiceSeen,
-}
 
 /// Bookkeeping is done in place, and an inspection of the service does not show it.
 pub(super) fn is_bookkeeping(op: &HostOp) -> bool {
@@ -174,86 +155,6 @@ impl HostCall<'_> {
     pub(super) async fn read_config(&self) -> Result<ConfigSeen, CallError> {
         let frame = self.run(self.scripts().direct(&op::ReadConfig.into(), &Values::new())).await?;
         Ok(inspect::read_config(&self.state.host, &frame))
-    }
-
-    pub(super) async fn inspect(&self) -> Result<ServiceSeen, CallError> {
-        self.inspected(PARALLEL).await
-    }
-
-    pub(super) async fn inspect_for_upgrade(&self) -> Result<ServiceSeen, CallError> {
-        self.inspect_again(true, None).await
-    }
-
-    pub(super) async fn inspect_with_links(&self, op: &op::InspectWithLinks) -> Result<ServiceSeen, CallError> {
-        self.inspect_again(op.for_upgrade, Some(op)).await
-    }
-
-    /// The state of the service. The last inspection is reused if it started at most `max_age` before this call and nothing was changed
-    /// since.
-    async fn inspected(&self, max_age: Duration) -> Result<ServiceSeen, CallError> {
-        let (asked, changes) = (Instant::now(), &self.state.changes);
-        let mut last = self.state.inspected.lock().await;
-        let is_valid =
-            |last: &&LastInspection| last.started + max_age >= asked && last.changes == changes.load(Ordering::Relaxed);
-        if let Some(last) = last.as_ref().filter(is_valid) {
-            return Ok(last.seen.clone());
-        }
-        let (started, changes) = (Instant::now(), changes.load(Ordering::Relaxed));
-        let seen = self.inspect_again(false, None).await?;
-        *last = Some(LastInspection { started, changes, seen: seen.clone() });
-        Ok(seen)
-    }
-
-    async fn inspect_again(
-        &self,
-        for_upgrade: bool,
-        mut links: Option<&op::InspectWithLinks>,
-    ) -> Result<ServiceSeen, CallError> {
-        let host = &self.state.host;
-        let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
-        let functions =
-            [kubelet::FUNCTIONS, manager(host).script(), FILE, inspect_service::FUNCTIONS, inspect_service::IDENTIFY];
-        let mut peer_links = Vec::new();
-        loop {
-            let known = lock(&self.state.programs).clone();
-            let inspect = Script::new(&functions, "op_inspect")
-                .with("dirs", dirs.join("\n"))
-                .with("sign_words", signs::words_since_start())
-                .with("lasting_words", signs::lasting_words())
-                .flag("for_upgrade", for_upgrade)
-                .with("programs_then", known.files)
-                .with("versions_then", known.versions);
-            let inspect = match links {
-                Some(op) => op.extend(inspect, self.left()),
-                None => inspect,
-            };
-            let frame = self.look(&inspect).await?;
-            *lock(&self.state.programs) = ProgramVersions::read(&frame);
-            let seen = inspect::read(host, &frame);
-            if let Some(op) = links.take() {
-                peer_links = op.links(&frame, &seen);
-            }
-            // A folder that the script could not guess is inspected in a second round.
-            let missed: Vec<String> = inspect::folders_not_seen(host, &seen, &frame, &dirs);
-            if missed.is_empty() {
-                let mut seen = ServiceSeen { peer_links, ..seen };
-                seen.ground.needs.rejected_flags = self.rejected_flags(inspect::new_flags(&seen, &frame)).await?;
-                return Ok(seen);
-            }
-            dirs.extend(missed);
-        }
-    }
-
-    /// Those of these flags that the installed binary rejects, each with its message.
-    async fn rejected_flags(&self, flags: Vec<String>) -> Result<BTreeMap<String, String>, CallError> {
-        if flags.is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        let check = op::CheckFlags { binary: EtcdBinary::Installed, flags };
-        let script = check.script(&self.state.host).map_err(|why| self.error(Fault::Refused, why))?;
-        let report = FlagReport::parse(&self.look(&script).await?.text("report").unwrap_or_default());
-        // A binary that does not run is a finding of its own.
-        Ok(report.map(|report| report.rejected).unwrap_or_default())
     }
 
     /// Fails if the script reported a fault, or did not end well.
