@@ -77,15 +77,29 @@ impl Cluster {
         self.good(&[&["start", "--accept", "bootstrap", "--yes"], hosts].concat());
     }
 
+    /// Whether the first election was the only one.
+    fn is_in_first_term(&self) -> bool {
+        let status = etcdctl(&programs(self.version), &self.endpoints[1], &["endpoint", "status", "-w", "json"]);
+        serde_json::from_str::<Value>(&status).unwrap()[0]["Status"]["raftTerm"] == 2
+    }
+
     /// etcd-2 and etcd-3 lose their data while etcd-1 is down, and reach its revision and number of keys with other keys.
-    fn diverge_after_a_loss(&self) {
-        self.stop(&HOSTS);
-        self.start_empty(&HOSTS[1..], "lost");
-        self.problem("revision-decreased");
-        self.put("new");
-        // A leader with a higher term replaces the log of etcd-1, but not the entries that etcd-1 has applied.
-        let _ = self.play.run(&["start", "etcd-1", "--yes"]);
-        wait_until("the difference is seen", || self.json(&["health"]).to_string().contains("have different data"));
+    ///
+    /// Raft takes entries with the same index and term for equal, so etcd-1 rejoins with its old data. After one more election on either
+    /// side it would never serve. A busy machine causes such elections, and the scenario then starts over.
+    fn diverged_after_a_loss() -> Self {
+        let attempt = |_| {
+            let cluster = Some(Self::up("3.7.3")).filter(Self::is_in_first_term)?;
+            cluster.stop(&HOSTS);
+            cluster.start_empty(&HOSTS[1..], "lost");
+            cluster.problem("revision-decreased");
+            cluster.put("new");
+            Some(cluster).filter(Self::is_in_first_term)
+        };
+        let cluster = (0..8).find_map(attempt).expect("a cluster without a second election");
+        let _ = cluster.play.run(&["start", "etcd-1", "--yes"]);
+        wait_until("the difference is seen", || cluster.json(&["health"]).to_string().contains("have different data"));
+        cluster
     }
 }
 
@@ -99,8 +113,7 @@ fn commands(problem: &Value) -> Vec<String> {
 
 #[test]
 fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
-    let cluster = Cluster::up("3.7.3");
-    cluster.diverge_after_a_loss();
+    let cluster = Cluster::diverged_after_a_loss();
     let steps = commands(&cluster.problem("revision-decreased"));
     assert!(!steps.concat().contains("replace-member"), "{steps:?}");
     let _ = cluster.play.run(&["replace-member", "etcd-1", "--yes"]).code(3).says(&["has no backup"]);
@@ -125,8 +138,7 @@ fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
 
 #[test]
 fn after_accepting_a_loss_the_minority_can_be_replaced() {
-    let cluster = Cluster::up("3.7.3");
-    cluster.diverge_after_a_loss();
+    let cluster = Cluster::diverged_after_a_loss();
     cluster.good(&["health", "--accept-state"]);
     let _ = cluster.play.run(&["health", "--deep"]).code(10);
     assert_eq!(commands(&cluster.problem("data-differs")), ["replace-member etcd-1"]);

@@ -135,12 +135,17 @@ fn replace_member(site: &mut Site) -> Checked<Outcome> {
         return replace_only_member(site, &member);
     }
     site.add_key()?;
-    lose_data(site, &member)?;
-    if site.layout.has_unit {
-        // With Restart=, the unit now fails in a loop.
-        site.on(&member, &site.layout.start)?;
-    }
-    eventually(|| mentions(&site.exits(10, &["health"])?, "etcdops replace-member"))?;
+    eventually(|| {
+        // A wiped member rejoins by itself if its peers respond too late to reject it, and a new leader has not seen its log.
+        if site.etcdctl(&member, &["get", "/chain/0", "--command-timeout=3s"]).is_ok() {
+            lose_data(site, &member)?;
+            if site.layout.has_unit {
+                // With Restart=, the unit now fails in a loop.
+                site.on(&member, &site.layout.start)?;
+            }
+        }
+        mentions(&site.exits(10, &["health"])?, "etcdops replace-member")
+    })?;
     if site.layout.has_unit {
         site.exits(0, &command)?;
         return Ok(Outcome::Worked);
