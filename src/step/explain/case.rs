@@ -1,7 +1,7 @@
 //! Finds the cause of an unhealthy member wherever it shows. `health` and waits both use this.
 
 use super::line::{is_about_request, is_warning, plain, sign_in};
-use super::{Explanation, Reason, explain, from_sign, known_sign, peers, schemes};
+use super::{Explanation, Reason, because, explain, from_sign, known_sign, peers, schemes};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -62,6 +62,16 @@ pub struct Case<'a> {
     pub others: Vec<Party<'a>>,
 }
 
+/// The unit is active while the engine still creates the container. The connections that peers log as refused are no fault of the network.
+fn container_starts(service: &ServiceSeen) -> Option<Explanation> {
+    let is_early = service.main_pid.is_none() || service.age.is_some_and(|age| age < FRESH);
+    (service.config.container.is_some() && is_early && service.ports_open.is_empty()).then(|| {
+        let hint = Hint::when("Check again in a few seconds", etcdops("health"))
+            .line(Hint::when("If this lasts", etcdops("logs").arg(HOST)));
+        because(Reason::Stopped, "the service is active, but etcd has not opened its ports yet", hint)
+    })
+}
+
 impl<'a> Case<'a> {
     /// The case of the member on `host`, with the logs that it needs from `seen`.
     pub fn ask(
@@ -87,7 +97,8 @@ impl<'a> Case<'a> {
     /// The cause, if it is known.
     pub fn cause(&self) -> Option<Explanation> {
         let service = self.subject.service?;
-        let on_host = explain(service, self.observed.is_new_on(self.subject.host));
+        let on_host =
+            explain(service, self.observed.is_new_on(self.subject.host)).or_else(|| container_starts(service));
         let sign = known_sign(service).map(|(sign, _)| sign);
         if !service.fenced && sign.is_some_and(|sign| sign.reason == Reason::PeersUnreachable) {
             return peers::rejected_join(self).or(on_host);

@@ -7,6 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::host::settings::container::Container;
 use crate::op::host::search_log::{RecentLine, RecentLog};
 
 const WRONG_ADDRESS: &str = r#"{"level":"warn","msg":"rejected connection on peer endpoint","remote-addr":"10.0.0.113:39948","server-name":"etcd-1","dns-names":["etcd-3"],"error":"tls: \"10.0.0.113\" does not match any of DNSNames [\"etcd-3\"]"}"#;
@@ -183,4 +184,15 @@ fn a_member_that_has_committed_more_than_the_cluster_is_not_replaced() {
     let found = with_cluster_at(130).unwrap();
     assert_eq!((found.reason, found.is_permanent), (Reason::AheadOfCluster, true));
     assert_eq!(with_cluster_at(230), None);
+}
+
+#[test]
+fn the_network_is_not_blamed_while_a_container_starts() {
+    let mut scene = Scene::new().logs("etcd-3", 1, &[TIMEOUT]);
+    scene.service.config = ConfigSeen { container: Some(Container::default()), ..ConfigSeen::default() }.into();
+    assert_eq!(scene.cause().unwrap().reason, Reason::LinkFails);
+    (scene.service.main_pid, scene.service.age) = (None, None);
+    let found = scene.cause().unwrap();
+    assert_contains(&found.text, "has not opened its ports yet");
+    assert!(!found.is_permanent);
 }
