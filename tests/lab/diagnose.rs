@@ -8,6 +8,8 @@ use crate::support::{say, wait_until};
 
 const FAULTY: &str = "etcd-2";
 const SOUND: &str = "etcd-1";
+/// The JSON gateway of the faulty member connects from its own address, where no client runs.
+const OWN_ADDRESS: &str = "10.77.0.12";
 
 /// Other tests on the machine can disturb one sample, so a wrong result is printed and the sample repeated.
 const SAMPLES: usize = 3;
@@ -135,7 +137,9 @@ fn every_fault(version: &str) {
             let _fault = Slowness::start(&lab, FAULTY, name);
             let case = format!("{version}, {name}, leader {leader}");
             match diagnose(&lab, &[], Some(cause)).map(|report| report["findings"][0]["summary"].to_string()) {
-                Ok(summary) if summary.contains(part) => say(&format!("{case}: {summary}")),
+                Ok(summary) if summary.contains(part) && !summary.contains(OWN_ADDRESS) => {
+                    say(&format!("{case}: {summary}"))
+                }
                 Ok(text) | Err(text) => wrong.push(format!("{case}: {text}")),
             }
         }

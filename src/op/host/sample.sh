@@ -49,6 +49,8 @@ rounds() {
   end=$((clock + centiseconds))
   # Listing many connections is expensive, so they are then listed only in the first and the last round.
   many=$(awk '$1 == "TCP:" && $3 > 1000 { print "yes" }' "/proc/$pid/net/sockstat")
+  # The JSON gateway passes requests on through a connection from etcd to itself, which is not a client.
+  "$@" ss -tnp "dport = :$client_port" | awk -v owner="pid=$pid," 'index($0, owner) { print "own", $4 }'
   skip=
   while :; do
     echo round
@@ -73,6 +75,7 @@ summarize() {
     }
     function grown(connection, name) { return last[connection, name] - first[connection, name] }
     BEGIN { split("bytes_acked bytes_received segs_out retrans", names, " ") }
+    $1 == "own" { own[address($2), port($2)]; next }
     $0 == "round" { rounds++; next }
     $0 == "listed" { listed = rounds; next }
     /^[0-9]+ [(]/ {
@@ -83,6 +86,7 @@ summarize() {
     }
     /^[A-Z]/ {
       side = $1 != "ESTAB" ? "" : port($4) == client ? "client" : index(peers, " " port($4) " ") || index(peers, " " port($5) " ") ? "peer" : ""
+      if ((address($5), port($5)) in own) side = ""
       current = $4 " " $5
       if (side != "") { group[current] = side " " address($4) " " address($5); seen[current] = rounds }
       next
