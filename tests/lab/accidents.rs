@@ -26,6 +26,7 @@ fn all_have(lab: &Lab, keys: &[&str]) {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn three_clusters_of_one_become_one_cluster() {
     let Some(lab) = Lab::up(&["--members", "3", "--no-start"]) else {
         return;
@@ -121,6 +122,7 @@ fn three_full_disks_are_one_problem_and_lose_nothing() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn data_that_is_damaged_everywhere_is_salvaged_as_hinted() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

@@ -250,6 +250,7 @@ fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
 
 /// A separate log is included.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_cold_copy_has_the_log_that_lies_elsewhere() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

@@ -128,6 +128,7 @@ fn client_under_an_intermediate(lab: &Lab) {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn the_authority_is_replaced_while_clients_write() {
     another_authority("3.6.16", |lab, words| {
         lab.etcdops(words).good();
@@ -216,6 +217,7 @@ fn output(mut command: Command) -> (bool, String) {
 
 /// The outage that follows when certificates were forgotten: members refuse each other, and clients refuse them.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn expired_certificates_of_all_members_are_renewed_as_health_says() {
     let Some(lab) = Lab::up(&["--members", "2", "--etcd", "3.7", "--tls"]) else {
         return;

@@ -47,6 +47,7 @@ fn a_cluster_is_created_where_a_package_has_started_etcd_and_never_over_data() {
 
 /// A host loses its power in the middle, and etcdops is killed.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn certificates_are_made_with_the_cluster() {
     let Some(lab) = installed("3.7") else { return };
     // As an administrator leaves it who tried etcd without TLS first.
@@ -137,6 +138,7 @@ impl Drop for NameServer {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn members_find_each_other_through_dns() {
     let Some(lab) = installed("3.5.16") else { return };
     let records = lab.bastion().home().join("records");

@@ -85,6 +85,7 @@ fn a_day_of_care_with_etcd_3_6_survives_kills_and_lost_hosts() {
 
 /// The version and the size come from the inventory.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_cluster_becomes_what_the_inventory_declares() {
     let Some(lab) = Lab::up(&[
         "--members",

@@ -28,6 +28,7 @@ fn every_example_is_right() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn data_moves_to_another_disk_and_hosts_get_their_updates() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;
@@ -45,6 +46,7 @@ fn data_moves_to_another_disk_and_hosts_get_their_updates() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn all_members_move_to_new_hosts_while_clients_write() {
     let Some(lab) = Lab::up(&["--members", "3", "--spare", "3", "--etcd", USUAL]) else {
         return;

@@ -104,6 +104,7 @@ fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_removed_member_stays_down_when_the_agent_comes_round_again() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

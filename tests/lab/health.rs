@@ -4,6 +4,7 @@ use crate::support::lab::Lab;
 use crate::support::wait_until;
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_cluster_that_began_again_without_its_data_is_missed_until_it_is_back() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

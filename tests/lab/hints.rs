@@ -47,6 +47,7 @@ END
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn hints_repair_clusters_of_one_two_and_three_with_the_smallest_inventory() {
     let Some(lab) = Lab::up(&["--members", "2", "--spare", "1", "--inventory", "smallest"]) else {
         return;

@@ -65,11 +65,13 @@ fn put_back(version: &str) {
 
 /// Data of 3.7 keeps 3.6 from starting; etcd itself has no way back for a backup.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_backup_of_a_newer_version_comes_back_by_its_keys() {
     into_older("3.7.3", "3.6.16");
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn the_same_from_etcd_3_5_to_3_4() {
     into_older("3.5.35", "3.4.23");
 }

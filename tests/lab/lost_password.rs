@@ -35,6 +35,7 @@ fn start_writer(lab: &Lab) {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn access_is_regained_without_losing_an_acknowledged_write() {
     let Some(lab) = Lab::up(&["--members", "3", "--auth", "--v2"]) else { return };
     let password = std::fs::read_to_string(lab.folder().join("password")).unwrap();

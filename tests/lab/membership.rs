@@ -252,6 +252,7 @@ fn a_power_cut_in_the_middle_stops_the_run_before_it_makes_things_worse() {
 type Hand = fn(&Lab, &str);
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
     let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.35", "--disk-mb", "700"]) else {
         return;

@@ -88,6 +88,7 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
     let Some(lab) = Lab::up(&["--members", "1", "--tls", "--client-cert-auth", "--config", "file"]) else {
         return;

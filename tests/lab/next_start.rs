@@ -52,6 +52,7 @@ fn through_a_shell(lab: &Lab) {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn an_upgrade_to_3_6_waits_for_a_raft_snapshot_and_a_downgrade_is_allowed() {
     let Some(lab) = Lab::up(&["--members", "1", "--etcd", "3.5.35", "--v2", "--settled"]) else {
         return;

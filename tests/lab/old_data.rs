@@ -23,6 +23,7 @@ fn flat(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn data_that_was_moved_away_comes_back_beside_its_separate_log() {
     let small = ["ETCD_SNAPSHOT_COUNT=20", "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES=10"];
     let Some(lab) =
@@ -102,6 +103,7 @@ fn two_disks_that_were_rolled_back_do_not_outvote_the_third() {
 
 /// A template changes `data-dir` on all hosts: etcd founds the cluster once more, with the same IDs and without a key.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_cluster_that_began_again_in_another_folder_gets_its_old_data_back() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

@@ -24,6 +24,7 @@ fn refused(lab: &Lab, words: &[&str]) {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_way_that_etcd_could_not_go_is_found_before_anything_changes() {
     let Some(lab) = Lab::up(&["--members", "2", "--spare", "1", "--tls", "--client-cert-auth"]) else {
         return;

@@ -57,6 +57,7 @@ fn pods() -> Option<Lab> {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn static_pods_are_found_and_started_and_stopped_by_their_manifests() {
     let Some(lab) = pods() else { return };
     let process = |host: &str| lab.exec(host, "pgrep -x etcd || true").trim().to_owned();

@@ -19,6 +19,7 @@ fn boots(lab: &Lab) -> Vec<String> {
 
 /// A runbook of one's own, made from the built-in one, with less patience. One host switches itself off instead of booting again.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_host_that_does_not_come_back_stops_the_reboots_and_resume_continues() {
     let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--tls"]) else {
         return;

@@ -165,6 +165,7 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
 
 /// Versions, sizes and layouts; each from total loss.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn versions_sizes_and_layouts_come_back_from_total_loss() {
     // As people write it: with a slash at its end, and the log inside.
     let (data, log) = (&format!("ETCD_DATA_DIR={DATA}/"), &format!("ETCD_WAL_DIR={DATA}/wal"));

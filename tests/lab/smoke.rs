@@ -25,6 +25,7 @@ fn hosts_are_real_and_nothing_of_them_is_left_behind() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_power_cut_and_a_pulled_cable_take_one_member_away_and_give_it_back() {
     let Some(lab) = Lab::up(&["--members", "3", "--tls", "--client-cert-auth"]) else {
         return;
@@ -51,6 +52,7 @@ fn a_power_cut_and_a_pulled_cable_take_one_member_away_and_give_it_back() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn every_fault_can_be_made_and_undone() {
     let Some(lab) = Lab::up(&["--members", "1", "--data-mount", "--disk-mb", "256"]) else {
         return;

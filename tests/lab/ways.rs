@@ -60,6 +60,7 @@ fn records(lab: &Lab) -> String {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn sudo_asks_for_its_password_and_ipv6_is_a_way_like_any_other() {
     let own_log = "ETCD_LOG_OUTPUTS=/var/lib/etcd/own.log";
     let wide = "ETCD_LISTEN_CLIENT_URLS=http://[::]:2379";
@@ -220,6 +221,7 @@ fn a_hostile_text_stays_a_text(lab: &Lab) {
 
 /// The operator's ssh_config and agent: a host behind another one, a key without a file.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_host_behind_another_one_is_reached_with_a_key_that_only_the_agent_has() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

@@ -34,7 +34,7 @@ use tally::Tally;
 
 /// Of the cases that take a run of their own one in so many is tried; `ETCDOPS_SWEEP_EVERY` says otherwise, and `make soak` tries all.
 /// Which ones is fixed. Always tried: undisturbed runs, kills at every record, and troubles after every second of them.
-const EVERY: u64 = 144;
+const EVERY: u64 = 288;
 
 /// The time that the world rests before two ends are compared.
 const REST: Duration = Duration::from_secs(60);

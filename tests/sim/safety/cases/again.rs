@@ -35,11 +35,11 @@ impl Sweep<'_> {
     }
 
     /// The same, and every second life finds a faulty host. It stops, dies at the next record, or reaches the end; the next one continues
-    /// once the fault is fixed. So each fault follows every second death in one scenario of each runbook; the others take turns, and `make
-    /// soak` tries all pairs in all of them, one by one.
+    /// once the fault is fixed. So each fault follows every second death in one scenario of each runbook; half of the others take turns, and
+    /// `make soak` tries all pairs in all of them, one by one.
     pub(in super::super) fn killed_beside_every_trouble(&self) {
         for (turn, trouble) in TROUBLES.iter().enumerate() {
-            let due = self.every == 1 || self.place == 0 || (self.place + turn).is_multiple_of(TROUBLES.len());
+            let due = self.every == 1 || self.place == 0 || (self.place + 2 * turn).is_multiple_of(2 * TROUBLES.len());
             if due && !(trouble.rebooted && self.scenario.reboot_undoes) {
                 self.killed_beside(trouble);
             }
