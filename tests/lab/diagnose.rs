@@ -138,7 +138,7 @@ fn every_fault(version: &str) {
             let case = format!("{version}, {name}, leader {leader}");
             match diagnose(&lab, &[], Some(cause)).map(|report| report["findings"][0]["summary"].to_string()) {
                 Ok(summary) if summary.contains(part) && !summary.contains(OWN_ADDRESS) => {
-                    say(&format!("{case}: {summary}"))
+                    say(&format!("{case}: {summary}"));
                 }
                 Ok(text) | Err(text) => wrong.push(format!("{case}: {text}")),
             }
