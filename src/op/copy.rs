@@ -100,7 +100,7 @@ pub struct SetAsideData {
     pub commit: u64,
     pub last_term: u64,
     pub last_index: u64,
-    /// The revision after a start.
+    /// The highest revision that it can have after a start.
     pub revision: u64,
     /// When its database was written to last, in seconds since the epoch.
     pub changed: i64,
@@ -116,8 +116,8 @@ pub struct SetAsideData {
     pub db_size: u64,
     /// It contains keys of Kubernetes.
     pub kubernetes: bool,
-    /// Its WAL has committed requests that its database has not applied.
-    pub has_unapplied: bool,
+    /// The committed requests in its WAL that its database has not applied. `revision` counts each as a write.
+    pub unapplied: u64,
     /// It has an alarm or authentication, either of which can keep etcdops from changing its membership.
     pub is_restricted: bool,
 }
@@ -126,6 +126,11 @@ impl SetAsideData {
     /// Greater is newer, among voters of one cluster.
     pub fn rank(&self) -> (u64, u64, u64) {
         (self.commit, self.last_term, self.last_index)
+    }
+
+    /// The revision that it certainly has. Requests such as lease grants and failed transactions create none.
+    pub fn stored_revision(&self) -> u64 {
+        self.revision.saturating_sub(self.unapplied)
     }
 
     /// Sorts data of one host: first that of the cluster that was written to last, and within a cluster the newest.

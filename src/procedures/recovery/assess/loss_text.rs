@@ -80,6 +80,7 @@ impl Loss {
             OtherLoss::SinceBootstrap { revisions } => {
                 format!("{} written since the cluster restarted empty", counted(*revisions, "revision", "revisions"))
             }
+            OtherLoss::UnlessInWal { stored } => format!("any writes after revision {stored} that the old WAL lacks"),
             OtherLoss::OnlyInCluster(id) => format!("writes that only cluster {id} has, which may be newer"),
             OtherLoss::NotLastCluster { found, last } => {
                 format!(

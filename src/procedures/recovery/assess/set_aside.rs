@@ -55,6 +55,9 @@ impl Assessment<'_> {
         let revisions = written.fold(1, u64::max) - 1;
         let mut loss = Loss::down_to(kept, self.highest_revision_for(Some(cluster)));
         loss.other.extend((revisions > 0).then_some(OtherLoss::SinceBootstrap { revisions }));
+        let stored = directories.iter().map(|(_, old)| old.stored_revision()).fold(1, u64::max);
+        let seen = self.remembered_revision().max(self.history.backup_revision(cluster));
+        loss.other.extend((loss.revisions == 0 && seen > stored).then_some(OtherLoss::UnlessInWal { stored }));
         loss
     }
 }

@@ -136,7 +136,7 @@ impl Action for RecoveryPutBack {
             ("peer_url", json!(member.peer_urls.first())),
             ("commit", json!(data.commit)),
             ("size", json!(data.db_size)),
-            ("has_unapplied", json!(data.has_unapplied)),
+            ("has_unapplied", json!(data.unapplied > 0)),
         ] {
             output[name] = value;
         }

@@ -151,7 +151,7 @@ fn found(old: &Old, copy: CopySeen, logs: Option<(&String, String)>) -> SetAside
         changed: old.changed,
         db_size: copy.db_size,
         kubernetes: copy.kubernetes,
-        has_unapplied: copy.has_unapplied(),
+        unapplied: copy.reaches() - copy.revision,
         is_restricted: copy.auth || !copy.alarms.is_empty(),
         members: copy.members,
         voters: copy.voters,

@@ -112,6 +112,21 @@ fn old_data_that_fits_the_log_is_put_back() {
     assert!(alone.all.iter().all(|choice| choice.way != Way::PutBack), "one is no quorum");
 }
 
+/// A lease grant creates no revision, and etcd 3.4 leaves it unapplied even after a clean stop.
+#[test]
+fn unapplied_requests_do_not_hide_the_loss_of_old_data() {
+    let loses = |seen: u64| {
+        let moved =
+            |number| Some(CopySeen { beside: vec![SetAsideData { unapplied: 1, ..old(number, 8) }], ..empty() });
+        let record = LastKnown { revision: Some(seen), ..LastKnown::default() };
+        let choices = found(&[moved(1), moved(2), moved(3)]).choices(&cluster(), &[], Some(&record));
+        choices.all.iter().find(|choice| choice.way == Way::PutBack).unwrap().loses()
+    };
+    assert_eq!(loses(7), "nothing");
+    assert_eq!(loses(8), "any writes after revision 7 that the old WAL lacks");
+    assert_eq!(loses(9), "at least 1 revision");
+}
+
 /// Two members were added and have never started: each counts, and none is waited for.
 #[test]
 fn members_that_never_started_are_counted_and_not_waited_for() {
