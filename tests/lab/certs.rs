@@ -244,3 +244,34 @@ fn expired_certificates_of_all_members_are_renewed_as_health_says() {
     assert_eq!(renewed.code, Some(0), "{renewed:#?}");
     wait_until("both are healthy", || lab.etcdops(&["health"]).code == Some(0));
 }
+
+/// As after a change of the host's address. etcd works, but etcdops cannot verify that.
+#[test]
+fn a_wait_ends_if_no_server_certificate_is_valid() {
+    let Some(lab) = Lab::up(&["--members", "1", "--tls"]) else {
+        return;
+    };
+    lab.etcdctl(&["put", "kept", "yes"]);
+    let pki = lab.folder().join("pki");
+    let for_another_name = format!(
+        "cd {} && printf 'subjectAltName=DNS:other' >old.ext && openssl req -new -key etcd-1.key -subj /CN=etcd-1 \
+         | openssl x509 -req -days 10 -CA ca.crt -CAkey ca.key -set_serial 9 -extfile old.ext -out old.crt",
+        pki.display()
+    );
+    let made = output(lab.bastion().command("sh", &["-c", &for_another_name]));
+    assert!(made.0, "{}", made.1);
+    lab.exec("etcd-1", "systemctl stop etcd");
+    lab.put(&pki.join("old.crt"), "etcd-1", "/etc/etcd/pki/server.crt", "644");
+
+    let started = lab.etcdops(&["recover", "--start", "--yes"]);
+    let said = started.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(started.code, Some(1), "{started:#?}");
+    assert!(said.contains("stopped waiting") && said.contains("not valid for etcd-1"), "{said}");
+
+    let health = lab.etcdops(&["health"]);
+    assert!(health.stdout.contains("etcdops certs renew etcd-1"), "{health:#?}");
+    let key = pki.join("ca.key").display().to_string();
+    lab.etcdops(&["certs", "renew", "etcd-1", "--ca-key", &key, "--yes"]).good();
+    lab.etcdops(&["resume", "--yes"]).good();
+    assert_eq!(lab.etcdctl(&["get", "kept", "--print-value-only"]).trim(), "yes");
+}

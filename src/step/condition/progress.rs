@@ -5,7 +5,7 @@ use crate::base::hint::etcdops;
 use crate::base::quote::quote;
 use crate::base::size::bytes;
 use crate::cluster::model::needed;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberSeen, Observed, Standing, Symptom};
 use crate::host::service::{self, ServiceSeen};
 use crate::op::{Look, Observations};
 use crate::step::Site;
@@ -91,6 +91,9 @@ impl WaitProgress {
     /// For a wait until the cluster has quorum, and the voters on the hosts that `is_needed` accepts are healthy. Other voters may be stopped
     /// on purpose, so only known causes count.
     pub(crate) fn of_cluster(watch: Watch<'_>, observed: &Observed, is_needed: &dyn Fn(&str) -> bool) -> Self {
+        if let Some(obstacle) = invalid_certificates(observed) {
+            return Self { obstacle: Some(obstacle), ..Self::default() };
+        }
         let is_voter =
             |seen: &&MemberSeen| seen.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
         let mut voters: usize = 0;
@@ -179,6 +182,22 @@ impl Watch<'_> {
             outlook: if cause.is_some_and(|cause| cause.is_permanent) { Outlook::CannotRun } else { Outlook::Exited },
         }
     }
+}
+
+/// The obstacle if no endpoint has a valid server certificate. The cluster may work, but no wait can verify that.
+fn invalid_certificates(observed: &Observed) -> Option<Obstacle> {
+    let is_invalid =
+        |seen: &MemberSeen| matches!(seen.symptom(), Some(Symptom::NameMismatch | Symptom::CertificateExpired));
+    let first = observed.members.first().filter(|_| observed.members.iter().all(is_invalid))?;
+    Some(Obstacle {
+        text: format!(
+            "no member has a valid server certificate. {}: {}",
+            first.endpoint,
+            first.cause.as_ref()?.message
+        ),
+        hint: etcdops("health").to_string(),
+        outlook: Outlook::Stuck,
+    })
 }
 
 fn with_evidence(cause: &Explanation, host: &str) -> String {
