@@ -96,7 +96,7 @@ fn identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
             KeyError::Mismatch => format!("the key {key} does not match the certificate {cert}"),
             KeyError::Unsupported => format!(
                 "the key {key} cannot be used: it is damaged or unsupported (use RSA with 2048, 3072 or 4096 bits, \
-                 ECDSA P-256 or P-384, or Ed25519)"
+                 ECDSA P-256, P-384 or P-521, or Ed25519)"
             ),
         })
     })?;

@@ -13,7 +13,7 @@ use rustls::{AlertDescription, CertificateError, ClientConfig, RootCertStore};
 use self::verifier::Verifier;
 use super::target::DialError;
 use crate::base::clock;
-use crate::cluster::certificate::Certificate;
+use crate::cluster::certificate::{Certificate, algorithms};
 use crate::cluster::host::TlsFiles;
 use crate::cluster::observed::Symptom;
 use crate::cluster::tls;
@@ -52,7 +52,7 @@ pub enum Protocol {
 /// Sets the cryptography of the whole process. Calling it again changes nothing.
 pub fn install_provider() {
     // It fails only if it is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = algorithms::provider().install_default();
 }
 
 /// A configuration for clients that connect without TLS: without one, reqwest would read the machine's authorities.

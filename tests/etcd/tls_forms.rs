@@ -20,7 +20,7 @@ enum Expected {
 use Expected::{Accepted, Rejected, Unsupported};
 
 /// The server's certificate, and the client's CA bundle.
-const SERVERS: [(&str, &str, Expected); 26] = [
+const SERVERS: [(&str, &str, Expected); 31] = [
     ("plain", "bundle", Accepted),
     ("p384", "ca", Accepted),
     ("ed25519", "ca", Accepted),
@@ -32,6 +32,13 @@ const SERVERS: [(&str, &str, Expected); 26] = [
     ("ca-true", "ca", Accepted),
     ("any-usage", "ca", Accepted),
     ("policy", "ca", Accepted),
+    ("p521", "ca", Accepted),
+    ("sha512", "ca", Accepted),
+    ("sha512-of-p384", "middle", Accepted),
+    ("sha256-of-p521", "p521-ca", Accepted),
+    ("sha384-of-p521", "p521-ca", Accepted),
+    ("sha512-of-p521", "p521-ca", Accepted),
+    ("sha512-of-p521", "forged-p521", Rejected("not signed by the given CA")),
     ("self", "ca", Rejected("unknown authority")),
     ("no-chain", "ca", Rejected("unknown authority")),
     ("of-forged", "ca", Rejected("not signed by the given CA")),
@@ -44,13 +51,11 @@ const SERVERS: [(&str, &str, Expected); 26] = [
     ("elsewhere", "elsewhere", Rejected("only for 127.0.0.2")),
     ("v1", "ca", Rejected("not valid for any names")),
     ("sha1", "v1-ca", Rejected("unsupported signature")),
-    ("sha512", "ca", Unsupported("unsupported signature")),
-    ("p521", "ca", Unsupported("unsupported key")),
     ("rsa1024", "ca", Unsupported("unsupported key")),
 ];
 
 /// The client's certificate and key.
-const CLIENTS: [(&str, &str, Expected); 16] = [
+const CLIENTS: [(&str, &str, Expected); 18] = [
     ("v1", "v1", Accepted),
     ("p384", "p384", Accepted),
     ("ed25519", "ed25519", Accepted),
@@ -65,7 +70,9 @@ const CLIENTS: [(&str, &str, Expected); 16] = [
     ("critical", "critical", Rejected("client certificate")),
     ("v1", "plain", Rejected("does not match")),
     ("for-servers", "for-servers", Rejected("client certificate")),
-    ("p521", "p521", Unsupported("unsupported")),
+    ("p521", "p521", Accepted),
+    ("p521", "p521-pkcs8", Accepted),
+    ("p521", "p521-ca", Rejected("does not match")),
     ("rsa1024", "rsa1024", Unsupported("unsupported")),
 ];
 
@@ -165,6 +172,6 @@ fn etcdops_accepts_and_rejects_what_etcdctl_does() {
     drop(bench.etcds);
     // TLS 1.2 signs the handshake in another way.
     let old = Bench::new(bench.cli, &["--tls-max-version=TLS1.2"]);
-    wrong.extend(old.compare_servers(&SERVERS[..11]));
+    wrong.extend(old.compare_servers(&SERVERS[..12]));
     assert!(wrong.is_empty(), "{wrong:#?}");
 }

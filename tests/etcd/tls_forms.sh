@@ -37,6 +37,8 @@ issue v1-ca rsa2048 v1-ca ''
 issue middle secp384r1 ca $ca
 issue limited $ec ca "$ca nameConstraints=critical,permitted;IP:10.0.0.0/255.0.0.0"
 (subject=ca && issue forged $ec forged $ca)
+issue p521-ca secp521r1 p521-ca $ca
+(subject=p521-ca && issue forged-p521 secp521r1 forged-p521 $ca)
 cat v1-ca.crt ca.crt >bundle.crt
 
 issue plain $ec ca $here
@@ -59,6 +61,10 @@ issue expired $ec expired "$ca $here" -days -1
 issue elsewhere $ec elsewhere "$ca subjectAltName=IP:127.0.0.2"
 issue sha1 $ec v1-ca $here -sha1
 issue sha512 $ec ca $here -sha512
+issue sha512-of-p384 $ec middle $here -sha512
+for hash in sha256 sha384 sha512; do
+    issue "$hash-of-p521" $ec p521-ca $here "-$hash"
+done
 issue of-forged $ec forged "$ca $here"
 issue of-leaf $ec plain "$ca $here"
 issue of-v1 $ec v1 "$ca $here"
@@ -74,6 +80,7 @@ cat limited.crt >>of-limited.crt
 
 openssl pkey -in rsa.key -out rsa-pkcs8.key
 openssl pkey -in plain.key -out pkcs8.key
+openssl pkey -in p521.key -out p521-pkcs8.key
 openssl ec -in plain.key -no_public -out no-point.key
 openssl pkcs8 -topk8 -nocrypt -in no-point.key -out no-point-pkcs8.key
 sed 's/RSA PRIVATE/PRIVATE/' rsa.key >mislabeled.key

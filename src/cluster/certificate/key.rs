@@ -6,6 +6,7 @@ use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::SigningKey;
 
+use super::algorithms::p521_key;
 use super::der::{BITS, BYTES, INTEGER, SEQUENCE, element, elements};
 use super::path::PublicKey;
 
@@ -23,7 +24,8 @@ pub fn signing_key(certificate: &[u8], key: &[u8]) -> Result<Arc<dyn SigningKey>
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).map_err(|_| KeyError::Mismatch)?;
     let public = PublicKey::read(parsed.public_key().raw).ok_or(KeyError::Mismatch)?;
     let load = |der: &[u8]| any_supported_type(&PrivateKeyDer::try_from(der).ok()?).ok();
-    let signer = load(key).or_else(|| load(&with_public_point(key, public.bits)?)).ok_or(KeyError::Unsupported)?;
+    let signer = load(key).or_else(|| load(&with_public_point(key, public.bits)?));
+    let signer = signer.or_else(|| p521_key(key)).ok_or(KeyError::Unsupported)?;
     let is_other = |info: &[u8]| PublicKey::read(info).is_some_and(|own| own.bits != public.bits);
     if signer.public_key().is_some_and(|info| is_other(&info)) { Err(KeyError::Mismatch) } else { Ok(signer) }
 }

@@ -1,5 +1,6 @@
 //! Certificates: reading, issuing and renewing them. Pure.
 
+pub mod algorithms;
 mod der;
 mod issue;
 pub mod key;
@@ -132,8 +133,10 @@ fn is_signed_by(certificate: &[u8], authority: &[u8]) -> bool {
     let (Ok((_, certificate)), Ok((_, authority))) = (parsed, x509_parser::parse_x509_certificate(authority)) else {
         return false;
     };
+    // Only x509-parser verifies SHA-1, with which old roots are signed.
     certificate.issuer().as_raw() == authority.subject().as_raw()
-        && certificate.verify_signature(Some(authority.public_key())).is_ok()
+        && (path::check_signature(&certificate, &authority).is_ok()
+            || certificate.verify_signature(Some(authority.public_key())).is_ok())
 }
 
 fn name(name: &x509_parser::x509::X509Name<'_>) -> String {

@@ -36,9 +36,9 @@ pub enum PathError {
     BadSignature,
     #[error("its CA has name or policy constraints")]
     Constrained,
-    #[error("{0} has an unsupported key (use RSA with 2048 bits or more, ECDSA P-256 or P-384, or Ed25519)")]
+    #[error("{0} has an unsupported key (use RSA with 2048 bits or more, ECDSA P-256, P-384 or P-521, or Ed25519)")]
     UnsupportedKey(String),
-    #[error("{0} has an unsupported signature, such as SHA-1 or ECDSA with SHA-512 (reissue it with SHA-256)")]
+    #[error("{0} has an unsupported signature, such as SHA-1 (reissue it with SHA-256)")]
     UnsupportedSignature(String),
     #[error("{0} has a critical extension that is not supported")]
     CriticalExtension(String),
@@ -53,7 +53,7 @@ pub enum PathError {
 type Algorithms<'a> = &'a [&'a dyn SignatureVerificationAlgorithm];
 
 fn algorithms() -> Algorithms<'static> {
-    rustls::crypto::ring::default_provider().signature_verification_algorithms.all
+    super::algorithms::supported().all
 }
 
 fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
@@ -193,7 +193,7 @@ fn supported_key<'a>(certificate: &'a X509Certificate<'_>) -> Result<PublicKey<'
     if key.is_supported() { Ok(key) } else { Err(PathError::UnsupportedKey(label(certificate))) }
 }
 
-fn check_signature(child: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> Result<(), PathError> {
+pub(super) fn check_signature(child: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> Result<(), PathError> {
     let key = supported_key(issuer)?;
     let parts = elements(child.as_raw()).and_then(|whole| elements(whole.first()?.content));
     let Some([signed, named, signature]) = parts.as_deref() else { return Err(PathError::Damaged) };

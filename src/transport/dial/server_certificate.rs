@@ -64,7 +64,7 @@ impl Dialer {
         let socket = self.open_socket(target, host).await?;
         let wrong = |error: &dyn std::fmt::Display| DialError::new(Fault::Tls, error.to_string());
         let name = ServerName::try_from(target.host.clone()).map_err(|error| wrong(&error))?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crate::cluster::certificate::algorithms::provider());
         let seen = Arc::new(RecordingVerifier { provider, certificate: Mutex::default() });
         let config =
             ClientConfig::builder().dangerous().with_custom_certificate_verifier(seen.clone()).with_no_client_auth();

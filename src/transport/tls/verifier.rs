@@ -9,8 +9,8 @@ use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, Uni
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
 
-use crate::cluster::certificate::Certificate;
 use crate::cluster::certificate::path::{self, PathError};
+use crate::cluster::certificate::{Certificate, algorithms};
 
 /// The names under which a host's certificate may cover its own loopback interface.
 const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
@@ -99,7 +99,7 @@ impl ServerCertVerifier for Verifier {
         if ParsedCertificate::try_from(certificate).is_ok() {
             return self.web.verify_tls12_signature(message, certificate, signed);
         }
-        let mapping = rustls::crypto::ring::default_provider().signature_verification_algorithms.mapping;
+        let mapping = algorithms::supported().mapping;
         let is_right = mapping.iter().any(|(scheme, allowed)| {
             *scheme == signed.scheme && path::has_signed(certificate, allowed, message, signed.signature())
         });
@@ -115,14 +115,10 @@ impl ServerCertVerifier for Verifier {
         let (_, parsed) =
             x509_parser::parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
         let key = SubjectPublicKeyInfoDer::from(parsed.public_key().raw);
-        let known = rustls::crypto::ring::default_provider().signature_verification_algorithms;
-        verify_tls13_signature_with_raw_key(message, &key, signed, &known)
+        verify_tls13_signature_with_raw_key(message, &key, signed, &algorithms::supported())
     }
 
-    /// P-521 is offered last and never accepted. Without it, such a server would end the handshake without saying why.
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let mut schemes = self.web.supported_verify_schemes();
-        schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
-        schemes
+        self.web.supported_verify_schemes()
     }
 }
