@@ -22,7 +22,7 @@ quick:
 	cargo test --test main -- --skip sim::safety:: --skip etcd:: --skip lab:: --skip released::
 	ETCDOPS_SWEEP=restart cargo test --test main sim::safety::every_embedded_runbook
 
-# Everything: unit, simulated world, command line, real etcd on loopback, real hosts in the lab.
+# Every level: unit, simulated world, command line, real etcd on loopback, real hosts in the lab.
 test:
 	tests/all
 

@@ -130,6 +130,7 @@ fn measured(keys: Size) -> Vec<(String, u64)> {
 
 /// The names alone take more than the difference that is allowed.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn six_times_the_keys_take_hardly_more_memory() {
     let size = |count| Size { count, value: 10, digits: 600 };
     let (few, many) = (measured(size(15_000)), measured(size(90_000)));

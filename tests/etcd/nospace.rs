@@ -76,6 +76,7 @@ impl Drop for World {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_full_cluster_comes_back_from_its_backup_with_room_and_without_the_alarm() {
     let world = World::new();
     let cli = &world.0;
@@ -128,6 +129,7 @@ fn a_full_cluster_takes_writes_again_after_a_defragmentation() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_full_survivor_becomes_a_cluster_without_the_alarm() {
     let world = World::new();
     let cli = &world.0;

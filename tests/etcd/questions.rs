@@ -137,6 +137,7 @@ fn only_a_clear_yes_begins_a_run() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_member_is_chosen_with_the_arrow_keys_or_by_typing_and_a_menu_can_be_left() {
     let world = World::new();
     for (settings, columns) in [("", 80), ("NO_COLOR=1", 200), ("TERM=dumb", 80)] {
@@ -365,6 +366,7 @@ fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
     let world = World::new();
     let _ = world.0.run(["run", "./never.yaml", "--yes"]).code(1).says(&["etcdops resume"]);

@@ -113,6 +113,7 @@ fn installed_on(lab: &Lab, host: &str) -> String {
 
 /// A spare host is the machine with etcdops: one with systemd.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_and_journal() {
     let options = ["--members", "3", "--spare", "1", "--tls", "--client-cert-auth", "--auth"];
     let Some(lab) = Lab::up(&options) else {
@@ -166,6 +167,7 @@ fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_an
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_cold_copy_comes_from_a_stopped_member_which_serves_again_afterwards() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;
@@ -209,6 +211,7 @@ fn a_cold_copy_comes_from_a_stopped_member_which_serves_again_afterwards() {
 
 /// The bastion dies while etcd is stopped: the host starts it again automatically. Then `resume` takes the copy.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

@@ -26,6 +26,7 @@ fn health_says(lab: &Lab, text: &str) -> String {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn causes_are_found_in_the_whole_last_start_and_in_the_logs_of_peers() {
     let Some(lab) = Lab::up(&["--members", "3", "--tls", "--client-cert-auth", "--settled"]) else {
         return;

@@ -1,4 +1,4 @@
-//! etcd in containers of podman and docker, with a unit and without one. `make test-pods`.
+//! etcd in containers of podman and docker, with a unit and without one.
 
 use std::fs;
 
@@ -66,7 +66,7 @@ fn recoveries(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "needs container engines: make test-pods"]
+#[ignore = "needs container engines: make soak"]
 fn members_in_containers_of_podman_are_cared_for_like_others() {
     let Some(lab) = Lab::up(&["--engine", "podman", "--members", "3", "--spare", "1", "--tls", "--settled"]) else {
         return;
@@ -88,7 +88,7 @@ fn members_in_containers_of_podman_are_cared_for_like_others() {
 }
 
 #[test]
-#[ignore = "needs container engines: make test-pods"]
+#[ignore = "needs container engines: make soak"]
 fn members_in_containers_of_docker_have_their_settings_in_variables() {
     let Some(lab) = Lab::up(&["--engine", "docker", "--members", "3", "--tls", "--settled"]) else {
         return;

@@ -79,6 +79,7 @@ fn a_day_of_care_with_etcd_3_4_survives_kills_and_lost_hosts() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_day_of_care_with_etcd_3_6_survives_kills_and_lost_hosts() {
     day("3.6.16");
 }

@@ -43,6 +43,7 @@ fn with_agent(lab: &Lab, host: &str) -> String {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

@@ -23,6 +23,7 @@ fn quiet(mut command: Command) -> Child {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_host_is_lost_and_the_run_killed_while_keys_are_put_back() {
     put_back("3.4.23");
 }

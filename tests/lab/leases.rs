@@ -80,6 +80,7 @@ fn a_host_sets_the_level_back_while_etcd_runs() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_host_restarts_its_member_without_debug_logging_once_no_run_is_active() {
     let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth"]) else {
         return;

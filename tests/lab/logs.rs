@@ -54,6 +54,7 @@ fn times_set(lab: &Lab, level: &str) -> usize {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn logs_are_read_and_followed_in_files_and_in_the_journal() {
     let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.4"]) else {
         return;

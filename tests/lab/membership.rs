@@ -178,6 +178,7 @@ fn five_members_bear_the_loss_of_two() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_replacement_that_is_killed_is_resumed_to_the_same_end() {
     let options = ["--members", "3", "--spare", "1", "--etcd", "3.5.35", "--tls", "--inventory", "smallest"];
     let Some(lab) = Lab::up(&options) else {
@@ -202,6 +203,7 @@ fn a_replacement_that_is_killed_is_resumed_to_the_same_end() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_power_cut_in_the_middle_stops_the_run_before_it_makes_things_worse() {
     let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.35"]) else {
         return;

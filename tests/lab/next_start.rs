@@ -9,6 +9,7 @@ fn voters(lab: &Lab) -> usize {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_setting_that_would_hurt_is_refused_and_a_shell_in_the_unit_is_no_hindrance() {
     let Some(lab) = Lab::up(&["--members", "3", "--settled", "--unit-in-etc"]) else {
         return;

@@ -67,6 +67,7 @@ fn data_that_was_moved_away_comes_back_beside_its_separate_log() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn two_disks_that_were_rolled_back_do_not_outvote_the_third() {
     let Some(lab) = Lab::up(&["--members", "3"]) else {
         return;

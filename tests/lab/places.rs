@@ -9,6 +9,7 @@ use etcdops::base::hash::sha256_hex;
 use crate::support::lab::Lab;
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_config_file_is_overruled_and_a_mount_point_emptied_and_a_file_sent() {
     let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--config", "file", "--data-mount"]) else {
         return;

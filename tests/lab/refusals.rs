@@ -166,6 +166,7 @@ fn swapped_ssh_lines(lab: &Lab) {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn what_would_hurt_is_refused_and_changes_nothing() {
     let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.16"]) else {
         return;

@@ -54,6 +54,7 @@ fn killed_at_any_record_debug_log_is_resumed_to_the_same_end() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn one_operator_at_a_time_and_another_bastion_can_continue() {
     let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5"]) else {
         return;
@@ -108,6 +109,7 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn interrupted_a_run_stops_in_order() {
     let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.4"]) else {
         return;

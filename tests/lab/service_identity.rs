@@ -33,6 +33,7 @@ fn inventory(lab: &Lab, name: &str, lines: &str) -> String {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_leftover_unit_is_never_used_and_a_deliberate_move_is_possible() {
     let Some(lab) = Lab::up(&["--layout", "template", "--condition", "stopped-unit"]) else { return };
     lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();

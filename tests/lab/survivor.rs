@@ -282,6 +282,7 @@ fn lab_of(members: &str, options: &[&str]) -> Option<Lab> {
 
 /// In etcd 3.4 an isolated member raises its term, because pre-vote is off, and a forced start keeps learners.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn stale_members_and_learners_stay_out_on_3_4() {
     let Some(lab) = lab_of("5", &["--etcd", "3.4"]) else { return };
     the_newer_of_two_survivors_is_taken_and_old_members_stay_out(&lab);
@@ -303,6 +304,7 @@ fn five_members_recover_twice(options: &[&str]) {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn survivors_of_the_newest_version_recover_twice() {
     five_members_recover_twice(&["--etcd", "3.7", "--tls", "--auth", "--config", "file"]);
 }

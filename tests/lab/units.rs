@@ -40,6 +40,7 @@ fn add_drop_in(lab: &Lab, name: &str, lines: &str) {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn an_instance_in_a_restart_loop_is_replaced_after_its_directories_were_removed() {
     let Some(lab) = Lab::up(&["--layout", "two-instances"]) else { return };
     lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();

@@ -40,11 +40,23 @@ fn said(ended: &Finished) -> String {
 
 type Stage = fn(&Lab);
 
+const OLDEST: [&str; 9] =
+    ["--members", "3", "--etcd", "3.3.25", "--tls", "--client-cert-auth", "--disk-mb", "1000", "--no-start"];
+
 #[test]
+fn from_3_3_to_3_5_no_acknowledged_write_is_lost() {
+    let Some(lab) = Lab::up(&OLDEST) else { return };
+    start_with_ca_file(&lab);
+    let writer = Writer::start(&lab, "3.5.35", &HOSTS);
+    client_certificates_stay_required(&lab);
+    is_healthy(&lab);
+    writer.end(&lab);
+}
+
+#[test]
+#[ignore = "takes minutes: make soak"]
 fn from_3_3_to_3_7_and_back_to_3_5_no_acknowledged_write_is_lost() {
-    let options =
-        ["--members", "3", "--etcd", "3.3.25", "--tls", "--client-cert-auth", "--disk-mb", "1000", "--no-start"];
-    let Some(lab) = Lab::up(&options) else { return };
+    let Some(lab) = Lab::up(&OLDEST) else { return };
     start_with_ca_file(&lab);
     let writer = Writer::start(&lab, "3.5.35", &HOSTS);
     let stages: [(&str, Stage); 8] = [

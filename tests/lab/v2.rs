@@ -33,6 +33,7 @@ fn ways() -> Vec<&'static [&'static str]> {
 
 /// Data of etcd's old API is in no snapshot: it comes back from the `etcdctl backup` of a stopped member.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn v2_data_comes_back_from_a_cold_copy_after_the_loss_of_everything() {
     for options in ways() {
         let Some(lab) = Lab::up(options) else { return };

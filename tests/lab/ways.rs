@@ -136,6 +136,7 @@ cat /dev/zero >filling 2>/dev/null; true
 ";
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn etcd_is_reached_through_ssh_and_a_full_disk_stops_a_run_in_order() {
     let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.6", "--tls", "--client-cert-auth"]) else {
         return;

@@ -97,6 +97,7 @@ fn versions(usual: &'static str) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_survivor_revokes_locks_with_authentication_enabled() {
     for version in versions("3.6.16") {
         let mut locked = Locked::up(version);
@@ -110,6 +111,7 @@ fn a_survivor_revokes_locks_with_authentication_enabled() {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
     for version in versions("3.4.23") {
         let locked = Locked::up(version);

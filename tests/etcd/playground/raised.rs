@@ -84,6 +84,7 @@ fn versions(usual: &'static str) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_survivor_that_is_behind_is_raised_before_it_starts() {
     for version in versions("3.4.23") {
         let cluster = Cluster::up(version);
@@ -99,6 +100,7 @@ fn a_survivor_that_is_behind_is_raised_before_it_starts() {
 
 /// The database is older than the WAL, as after a power failure.
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_survivor_applies_its_wal_before_it_is_raised() {
     for version in versions("3.6.16") {
         let cluster = Cluster::up(version);

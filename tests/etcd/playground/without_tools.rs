@@ -6,6 +6,7 @@ use super::{Play, etcd};
 use crate::support::etcd::etcdctl;
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn a_backup_is_restored_and_rehearsed_with_nothing_but_etcd() {
     let (play, tools) = (Play::new(), etcd("3.6.16").unwrap());
     let alone = play.cli.work().join("etcd-alone");

@@ -34,7 +34,7 @@ fn one_node_recovers_from_expired_certificates_a_crash_loop_and_an_interrupted_r
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make test-pods"]
+#[ignore = "needs Kubernetes: make soak"]
 fn three_nodes_recover_from_a_replacement_a_restore_a_reset_and_the_loss_of_quorum() {
     let Some(lab) = Lab::up(&["--kubeadm", "--members", "3"]) else {
         return;

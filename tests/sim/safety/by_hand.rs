@@ -87,6 +87,7 @@ fn shell_reads(text: &str) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "takes minutes: make soak"]
 fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
     let catalogue = Catalogue::open(Path::new("/nonexistent")).unwrap();
     let mut all = BTreeSet::new();
