@@ -3,12 +3,15 @@
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use tempfile::TempDir;
 
 /// A playground takes its ports from a block of this size in which nothing listens.
 const BLOCK: u16 = 40;
+
+/// Held during `playground up`. Two playgrounds that start at the same moment can choose the same block.
+static STARTING: Mutex<()> = Mutex::new(());
 
 /// A private world for commands; gone when dropped.
 pub struct Cli {
@@ -94,7 +97,11 @@ impl Cli {
     /// Runs the program with these arguments.
     #[must_use = "say what is expected of it"]
     pub fn run<S: AsRef<std::ffi::OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Ran {
-        let output = self.program().args(arguments).output().unwrap();
+        let mut program = self.program();
+        program.args(arguments);
+        let starts_playground = program.get_args().take(2).eq(["playground", "up"]);
+        let _turn = starts_playground.then(|| STARTING.lock().unwrap_or_else(PoisonError::into_inner));
+        let output = program.output().unwrap();
         self.reserve_ports();
         self.seen(&output)
     }
