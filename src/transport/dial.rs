@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_ok;
@@ -14,17 +14,17 @@ use tokio_rustls::TlsConnector;
 
 mod client;
 mod host_settings;
+mod notes;
 mod server_certificate;
 pub mod silent;
 
 use self::host_settings::HostSettings;
+pub use self::notes::{Notes, Reception, SharedNotes, Stage, timeout_error, with_notes};
 use self::silent::Silent;
 use super::host::{Forward, Hosts};
-use super::lock;
 use super::stream::{Sniffed, Socket, Stream, inner_tls};
 use super::target::{DialError, target_of};
 use super::tls::{self, Protocol, Tls};
-use crate::base::duration::in_seconds;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::Route;
 use crate::cluster::inventory::address::Address;
@@ -39,56 +39,6 @@ const DIRECT_BOUND: Duration = Duration::from_secs(2);
 const LISTEN_BOUND: Duration = Duration::from_secs(1);
 /// Head start of an address before the next one is tried in parallel.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
-
-/// How far an endpoint's newest connection has come.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
-    #[default]
-    Nothing,
-    Resolving,
-    Connecting,
-    /// TCP is connected.
-    Accepted,
-    /// TLS is agreed.
-    Secured,
-}
-
-/// What is known of an endpoint's newest connection. It distinguishes a silent port from a dead one, and TLS from plain HTTP.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Notes {
-    pub stage: Stage,
-    /// The first bytes that were received, at most eight.
-    pub first_bytes: Vec<u8>,
-    pub certificate_not_after: Option<jiff::Timestamp>,
-    /// The protocol above TLS has received data.
-    pub served: bool,
-    /// Why the connection was refused or closed, if TLS gives a reason.
-    pub broke: Option<DialError>,
-}
-
-/// Notes as shared between a connection and the calls on it.
-pub type SharedNotes = Arc<Mutex<Notes>>;
-
-pub fn with_notes<T>(notes: &SharedNotes, change: impl FnOnce(&mut Notes) -> T) -> T {
-    change(&mut lock(notes))
-}
-
-/// The error of a call that got no answer within `bound`, depending on how far the connection came.
-pub fn timeout_error(notes: &SharedNotes, bound: Duration) -> DialError {
-    let length = in_seconds(bound);
-    with_notes(notes, |notes| match notes.stage {
-        Stage::Nothing | Stage::Resolving => {
-            DialError::new(Fault::Name, format!("DNS lookup timed out after {length}"))
-        }
-        Stage::Connecting => {
-            DialError::new(Fault::Timeout, "connection timed out (host down or blocked by a firewall)")
-        }
-        Stage::Accepted | Stage::Secured if notes.first_bytes.is_empty() => {
-            DialError::new(Fault::Silent, format!("connection accepted, but no response within {length}"))
-        }
-        Stage::Accepted | Stage::Secured => DialError::new(Fault::Timeout, format!("request timed out after {length}")),
-    })
-}
 
 /// The error of a plain connection to a port that requires TLS.
 pub fn tls_required() -> DialError {
@@ -126,10 +76,7 @@ impl Dialer {
 
     /// Connects, with TLS if the URL requires it.
     pub async fn dial(&self, target: &Address, protocol: Protocol, notes: &SharedNotes) -> Result<Stream, DialError> {
-        // The last error is kept until a connection works: parallel calls read it at different times.
-        with_notes(notes, |notes| {
-            *notes = Notes { broke: notes.broke.take(), ..Notes::default() };
-        });
+        with_notes(notes, Notes::reconnect);
         let attempt = tokio::time::timeout(ATTEMPT_BOUND, self.attempt(target, protocol, notes));
         let ended = attempt.await.unwrap_or_else(|_| Err(timeout_error(notes, ATTEMPT_BOUND)));
         if let Err(error) = &ended {
@@ -139,11 +86,10 @@ impl Dialer {
     }
 
     /// Why a connection closed before it received anything, found out with a second one that only reads: a client that writes at once
-    /// loses the server's last message. `notes` are those of the closed connection.
-    pub async fn refusal(&self, target: &Address, notes: &SharedNotes) -> Option<DialError> {
-        let (stage, served, first) = with_notes(notes, |notes| (notes.stage, notes.served, notes.first_bytes.clone()));
-        let looks_plain = !target.is_https && stage == Stage::Accepted && first.is_empty();
-        let looks_refused = target.is_https && stage == Stage::Secured && !served;
+    /// loses the server's last message.
+    pub async fn refusal(&self, target: &Address, closed: Reception) -> Option<DialError> {
+        let looks_plain = !target.is_https && closed.stage == Stage::Accepted && closed.first_bytes.is_empty();
+        let looks_refused = target.is_https && closed.stage == Stage::Secured && !closed.served;
         if !looks_plain && !looks_refused {
             return None;
         }
@@ -168,7 +114,7 @@ impl Dialer {
         with_notes(notes, |notes| notes.stage = Stage::Accepted);
         let plain = Sniffed::new(socket, notes.clone());
         if !target.is_https {
-            return Ok(Stream { inner: Box::new(plain), notes: notes.clone(), tls: None });
+            return Ok(Stream::new(Box::new(plain), notes.clone(), None));
         }
         let tls = self.tls_for(target);
         let config = tls
@@ -186,7 +132,7 @@ impl Dialer {
             notes.certificate_not_after = certificate.map(|certificate| certificate.not_after);
         });
         let tls = Some((target.host.clone(), tls.own()));
-        Ok(Stream { inner: Box::new(stream), notes: notes.clone(), tls })
+        Ok(Stream::new(Box::new(stream), notes.clone(), tls))
     }
 
     async fn socket(&self, target: &Address, notes: &SharedNotes) -> Result<Connected, DialError> {

@@ -16,7 +16,7 @@ use std::time::Duration;
 use self::link::Link;
 use self::rpc::carry_out;
 use self::stream_timeout::StallDetector;
-use super::dial::{Dialer, timeout_error};
+use super::dial::{Dialer, timeout_error, with_notes};
 use super::lock;
 pub use crate::cluster::host::Credentials;
 use crate::cluster::url_policy::Guarded;
@@ -57,8 +57,9 @@ impl Etcd {
                 None => carry_out(&link, op, &detector).await,
             };
             let Err(error) = &ended else { return ended };
+            let closed = with_notes(&link.notes, |notes| notes.settled.clone());
             if error.fault == Fault::Lost
-                && let Some(why) = Box::pin(self.dialer.refusal(&link.target, &link.notes)).await
+                && let Some(why) = Box::pin(self.dialer.refusal(&link.target, closed)).await
             {
                 return Err(why.in_call(what, endpoint));
             }

@@ -120,7 +120,8 @@ impl SentRequest<'_> {
         if let Some(cause) = with_notes(&self.notes, |notes| notes.broke.clone()) {
             return cause;
         }
-        if let Some(cause) = self.dialer.refusal(&self.target, &self.notes).await {
+        let heard = with_notes(&self.notes, |notes| notes.reception(notes.settled.served));
+        if let Some(cause) = self.dialer.refusal(&self.target, heard).await {
             return cause;
         }
         in_words(&self.request.url, broken)

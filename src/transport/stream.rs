@@ -32,10 +32,12 @@ pub struct Sniffed {
 
 /// A connection, plain or secure.
 pub struct Stream {
-    pub(super) inner: Box<dyn Duplex>,
-    pub(super) notes: SharedNotes,
+    inner: Box<dyn Duplex>,
+    notes: SharedNotes,
     /// With TLS: the name of the server, and the certificate that we sent.
-    pub(super) tls: Option<(String, Option<Arc<Certificate>>)>,
+    tls: Option<(String, Option<Arc<Certificate>>)>,
+    /// The protocol above TLS has received data.
+    served: bool,
 }
 
 /// Both directions of a connection.
@@ -116,21 +118,45 @@ impl AsyncWrite for Sniffed {
     }
 }
 
+impl Stream {
+    pub(super) fn new(
+        inner: Box<dyn Duplex>,
+        notes: SharedNotes,
+        tls: Option<(String, Option<Arc<Certificate>>)>,
+    ) -> Self {
+        Self { inner, notes, tls, served: false }
+    }
+
+    /// Records what this connection has received, for the calls that fail with it.
+    fn settle(&self) {
+        with_notes(&self.notes, |notes| notes.settled = notes.reception(self.served));
+    }
+
+    fn settle_if_failed<T>(&self, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+        if !self.served && matches!(polled, Poll::Ready(Err(_))) {
+            self.settle();
+        }
+        polled
+    }
+}
+
 impl AsyncRead for Stream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let polled = Pin::new(&mut self.inner).poll_read(cx, buf);
+        let has_data = buf.filled().len() > before;
+        if polled.is_ready() && !self.served {
+            self.served = has_data;
+            self.settle();
+        }
         if let (Poll::Ready(Err(error)), Some((name, own))) = (&polled, &self.tls)
             && let Some(error) = inner_tls(error)
         {
             // With TLS 1.3 a refused client certificate shows only after the handshake.
             let why = tls::explain(error, name, own.as_deref());
             with_notes(&self.notes, |notes| notes.broke = Some(why));
-        } else if buf.filled().len() > before {
-            with_notes(&self.notes, |notes| {
-                notes.served = true;
-                notes.broke = None;
-            });
+        } else if has_data {
+            with_notes(&self.notes, |notes| notes.broke = None);
         }
         polled
     }
@@ -138,7 +164,8 @@ impl AsyncRead for Stream {
 
 impl AsyncWrite for Stream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.inner).poll_write(cx, buf)
+        let polled = Pin::new(&mut self.inner).poll_write(cx, buf);
+        self.settle_if_failed(polled)
     }
 
     fn poll_write_vectored(
@@ -146,7 +173,8 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.inner).poll_write_vectored(cx, bufs)
+        let polled = Pin::new(&mut self.inner).poll_write_vectored(cx, bufs);
+        self.settle_if_failed(polled)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -154,7 +182,8 @@ impl AsyncWrite for Stream {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_flush(cx)
+        let polled = Pin::new(&mut self.inner).poll_flush(cx);
+        self.settle_if_failed(polled)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

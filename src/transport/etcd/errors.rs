@@ -10,7 +10,7 @@ use crate::cluster::observed::Symptom;
 use crate::op::etcd::COMPACTED;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault};
 use crate::transport::causes;
-use crate::transport::dial::{SharedNotes, Stage, tls_required, with_notes};
+use crate::transport::dial::{Reception, SharedNotes, Stage, tls_required, with_notes};
 use crate::transport::target::DialError;
 
 /// One kind of error: the code (`None`: any), a part of etcd's message, the fault, and an explanation.
@@ -185,8 +185,8 @@ fn chain(error: &(dyn std::error::Error + 'static)) -> String {
 
 /// The error of a connection that was made and then broke, explained by its notes.
 fn connection_error(text: &str, notes: &SharedNotes) -> DialError {
-    let (stage, first, broke) =
-        with_notes(notes, |notes| (notes.stage, notes.first_bytes.clone(), notes.broke.clone()));
+    let (Reception { stage, first_bytes: first, .. }, broke) =
+        with_notes(notes, |notes| (notes.settled.clone(), notes.broke.clone()));
     if let Some(broke) = broke {
         return broke;
     }
@@ -226,7 +226,35 @@ fn other_protocol(first: &[u8]) -> Option<DialError> {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
     use super::*;
+    use crate::cluster::host::{Route, TlsFiles};
+    use crate::transport::dial::Dialer;
+    use crate::transport::target::target_of;
+    use crate::transport::tls::{Protocol, Tls};
+
+    /// The notes after a server has sent `greeting` and closed, and a parallel call has connected again.
+    async fn reconnected_after(greeting: &[u8]) -> SharedNotes {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let target = target_of(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        let dialer = Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None);
+        let notes = SharedNotes::default();
+        let mut first = dialer.dial(&target, Protocol::Grpc, &notes).await.unwrap();
+        listener.accept().await.unwrap().0.write_all(greeting).await.unwrap();
+        first.read_to_end(&mut Vec::new()).await.unwrap();
+        dialer.dial(&target, Protocol::Grpc, &notes).await.unwrap();
+        notes
+    }
+
+    #[tokio::test]
+    async fn a_parallel_reconnect_does_not_change_why_a_call_failed() {
+        let cause = async |greeting| connection_error("reset", &reconnected_after(greeting).await);
+        assert_eq!(cause(&[0x15, 3, 1]).await.symptom, Some(Symptom::TlsRequired));
+        assert_eq!(cause(b"SSH-2.0-").await.symptom, Some(Symptom::NotEtcd));
+        assert_eq!(cause(&[0, 0, 6, 4, 0]).await.message, "connection lost: reset");
+    }
 
     fn of(code: Code, text: &str) -> DialError {
         status_meaning(&Status::new(code, text), &SharedNotes::default())

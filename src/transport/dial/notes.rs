@@ -1,0 +1,81 @@
+//! What the connections to an endpoint have shown, which explains why a call on them failed.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::base::duration::in_seconds;
+use crate::op::Fault;
+use crate::transport::lock;
+use crate::transport::target::DialError;
+
+/// How far an endpoint's newest connection has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stage {
+    #[default]
+    Nothing,
+    Resolving,
+    Connecting,
+    /// TCP is connected.
+    Accepted,
+    /// TLS is agreed.
+    Secured,
+}
+
+/// What is known of an endpoint's newest connection. It distinguishes a silent port from a dead one, and TLS from plain HTTP.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Notes {
+    pub stage: Stage,
+    /// The first bytes that were received, at most eight.
+    pub first_bytes: Vec<u8>,
+    pub certificate_not_after: Option<jiff::Timestamp>,
+    /// Why the connection was refused or closed, if TLS gives a reason.
+    pub broke: Option<DialError>,
+    /// The last connection that received data or was closed. This is not always the newest: a parallel call can reconnect
+    /// before a failed call has read the notes.
+    pub settled: Reception,
+}
+
+/// What one connection has received.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Reception {
+    pub stage: Stage,
+    pub first_bytes: Vec<u8>,
+    /// The protocol above TLS has received data.
+    pub served: bool,
+}
+
+impl Notes {
+    /// Starts the notes of a new connection, and keeps what parallel calls on earlier connections may still read.
+    pub(super) fn reconnect(&mut self) {
+        *self = Self { broke: self.broke.take(), settled: std::mem::take(&mut self.settled), ..Self::default() };
+    }
+
+    /// What the newest connection has received so far.
+    pub fn reception(&self, served: bool) -> Reception {
+        Reception { stage: self.stage, first_bytes: self.first_bytes.clone(), served }
+    }
+}
+
+/// Notes as shared between a connection and the calls on it.
+pub type SharedNotes = Arc<Mutex<Notes>>;
+
+pub fn with_notes<T>(notes: &SharedNotes, change: impl FnOnce(&mut Notes) -> T) -> T {
+    change(&mut lock(notes))
+}
+
+/// The error of a call that got no answer within `bound`, depending on how far the connection came.
+pub fn timeout_error(notes: &SharedNotes, bound: Duration) -> DialError {
+    let length = in_seconds(bound);
+    with_notes(notes, |notes| match notes.stage {
+        Stage::Nothing | Stage::Resolving => {
+            DialError::new(Fault::Name, format!("DNS lookup timed out after {length}"))
+        }
+        Stage::Connecting => {
+            DialError::new(Fault::Timeout, "connection timed out (host down or blocked by a firewall)")
+        }
+        Stage::Accepted | Stage::Secured if notes.first_bytes.is_empty() => {
+            DialError::new(Fault::Silent, format!("connection accepted, but no response within {length}"))
+        }
+        Stage::Accepted | Stage::Secured => DialError::new(Fault::Timeout, format!("request timed out after {length}")),
+    })
+}
