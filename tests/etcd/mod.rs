@@ -31,6 +31,7 @@ mod questions;
 mod recover;
 mod rehearse;
 mod restore_keys;
+mod restore_keys_resume;
 mod restore_keys_undo;
 mod runs;
 mod runs_kept;

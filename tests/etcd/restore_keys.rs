@@ -1,6 +1,6 @@
 //! Single keys of a backup put back into a running cluster of real etcd.
 
-use etcd_client::{Client, Txn, TxnOp};
+use etcd_client::Client;
 use etcdops::base::duration::Span;
 use etcdops::op::keys::KeyWrite;
 use etcdops::op::{Call, EtcdOp, To, Unwatched};
@@ -268,46 +268,6 @@ fn cold_copies_and_encrypted_backups_are_read_as_well() {
     let _ = cli.run(words).code(3).says(&["--identity FILE"]);
     let _ = cli.run(words.iter().chain(&["--identity", "key"])).code(0);
     assert_eq!([value(&etcds, "/app/a"), value(&etcds, "/app/b")], ["1", "1"]);
-}
-
-/// More than fits into a few transactions.
-const MANY: usize = 20_000;
-
-#[test]
-fn a_killed_run_continues_and_overwrites_nothing_that_has_changed_since() {
-    let (etcds, cli) = backed_up(USUAL, &[]);
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let mut client = Client::connect([etcds.url(0)], None).await.unwrap();
-        for group in 0..MANY / 100 {
-            let puts =
-                (0..100).map(|number| TxnOp::put(format!("/many/{group:03}/{number:02}"), vec![b'x'; 500], None));
-            client.txn(Txn::new().and_then(puts.collect::<Vec<_>>())).await.unwrap();
-        }
-    });
-    backup(&etcds, &cli, "many");
-    etcds.control(0, &["del", "--prefix", "/many/"]);
-    let count = || {
-        let output = etcds.etcdctl(0, &["get", "--prefix", "/many/", "--count-only", "--write-out=fields"]);
-        let text = String::from_utf8(output.stdout).unwrap();
-        let count = text.lines().find_map(|line| line.strip_prefix("\"Count\" : "));
-        count.and_then(|count| count.parse::<usize>().ok()).unwrap_or_default()
-    };
-    let words = ["restore-keys", "--prefix", "/many/", "--from", "many", "--yes"];
-    let quiet = std::process::Stdio::null;
-    let mut run = cli.program().args(words).stdout(quiet()).stderr(quiet()).spawn().unwrap();
-    wait_until("the first keys are there", || count() > 0);
-    run.kill().unwrap();
-    run.wait().unwrap();
-    let written = count();
-    assert!(written < MANY, "it was not killed in the middle");
-    // One that was written is deleted again, one that is still to come is written by another client.
-    etcds.control(0, &["del", "/many/000/00"]);
-    etcds.control(0, &["put", "/many/199/99", "mine"]);
-    let resumed = cli.run(["resume", "--yes"]).code(1);
-    let _ = resumed.says(&["skipped 1 key", "Skipped: /many/199/99"]);
-    assert_eq!(count(), MANY - 1);
-    assert_eq!([value(&etcds, "/many/000/00"), value(&etcds, "/many/199/99")], ["", "mine"]);
 }
 
 /// The arguments of the command that the output suggests after `label`, with `--yes`.

@@ -1,0 +1,78 @@
+//! `restore-keys` is killed while it writes, and then resumed.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use etcd_client::{Client, Txn, TxnOp, WatchOptions};
+use serde_json::Value;
+
+use crate::etcd::restore_keys::{backed_up, backup, value};
+use crate::support::cli::Cli;
+use crate::support::etcd::{Etcds, USUAL};
+
+/// More than fits into a few transactions.
+const MANY: u64 = 20_000;
+
+#[tokio::main]
+async fn write_many(etcds: &Etcds) {
+    let mut client = Client::connect([etcds.url(0)], None).await.unwrap();
+    for group in 0..MANY / 100 {
+        let puts = (0..100).map(|number| TxnOp::put(format!("/many/{group:03}/{number:02}"), vec![b'x'; 500], None));
+        client.txn(Txn::new().and_then(puts.collect::<Vec<_>>())).await.unwrap();
+    }
+}
+
+/// The number of keys below `/many/`, and the revision of the cluster.
+fn count_and_revision(etcds: &Etcds) -> (u64, u64) {
+    let answer = etcds.control(0, &["get", "--prefix", "/many/", "--limit=1", "--write-out=json"]);
+    let answer: Value = serde_json::from_str(&answer).unwrap();
+    (answer["count"].as_u64().unwrap_or_default(), answer["header"]["revision"].as_u64().unwrap())
+}
+
+/// Restores `/many/` from this source, and kills the run when it reaches key 1,000. Its first transactions are recorded by then.
+#[tokio::main]
+async fn kill_while_restoring(etcds: &Etcds, cli: &Cli, source: [&str; 2]) {
+    let mut client = Client::connect([etcds.url(0)], None).await.unwrap();
+    let next = count_and_revision(etcds).1.cast_signed() + 1;
+    let options = WatchOptions::new().with_prefix().with_start_revision(next);
+    let mut changes = client.watch("/many/010/", Some(options)).await.unwrap();
+    let mut command = cli.program();
+    command.args(["restore-keys", "--prefix", "/many/", "--yes"]).args(source);
+    let mut run = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let reached = async { while changes.message().await.unwrap().unwrap().events().is_empty() {} };
+    let waited = tokio::time::timeout(Duration::from_mins(2), reached).await;
+    run.kill().unwrap();
+    run.wait().unwrap();
+    waited.expect("the run writes keys");
+    assert!(count_and_revision(etcds).0 < MANY, "the run finished before it was killed");
+}
+
+#[test]
+fn a_killed_run_continues_and_overwrites_nothing_that_has_changed_since() {
+    let (etcds, cli) = backed_up(USUAL, &[]);
+    write_many(&etcds);
+    backup(&etcds, &cli, "many");
+    etcds.control(0, &["del", "--prefix", "/many/"]);
+    kill_while_restoring(&etcds, &cli, ["--from", "many"]);
+    // One that was written is deleted again, one that is still to come is written by another client.
+    etcds.control(0, &["del", "/many/000/00"]);
+    etcds.control(0, &["put", "/many/199/99", "mine"]);
+    let _ = cli.run(["resume", "--yes"]).code(1).says(&["skipped 1 key", "Skipped: /many/199/99"]);
+    assert_eq!(count_and_revision(&etcds).0, MANY - 1);
+    assert_eq!([value(&etcds, "/many/000/00"), value(&etcds, "/many/199/99")], ["", "mine"]);
+}
+
+#[test]
+fn a_killed_run_restores_its_revision_after_etcd_has_compacted_it() {
+    let (etcds, cli) = backed_up(USUAL, &[]);
+    write_many(&etcds);
+    etcds.control(0, &["put", "/many/199/99", "at the revision"]);
+    let revision = count_and_revision(&etcds).1.to_string();
+    etcds.control(0, &["put", "/many/199/99", "after the revision"]);
+    etcds.control(0, &["del", "--prefix", "/many/"]);
+    kill_while_restoring(&etcds, &cli, ["--revision", &revision]);
+    etcds.control(0, &["compact", &count_and_revision(&etcds).1.to_string()]);
+    let _ = cli.run(["resume", "--yes"]).code(0);
+    assert_eq!(count_and_revision(&etcds).0, MANY);
+    assert_eq!(value(&etcds, "/many/199/99"), "at the revision");
+}
