@@ -1,0 +1,65 @@
+#!/bin/bash
+# Shared by the `make` script of each release, whose argument is the binary of that release.
+# Everything runs as ops@bastion in /home/ops, in a mount namespace of its own, so that no file names this machine.
+binary=$(realpath "$1")
+here=$(realpath "$(dirname "$0")")
+cd "$here/../../.." || exit
+name=${LAB:-released}
+home=$(mktemp -d)
+state=$home/.local/state/etcdops
+inventory=$home/.config/etcdops/etcdops.yaml
+lab_files=${ETCDOPS_LABS:-/run/etcdops-labs}/$name
+
+lab() { tests/lab/lab "$1" --name "$name" "${@:2}"; }
+pack() { tar --owner=0 --group=0 --sort=name "$@" | gzip -9n; }
+# shellcheck disable=SC2016  # the inner shell expands it
+as_ops='hostname bastion; mount --bind "$1/machine-id" /etc/machine-id; mount -t tmpfs none /home; mkdir /home/ops
+mount --bind "$1" /home/ops; cd /home/ops
+exec env -i PATH=/home/ops/bin:/usr/bin:/bin HOME=/home/ops USER=ops LANG=C.UTF-8 etcdops "${@:2}"'
+etcdops() { lab bastion unshare --uts --mount bash -c "$as_ops" - "$home" "$@"; }
+
+# Runs a command until it succeeds, for at most two minutes.
+await() {
+  local deadline=$((SECONDS + 120))
+  until "$@"; do
+    [ "$SECONDS" -lt "$deadline" ] || return 1
+    sleep 0.2
+  done
+}
+
+# Starts the cluster and sets up the home directory.
+boot() {
+  trap 'lab down; rm -rf "$home"' EXIT
+  lab up --members 3 --etcd 3.5.35 --set ETCD_INITIAL_CLUSTER_TOKEN=released
+  lab etcdctl put kept yes
+  mkdir -p "$home"/{bin,.config/etcdops,.aws,storage/etcd-backups}
+  install "$binary" "$home/bin/etcdops"
+  cp -r "$lab_files/ssh" "$home/ssh"
+  sed -i "s#$lab_files/#/home/ops/#" "$home/ssh/config"
+  cp "$here/notice.yaml" "$home"
+  echo 0123456789abcdef0123456789abcdef >"$home/machine-id"
+  freeze='freeze: {on: touch /run/frozen, off: rm -f /run/frozen, check: test -e /run/frozen}'
+  sed "s#$lab_files/#/home/ops/#; s#^    hosts:#    $freeze\n&#" "$lab_files/etcdops.yaml" >"$home/plain.yaml"
+  cp "$home/plain.yaml" "$inventory"
+}
+
+# etcd-2, the second of three hosts, never finds the file that it waits for. The run is killed there.
+kill_a_run() {
+  lab exec etcd-1 touch /run/read
+  etcdops run ./notice.yaml --yes &
+  run=$!
+  started='"call-started":{"step":"each\[etcd-2\]/frozen/read"'
+  await grep -rqs "$started" "$state/runs"
+  journal=$(grep -rl "$started" "$state/runs")
+  await lab exec etcd-2 grep -rqs "$started" /var/lib/etcdops
+  kill -9 "$(sed -n '1s/.*"pid":\([0-9]*\),.*/\1/p' "$journal")"
+  wait "$run" || true
+
+  cat "$journal" >"$here/journal.jsonl"
+  for host in etcd-1 etcd-2 etcd-3; do
+    mkdir -p "$home/hosts/$host"
+    lab exec "$host" tar -C /var/lib/etcdops -c . | tar -C "$home/hosts/$host" -x
+  done
+  # The hosts' copies of the journal are the same as journal.jsonl.
+  pack -C "$home/hosts" --exclude=journal -c . >"$here/hosts.tar.gz"
+}
