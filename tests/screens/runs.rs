@@ -19,7 +19,7 @@ use etcdops::ui::screen::Screen;
 use etcdops::ui::{OutputOptions, Ui, live};
 
 use crate::sim::safety::harness::{Fate, Record, agreed, is_done, live as run};
-use crate::sim::safety::scenarios::{self, Scenario};
+use crate::sim::safety::scenarios::{self, Clusters, Scenario};
 
 const COLUMNS: usize = 80;
 const MOST_LINES: usize = 40;
@@ -41,8 +41,8 @@ const MORE_SCREENS: [(&str, &str, &str); 6] = [
 #[test]
 fn every_runbook_has_one_question_and_a_short_screen() {
     let catalogue = Catalogue::open(Path::new("/nonexistent/etcdops/runbooks")).unwrap();
-    let mut all = scenarios::typical(&catalogue);
-    all.retain(|scenario| !scenario.refused && !WITHOUT_SCREEN.contains(&scenario.name.as_str()));
+    let mut all =
+        scenarios::build(&catalogue, Clusters::Typical, |it| !it.refused && !WITHOUT_SCREEN.contains(&it.name));
     for scenario in &mut all {
         // The sweep turns the backup off to save time. Operators get the default.
         scenario.parameters.remove("take_backup");

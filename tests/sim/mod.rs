@@ -2,6 +2,7 @@
 
 mod engine;
 mod health_report;
+mod health_timeout;
 mod hints;
 mod recovery_plans;
 pub mod safety;

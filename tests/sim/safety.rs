@@ -19,8 +19,8 @@ mod tally;
 mod together;
 
 use std::cell::Cell;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use crate::world::Ending as End;
 use etcdops::engine::plan::request::Refusal;
@@ -29,7 +29,7 @@ use etcdops::engine::run::consent::Consent;
 use etcdops::engine::runbook::catalogue::Catalogue;
 
 use harness::{Moment, Record, agreed, is_done, live_truly};
-use scenarios::Scenario;
+use scenarios::{Clusters, Outline, Scenario};
 use tally::Tally;
 
 /// Of the cases that take a run of their own one in so many is tried; `ETCDOPS_SWEEP_EVERY` says otherwise, and `make soak` tries all.
@@ -42,7 +42,7 @@ const REST: Duration = Duration::from_secs(60);
 /// One scenario with what its undisturbed run came to.
 struct Sweep<'a> {
     scenario: &'a Scenario,
-    /// The number of earlier scenarios of the same runbook.
+    /// The position among the scenarios of the same runbook. It selects the troubles, and 0 gets all of them.
     place: usize,
     plan: &'a Plan,
     consent: &'a Consent<'a>,
@@ -60,33 +60,46 @@ struct Sweep<'a> {
 
 #[test]
 fn every_embedded_runbook_survives_kills_and_misfortunes() {
-    let began = Instant::now();
+    // Replays the scenarios whose name contains this text, on any version and size. A failing case prints its name.
+    match std::env::var("ETCDOPS_SWEEP") {
+        Ok(text) => sweep_all(Clusters::All, |it| it.to_string().contains(&text), 0),
+        Err(_) => sweep_all(Clusters::Rotating, |_| true, 0),
+    }
+}
+
+/// Every variant on every size. Each version is a test, so that the slow tier can be partitioned.
+mod full_sweep {
+    use super::scenarios::{Clusters, VERSIONS};
+
+    macro_rules! versions {
+        ($($name:ident: $index:literal,)*) => {
+            const _: () = assert!([$($index),*].len() == VERSIONS.len());
+            $(
+                #[test]
+                fn $name() {
+                    super::sweep_all(Clusters::All, |it| it.version == VERSIONS[$index], $index);
+                }
+            )*
+        };
+    }
+
+    versions! { on_3_3: 0, on_3_4: 1, on_3_5_16: 2, on_3_5: 3, on_3_6: 4, on_3_7: 5, }
+}
+
+/// `first_place` is the place of each runbook's first scenario.
+fn sweep_all(clusters: Clusters, wanted: impl Fn(&Outline) -> bool, first_place: usize) {
     let own = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sim/safety/runbooks");
     let catalogue = Catalogue::open(std::path::Path::new(own)).unwrap();
-    let mut all = scenarios::of(&catalogue);
-    // For a replay: a part of a scenario's name, as a failing case prints it.
-    if let Ok(only) = std::env::var("ETCDOPS_SWEEP") {
-        all.retain(|scenario| scenario.to_string().contains(&only));
-    }
+    let all = scenarios::build(&catalogue, clusters, wanted);
     let tally = Tally::default();
     let chosen = std::env::var("ETCDOPS_SWEEP_EVERY").ok().and_then(|text| text.parse().ok());
-    let soak = std::env::var_os("ETCDOPS_SOAK").map(|_| 1);
-    let every = chosen.or(soak).unwrap_or(EVERY);
-    let next = AtomicUsize::new(0);
-    let workers = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
-    std::thread::scope(|scope| {
-        for _ in 0..workers {
-            scope.spawn(|| {
-                loop {
-                    let number = next.fetch_add(1, Ordering::Relaxed);
-                    let Some(scenario) = all.get(number) else { break };
-                    let before = all[..number].iter().filter(|other| other.name == scenario.name);
-                    sweep(scenario, before.count(), &tally, every);
-                }
-            });
+    let every = chosen.unwrap_or(if crate::support::soak() { 1 } else { EVERY });
+    for of_runbook in all.chunk_by(|one, other| one.name == other.name) {
+        for (place, scenario) in (first_place..).zip(of_runbook) {
+            sweep(scenario, place, &tally, every);
         }
-    });
-    tally.close(all.len(), began.elapsed());
+    }
+    tally.close(all.len());
 }
 
 /// Refused if expected, for the right reason, and without any change.

@@ -16,7 +16,7 @@ use etcdops::observe::record::LastKnown;
 use etcdops::procedures::recovery::menu::{self, BackupFound, Choice, Findings, Way};
 use serde_json::{Value, json};
 
-use super::scenarios;
+use super::scenarios::{self, Clusters};
 use crate::world::World;
 
 fn catalogue() -> Catalogue {
@@ -152,15 +152,12 @@ fn compare_with_each_record(name: &str, catalogue: &Catalogue, world: &World, cl
 #[test]
 fn menu_plan_and_guards_agree_in_every_recovery_scenario() {
     let catalogue = catalogue();
-    let all = scenarios::of_runbooks(&catalogue, "recover-");
-    let mut compared = BTreeSet::new();
+    // The assessment does not depend on the version of etcd, so a sample takes only the newest one.
+    let clusters = if crate::support::soak() { Clusters::All } else { Clusters::Newest };
     let mut planned = Vec::new();
-    for scenario in all.iter().rev() {
-        // The assessment does not depend on the version of etcd, so a sample takes only the newest one.
-        if compared.insert((&scenario.name, &scenario.label, scenario.size)) || crate::support::soak() {
-            let name = scenario.to_string();
-            planned.extend(compare_with_each_record(&name, &catalogue, &scenario.world, &scenario.cluster));
-        }
+    for scenario in scenarios::build(&catalogue, clusters, |it| it.name.starts_with("recover-")) {
+        let name = scenario.to_string();
+        planned.extend(compare_with_each_record(&name, &catalogue, &scenario.world, &scenario.cluster));
     }
     for way in [Way::Start, Way::FromSurvivor, Way::FromBackup, Way::PutBack] {
         assert!(planned.iter().any(|choice| choice.way == way), "{way:?} was never planned");

@@ -13,7 +13,7 @@ use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::step::{Risk, Site};
 use etcdops::transport::host::manual;
 
-use super::scenarios;
+use super::scenarios::{self, Clusters};
 
 /// The lines for one call.
 fn lines(plan: &Plan, step: &PlannedStep, call: &PlannedCall) -> Vec<String> {
@@ -87,12 +87,11 @@ fn shell_reads(text: &str) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
     let catalogue = Catalogue::open(Path::new("/nonexistent")).unwrap();
     let mut all = BTreeSet::new();
     let mut silent = BTreeSet::new();
-    for scenario in scenarios::of(&catalogue).iter().filter(|scenario| !scenario.refused && scenario.size <= 3) {
+    for scenario in scenarios::build(&catalogue, Clusters::All, |it| !it.refused && it.size <= 3) {
         let plan = scenario.job().plan(&scenario.world, 1).unwrap();
         for plan in [through_ssh(plan.clone()), plan] {
             for (step, call) in plan.steps.iter().flat_map(|step| step.calls.iter().map(move |call| (step, call))) {

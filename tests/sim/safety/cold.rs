@@ -13,7 +13,7 @@ use etcdops::engine::runbook::catalogue::Catalogue;
 
 use super::Sweep;
 use super::harness::{Record, agreed, is_done, live_truly};
-use super::scenarios::{self, Scenario};
+use super::scenarios::{self, Clusters, Scenario};
 
 /// The time that an abandoned run is left alone after its hosts should have started etcd again.
 const MARGIN: Duration = Duration::from_secs(3600);
@@ -64,11 +64,9 @@ pub(super) fn start_too_early(plan: &Plan) -> Vec<String> {
 
 fn offline() -> Vec<Scenario> {
     let catalogue = Catalogue::open(Path::new("/nonexistent")).unwrap();
-    let mut all = scenarios::of(&catalogue);
+    let mut all = scenarios::build(&catalogue, Clusters::All, |it| it.name == "backup-offline" && !it.refused);
     // Of one that runs: of others nothing is asked.
-    all.retain(|scenario| {
-        scenario.name == "backup-offline" && scenario.world.member_id("etcd-1").is_some() && !scenario.refused
-    });
+    all.retain(|scenario| scenario.world.member_id("etcd-1").is_some());
     assert!(!all.is_empty());
     all
 }

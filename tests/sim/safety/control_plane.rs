@@ -12,7 +12,7 @@ use etcdops::op::host::stop_control_plane::IDLE_MINUTES;
 
 use super::Sweep;
 use super::harness::{Fate, Record, agreed, is_done, live, live_truly};
-use super::scenarios::{self, KUBEADM, Scenario};
+use super::scenarios::{self, Clusters, KUBEADM, Scenario};
 
 impl Sweep<'_> {
     /// The run is killed at every record and never resumed.
@@ -33,10 +33,8 @@ impl Sweep<'_> {
 
 /// The scenarios with control planes, for the runbooks whose names start with `prefix`.
 fn on_kubeadm(prefix: &str) -> Vec<Scenario> {
-    let mut all = scenarios::of_runbooks(&Catalogue::open(Path::new("/nonexistent")).unwrap(), prefix);
-    all.retain(|scenario| scenario.label == KUBEADM);
-    assert!(!all.is_empty());
-    all
+    let catalogue = Catalogue::open(Path::new("/nonexistent")).unwrap();
+    scenarios::build(&catalogue, Clusters::All, |it| it.name.starts_with(prefix) && it.label == KUBEADM)
 }
 
 fn restore() -> (Scenario, Plan) {
@@ -110,9 +108,10 @@ fn a_plan_names_the_api_servers_that_it_interrupts() {
     for (runbook, expected) in
         [("restart", "API servers on etcd-1, etcd-2 and etcd-3"), ("stop", "API server on etcd-1 ")]
     {
-        let all = scenarios::of_runbooks(&Catalogue::open(Path::new("/nonexistent")).unwrap(), runbook);
-        let is_pod = |it: &&Scenario| it.label == "as static pods" && it.version == Version::new(3, 6, 16);
-        let scenario = all.iter().find(is_pod).unwrap();
+        let catalogue = Catalogue::open(Path::new("/nonexistent")).unwrap();
+        let wanted = (runbook, "as static pods", Version::new(3, 6, 16));
+        let scenario =
+            scenarios::build(&catalogue, Clusters::All, |it| (it.name, it.label, it.version) == wanted).remove(0);
         let warnings = |world: &World| scenario.job().plan(world, 1).unwrap().summary.warnings.join("\n");
         assert!(!warnings(&scenario.world).contains("API server"));
         scenario.world.add_control_planes();

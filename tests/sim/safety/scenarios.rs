@@ -9,7 +9,7 @@ mod pods;
 mod recovery;
 mod settings;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use super::harness::Job;
 
 pub use pods::KUBEADM;
 
-const VERSIONS: [Version; 6] = [
+pub const VERSIONS: [Version; 6] = [
     Version::new(3, 3, 25),
     Version::new(3, 4, 23),
     Version::new(3, 5, 16),
@@ -61,9 +61,26 @@ pub struct Scenario {
     books: Arc<BTreeMap<String, Runbook>>,
 }
 
-impl fmt::Display for Scenario {
+/// What is known of a scenario before its world is built.
+#[derive(Clone, Copy)]
+pub struct Outline<'a> {
+    pub name: &'a str,
+    pub label: &'a str,
+    pub version: Version,
+    pub size: usize,
+    pub refused: bool,
+}
+
+impl fmt::Display for Outline<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{} {} on {} members of {}", self.name, self.label, self.size, self.version)
+    }
+}
+
+impl fmt::Display for Scenario {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { ref name, ref label, version, size, refused, .. } = *self;
+        Outline { name, label, version, size, refused }.fmt(out)
     }
 }
 
@@ -157,84 +174,107 @@ fn ways(name: &str) -> Vec<Way> {
     found
 }
 
-/// All scenarios.
-pub fn of(catalogue: &Catalogue) -> Vec<Scenario> {
-    of_runbooks(catalogue, "")
+/// The clusters on which each variant of a runbook runs.
+#[derive(Clone, Copy)]
+pub enum Clusters {
+    /// Every version and size that the variant supports.
+    All,
+    /// The newest version of each size.
+    Newest,
+    /// One cluster, with three members of etcd 3.5 where possible.
+    Typical,
+    /// One cluster. Version and size rotate from one variant to the next.
+    Rotating,
 }
 
-/// The scenarios of the runbooks whose names start with `prefix`.
-pub fn of_runbooks(catalogue: &Catalogue, prefix: &str) -> Vec<Scenario> {
-    build(catalogue, prefix, every_cluster)
-}
-
-/// One scenario for each way to try a runbook, with three members of etcd 3.5 where possible.
-pub fn typical(catalogue: &Catalogue) -> Vec<Scenario> {
-    build(catalogue, "", |way| {
-        let unusual = |&(version, size): &(Version, usize)| {
-            ((way.refused)(size, version), size != 3, version != Version::new(3, 5, 35))
+impl Clusters {
+    /// Selects among the clusters of the variant with this number. A single cluster is one that is not refused, where possible.
+    fn select(self, number: usize, all: Vec<Outline<'_>>) -> Vec<Outline<'_>> {
+        let one = match self {
+            Self::All => return all,
+            Self::Newest => {
+                let by_size: BTreeMap<usize, Outline> = all.into_iter().map(|it| (it.size, it)).collect();
+                return by_size.into_values().collect();
+            }
+            Self::Typical => {
+                all.into_iter().min_by_key(|it| (it.refused, it.size != 3, it.version != Version::new(3, 5, 35)))
+            }
+            Self::Rotating => {
+                let version = VERSIONS[number % VERSIONS.len()];
+                // The size advances once more after each round of versions, so that all pairs occur.
+                let size = PLAIN.sizes[(number + number / VERSIONS.len()) % PLAIN.sizes.len()];
+                all.into_iter().min_by_key(|it| (it.refused, it.version < version, it.version, it.size.abs_diff(size)))
+            }
         };
-        every_cluster(way).into_iter().min_by_key(unusual).into_iter().collect()
-    })
+        vec![one.expect("each variant runs on some cluster")]
+    }
 }
 
-/// Selects the versions and sizes on which a runbook is tried.
-type Clusters = fn(&Way) -> Vec<(Version, usize)>;
-
-fn every_cluster(way: &Way) -> Vec<(Version, usize)> {
-    let all = VERSIONS.into_iter().flat_map(|version| way.sizes.iter().map(move |&size| (version, size)));
-    all.filter(|&(version, size)| (way.on)(size, version)).collect()
-}
-
-fn build(catalogue: &Catalogue, prefix: &str, clusters: Clusters) -> Vec<Scenario> {
-    let names: Vec<String> = catalogue.names().map(str::to_owned).collect();
-    let books: BTreeMap<String, Runbook> = names
-        .iter()
-        .map(String::as_str)
-        .chain(PARTS.iter().map(|(name, _)| *name))
-        .filter_map(|name| Some((name.to_owned(), catalogue.load(name).ok()?.runbook.clone())))
-        .collect();
-    let books = Arc::new(books);
-    std::thread::scope(|scope| {
-        let wanted = names.iter().filter(|name| name.starts_with(prefix));
-        let of_each = wanted.map(|name| scope.spawn(|| of_runbook(name, &books, clusters)));
-        let of_each: Vec<_> = of_each.collect();
-        of_each.into_iter().flat_map(|made| made.join().unwrap()).collect()
-    })
-}
-
-fn of_runbook(name: &str, books: &Arc<BTreeMap<String, Runbook>>, clusters: Clusters) -> Vec<Scenario> {
+/// Builds the wanted scenarios. Building a world is slow, so filter here and not afterwards.
+pub fn build(catalogue: &Catalogue, clusters: Clusters, wanted: impl Fn(&Outline) -> bool) -> Vec<Scenario> {
+    let parts = PARTS.iter().map(|(name, _)| *name);
+    let load = |name: &str| Some((name.to_owned(), catalogue.load(name).ok()?.runbook.clone()));
+    let books = Arc::new(catalogue.names().chain(parts).filter_map(load).collect());
+    let variants = catalogue.names().flat_map(|name| ways(name).into_iter().map(move |way| (name, way)));
     let mut found = Vec::new();
-    for way in ways(name) {
-        for (version, size) in clusters(&way) {
-            let builder = World::of(version, size).spare(way.spares).writer();
-            let builder = if way.agent { builder.agent() } else { builder };
-            let (world, mut cluster) = (way.runs)(builder).build();
-            (way.inventory)(&mut cluster);
-            (way.prepare)(&world, size);
-            world.tell_content();
-            world.leap();
-            let dead = (way.dead)(size);
-            world.declare_dead(&dead);
-            let parameters = serde_json::from_value((way.parameters)(size)).unwrap();
-            found.push(Scenario {
-                name: name.to_owned(),
-                label: way.label.to_owned(),
-                version,
-                size,
-                world,
-                cluster,
-                runbook: books[name].clone(),
-                parameters,
-                dead,
-                kept: way.kept,
-                refused: (way.refused)(size, version),
-                refusal: way.refusal,
-                recovers: way.recovers,
-                reboot_undoes: way.reboot_undoes,
-                end: way.end,
-                books: Arc::clone(books),
-            });
+    for (number, (name, way)) in variants.enumerate() {
+        let selected = clusters.select(number, way.outlines(name));
+        found.extend(selected.into_iter().filter(&wanted).map(|outline| way.build(outline, &books)));
+    }
+    assert!(!found.is_empty(), "no scenario matches the filter");
+    found
+}
+
+impl Way {
+    /// Oldest version first.
+    fn outlines<'a>(&self, name: &'a str) -> Vec<Outline<'a>> {
+        let all = VERSIONS.into_iter().flat_map(|version| self.sizes.iter().map(move |&size| (version, size)));
+        let outline = |(version, size)| Outline {
+            name,
+            label: self.label,
+            version,
+            size,
+            refused: (self.refused)(size, version),
+        };
+        all.filter(|&(version, size)| (self.on)(size, version)).map(outline).collect()
+    }
+
+    fn build(&self, outline: Outline, books: &Arc<BTreeMap<String, Runbook>>) -> Scenario {
+        let Outline { name, label, version, size, refused } = outline;
+        let builder = World::of(version, size).spare(self.spares).writer();
+        let builder = if self.agent { builder.agent() } else { builder };
+        let (world, mut cluster) = (self.runs)(builder).build();
+        (self.inventory)(&mut cluster);
+        (self.prepare)(&world, size);
+        world.tell_content();
+        world.leap();
+        let dead = (self.dead)(size);
+        world.declare_dead(&dead);
+        Scenario {
+            name: name.to_owned(),
+            label: label.to_owned(),
+            version,
+            size,
+            world,
+            cluster,
+            runbook: books[name].clone(),
+            parameters: serde_json::from_value((self.parameters)(size)).unwrap(),
+            dead,
+            kept: self.kept,
+            refused,
+            refusal: self.refusal,
+            recovers: self.recovers,
+            reboot_undoes: self.reboot_undoes,
+            end: self.end,
+            books: Arc::clone(books),
         }
     }
-    found
+}
+
+#[test]
+fn rotating_clusters_cover_every_version_with_every_size() {
+    let all = PLAIN.outlines("restart");
+    let selected = (0..all.len()).flat_map(|number| Clusters::Rotating.select(number, all.clone()));
+    let pairs: BTreeSet<(Version, usize)> = selected.map(|it| (it.version, it.size)).collect();
+    assert_eq!(pairs.len(), VERSIONS.len() * PLAIN.sizes.len());
 }

@@ -6,7 +6,7 @@ use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};
 
-use super::scenarios;
+use super::scenarios::{self, Clusters, Outline};
 
 /// Lines of a plan for three members, at 80 columns.
 const MOST_LINES: usize = 26;
@@ -31,10 +31,9 @@ fn lost(plan: &Plan) -> Vec<String> {
 #[test]
 fn the_short_plan_has_every_loss_and_fits_on_a_screen() {
     let catalogue = Catalogue::open(std::path::Path::new("/nonexistent/etcdops/runbooks")).unwrap();
-    let all = scenarios::of(&catalogue);
-    let newest = all.iter().filter(|scenario| scenario.version == Version::new(3, 5, 35) && scenario.size <= 3);
+    let wanted = |it: &Outline| it.version == Version::new(3, 5, 35) && it.size <= 3 && !it.refused;
     let (mut shown, mut lines, mut wrong) = (0, 0, Vec::new());
-    for scenario in newest.filter(|scenario| !scenario.refused) {
+    for scenario in scenarios::build(&catalogue, Clusters::All, wanted) {
         let Ok(plan) = scenario.job().plan(&scenario.world.fork(), 1) else {
             continue;
         };

@@ -9,7 +9,7 @@ use etcdops::engine::runbook::catalogue::Catalogue;
 use serde_json::{Value, json};
 
 use super::harness::{Fate, Record, agreed, before, is_done, live, live_on, live_truly};
-use super::scenarios::{self, Scenario};
+use super::scenarios::{self, Clusters, Outline, Scenario};
 
 /// One more command of the operator, carried out to its good end.
 fn then(catalogue: &Catalogue, scenario: &mut Scenario, world: &World, (name, with): (&str, Value), life: u64) {
@@ -27,16 +27,13 @@ fn then(catalogue: &Catalogue, scenario: &mut Scenario, world: &World, (name, wi
 #[test]
 fn a_joiner_that_dies_for_good_does_not_keep_the_others_out() {
     let catalogue = Catalogue::open(Path::new("/nonexistent")).unwrap();
-    let all = scenarios::of(&catalogue).into_iter();
-    let wanted = |scenario: &Scenario| {
+    let wanted = |scenario: &Outline| {
         scenario.name == "recover-from-survivor" && scenario.label.contains("data of two lost")
             && !scenario.label.contains("certificate")
             // Without learners a joiner that dies takes the quorum of a cluster of one with it.
             && scenario.version.has_learners()
     };
-    let mut tried = 0;
-    for mut scenario in all.filter(wanted) {
-        tried += 1;
+    for mut scenario in scenarios::build(&catalogue, Clusters::All, wanted) {
         scenario.world.allow_quorum_loss();
         let world = scenario.world.fork();
         let plan = scenario.job().plan(&world, 1).unwrap();
@@ -66,5 +63,4 @@ fn a_joiner_that_dies_for_good_does_not_keep_the_others_out() {
         assert_eq!(voters, 2, "{scenario}");
         assert_eq!(world.check_end(End::Unfinished, &[]), Vec::<String>::new(), "{scenario}");
     }
-    assert!(tried > 0);
 }

@@ -1,10 +1,8 @@
 //! Counts cases, and keeps the first failure of each sort.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use super::harness::Record;
 use super::scenarios::Scenario;
@@ -33,20 +31,17 @@ impl Tally {
         self.cases.fetch_add(cases, Ordering::Relaxed);
     }
 
-    /// Says what was tried, past the capture of the test runner: the numbers belong to its output.
-    pub fn close(&self, scenarios: usize, took: Duration) {
+    /// Prints the counts, and fails if any case failed.
+    pub fn close(&self, scenarios: usize) {
         let cases = self.cases.load(Ordering::Relaxed);
-        let milliseconds = usize::try_from(took.as_millis()).unwrap();
         let failures = self.failures.lock().unwrap();
         let told = |counts: &BTreeMap<&str, usize>| {
             let told: Vec<String> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
             if told.is_empty() { "none".to_owned() } else { told.join(", ") }
         };
-        let _ = writeln!(
-            std::io::stderr(),
-            "sweep: {scenarios} scenarios, {cases} cases, {} failed; {} cases/s; needed `runs abandon`: {}; old members back: {}",
+        println!(
+            "sweep: {scenarios} scenarios, {cases} cases, {} failed; needed `runs abandon`: {}; old members back: {}",
             failures.values().map(|(count, _)| count).sum::<usize>(),
-            cases * 1000 / milliseconds.max(1),
             told(&self.abandoned.lock().unwrap()),
             told(&self.returned.lock().unwrap()),
         );

@@ -10,7 +10,7 @@ use etcdops::engine::event::{EventKind, RunOutcome};
 use etcdops::engine::runbook::catalogue::Catalogue;
 
 use super::harness::{OPERATORS, Record, agreed, both};
-use super::scenarios::{self, Scenario};
+use super::scenarios::{self, Clusters, Outline};
 
 const VERSION: Version = Version::new(3, 5, 35);
 
@@ -28,10 +28,10 @@ fn last(record: &Record, wanted: fn(&EventKind) -> bool) -> Option<jiff::Timesta
 #[test]
 fn of_two_recoveries_at_once_exactly_one_continues() {
     let catalogue = Catalogue::open(Path::new("/nonexistent")).unwrap();
-    let wanted = |scenario: &Scenario| {
+    let wanted = |scenario: &Outline| {
         scenario.name.starts_with("recover-") && scenario.version == VERSION && scenario.size == 3 && !scenario.refused
     };
-    let all: Vec<Scenario> = scenarios::of(&catalogue).into_iter().filter(wanted).collect();
+    let all = scenarios::build(&catalogue, Clusters::All, wanted);
     let mut together = BTreeSet::new();
     for scenario in &all {
         for later in LATER {
